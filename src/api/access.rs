@@ -12,11 +12,11 @@
 use kafka_protocol::messages::GroupId;
 
 use super::context::NodeContext;
-use crate::coordinator::group::requests::TopicFilter;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::acl::{AclIndex, Operation, Requester, Resource};
-use crate::security::authorizer::{Action, Denial};
-use crate::security::session::{ListenerKind, Session};
+use barnabas_coordinator::group::requests::TopicFilter;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::acl::{AclIndex, Operation, Requester, Resource};
+use barnabas_security::authorizer::{Action, Denial};
+use barnabas_security::session::{ListenerKind, Session};
 
 /// The field for authorized operations if the client did not request them.
 const OPERATIONS_OMITTED: i32 = i32::MIN;

@@ -11,16 +11,16 @@ use kafka_protocol::protocol::{Message, StrBytes};
 use super::context::{NodeServices, RequestContext};
 use super::state::creation_failures::CreationFailures;
 use super::text::topic_name;
-use crate::base::logging::warn;
-use crate::client::ControllerChannel;
-use crate::config::release::Release;
-use crate::config::{BrokerConfig, Membership};
-use crate::coordinator::share_state::TopicCreator;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::names;
-use crate::os::clock;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::audit::Change;
+use barnabas_base::logging::warn;
+use barnabas_client::ControllerChannel;
+use barnabas_config::release::Release;
+use barnabas_config::{BrokerConfig, Membership};
+use barnabas_coordinator::share_state::TopicCreator;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::names;
+use barnabas_os::clock;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::audit::Change;
 
 const LOGGER: &str = "barnabas::api::auto_creation";
 
@@ -91,7 +91,7 @@ async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
 }
 
 /// Creates the topic of a coordinator as the first request of a client would, unless it exists.
-pub(crate) async fn create_internal_topic(
+pub async fn create_internal_topic(
     node: &NodeServices,
     controller: &ControllerChannel,
     name: &str,
@@ -124,10 +124,7 @@ pub(crate) async fn create_internal_topic(
 }
 
 /// Returns the function with which a broker creates the topic of the share coordinator for itself.
-pub(crate) fn share_state_creator(
-    node: Arc<NodeServices>,
-    controller: ControllerChannel,
-) -> TopicCreator {
+pub fn share_state_creator(node: Arc<NodeServices>, controller: ControllerChannel) -> TopicCreator {
     let parts = Arc::new((node, controller, CreationFailures::default()));
     Box::new(move || {
         let parts = parts.clone();

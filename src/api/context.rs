@@ -11,32 +11,32 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::protocol::StrBytes;
 use tokio::sync::watch;
 
-use crate::base::{NodeId, Uuid};
-use crate::client::ControllerChannel;
-use crate::config::Membership;
-use crate::config::SecurityProtocol;
-use crate::config::options::Options;
-use crate::coordinator::dead_letters::DeadLetterWriter;
-use crate::coordinator::group::GroupMachine;
-use crate::coordinator::group::requests::Client;
-use crate::coordinator::group_coordinator::GroupCoordinator;
-use crate::coordinator::lag::LagLookup;
-use crate::coordinator::share_state::Persister;
-use crate::coordinator::txn_coordinator::TxnCoordinator;
-use crate::machine::request::Request;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::view::BrokerAddress;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::quorum::{PublishedImage, QuorumView};
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::Partition;
-use crate::security::audit::Requester;
-use crate::security::authorizer::Authorizer;
-use crate::security::principal::Principal;
-use crate::security::quota::clients::ClientRates;
-use crate::security::session::Session;
-use crate::security::tls::TlsListeners;
-use crate::share::ShareManager;
+use barnabas_base::{NodeId, Uuid};
+use barnabas_client::ControllerChannel;
+use barnabas_config::Membership;
+use barnabas_config::SecurityProtocol;
+use barnabas_config::options::Options;
+use barnabas_coordinator::dead_letters::DeadLetterWriter;
+use barnabas_coordinator::group::GroupMachine;
+use barnabas_coordinator::group::requests::Client;
+use barnabas_coordinator::group_coordinator::GroupCoordinator;
+use barnabas_coordinator::lag::LagLookup;
+use barnabas_coordinator::share_state::Persister;
+use barnabas_coordinator::txn_coordinator::TxnCoordinator;
+use barnabas_machine::request::Request;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::view::BrokerAddress;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_quorum::{PublishedImage, QuorumView};
+use barnabas_replica::manager::ReplicaManager;
+use barnabas_replica::partition::Partition;
+use barnabas_security::audit::Requester;
+use barnabas_security::authorizer::Authorizer;
+use barnabas_security::principal::Principal;
+use barnabas_security::quota::clients::ClientRates;
+use barnabas_security::session::Session;
+use barnabas_security::tls::TlsListeners;
+use barnabas_share::ShareManager;
 
 use super::errors::partition_error;
 use super::state::advertised::AdvertisedAddresses;
@@ -49,36 +49,36 @@ use super::state::streams_topics::StreamsTopics;
 use super::stats::RequestStats;
 use super::text::{invalid_request, to_arc_str};
 use super::throttle::ClientThrottle;
-use crate::os::clock;
-use crate::os::per_worker::WorkerRef;
-use crate::os::tasks::Tasks;
+use barnabas_os::clock;
+use barnabas_os::per_worker::WorkerRef;
+use barnabas_os::tasks::Tasks;
 
 /// The longest time that a response waits until this broker has applied the controller's change.
 const METADATA_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The services that a broker and a controller each have.
-pub(crate) struct NodeServices {
-    pub(crate) node_id: NodeId,
-    pub(crate) cluster_id: String,
+pub struct NodeServices {
+    pub node_id: NodeId,
+    pub cluster_id: String,
     /// The id of this process.
-    pub(crate) incarnation_id: Uuid,
-    pub(crate) membership: Membership,
-    pub(crate) options: Arc<Options>,
-    pub(crate) tls: TlsListeners,
+    pub incarnation_id: Uuid,
+    pub membership: Membership,
+    pub options: Arc<Options>,
+    pub tls: TlsListeners,
     /// The listeners of this node whose advertised address has no host.
-    pub(crate) listeners_without_host: Vec<String>,
+    pub listeners_without_host: Vec<String>,
     /// Set only under `barnabas dev`.
-    pub(crate) advertised: Option<Arc<AdvertisedAddresses>>,
-    pub(crate) metadata: watch::Receiver<PublishedImage>,
-    pub(crate) quorum: QuorumView,
+    pub advertised: Option<Arc<AdvertisedAddresses>>,
+    pub metadata: watch::Receiver<PublishedImage>,
+    pub quorum: QuorumView,
     /// Signals that the node is stopping; pending requests then end early.
-    pub(crate) shutdown: Tasks,
+    pub shutdown: Tasks,
     /// Decides what clients may do; `None` if they may do everything.
-    pub(crate) authorizer: Option<Arc<Authorizer>>,
+    pub authorizer: Option<Arc<Authorizer>>,
     /// What the clients of this role have used of their quotas.
-    pub(crate) client_rates: Arc<ClientRates>,
+    pub client_rates: Arc<ClientRates>,
     /// `None` unless the node serves metrics.
-    pub(crate) request_stats: Option<Arc<RequestStats>>,
+    pub request_stats: Option<Arc<RequestStats>>,
 }
 
 impl NodeServices {
@@ -89,27 +89,27 @@ impl NodeServices {
 }
 
 /// The services of a running broker, shared by all requests.
-pub(crate) struct BrokerServices {
-    pub(crate) node: Arc<NodeServices>,
-    pub(crate) broker_epoch: i64,
-    pub(crate) controller: ControllerChannel,
-    pub(crate) replicas: Arc<ReplicaManager>,
-    pub(crate) groups: Arc<GroupCoordinator>,
-    pub(crate) transactions: Arc<TxnCoordinator>,
-    pub(crate) persister: Arc<Persister>,
-    pub(crate) dead_letters: Arc<DeadLetterWriter>,
-    pub(crate) shares: Arc<ShareManager>,
-    pub(crate) lag: LagLookup,
-    pub(crate) producer_ids: ProducerIdPool,
-    pub(crate) fetch_sessions: FetchSessionCache,
-    pub(crate) reachability: Arc<ReachabilityHints>,
-    pub(crate) creation_failures: CreationFailures,
-    pub(crate) streams_topics: StreamsTopics,
+pub struct BrokerServices {
+    pub node: Arc<NodeServices>,
+    pub broker_epoch: i64,
+    pub controller: ControllerChannel,
+    pub replicas: Arc<ReplicaManager>,
+    pub groups: Arc<GroupCoordinator>,
+    pub transactions: Arc<TxnCoordinator>,
+    pub persister: Arc<Persister>,
+    pub dead_letters: Arc<DeadLetterWriter>,
+    pub shares: Arc<ShareManager>,
+    pub lag: LagLookup,
+    pub producer_ids: ProducerIdPool,
+    pub fetch_sessions: FetchSessionCache,
+    pub reachability: Arc<ReachabilityHints>,
+    pub creation_failures: CreationFailures,
+    pub streams_topics: StreamsTopics,
     /// Held while this node raises `streams.version`.
-    pub(crate) streams_upgrade: tokio::sync::Mutex<()>,
+    pub streams_upgrade: tokio::sync::Mutex<()>,
     /// The declared topics by name, which an automatic creation must not give the defaults.
-    pub(crate) declared_topics: HashMap<String, CreatableTopic>,
-    pub(crate) client_metrics: Arc<ClientMetrics>,
+    pub declared_topics: HashMap<String, CreatableTopic>,
+    pub client_metrics: Arc<ClientMetrics>,
 }
 
 /// The address of a node, as the requesting client sees it.
@@ -123,24 +123,24 @@ pub(crate) struct NodeAddress {
 
 /// The context of one request: its client, its version, and the cluster metadata when it began.
 #[derive(Clone)]
-pub(crate) struct NodeContext {
-    pub(crate) node: WorkerRef<Arc<NodeServices>>,
-    pub(crate) session: Arc<Session>,
+pub struct NodeContext {
+    pub node: WorkerRef<Arc<NodeServices>>,
+    pub session: Arc<Session>,
     /// The name of the API, such as `Produce`.
-    pub(crate) api_name: &'static str,
-    pub(crate) version: i16,
-    pub(crate) client_id: Option<StrBytes>,
+    pub api_name: &'static str,
+    pub version: i16,
+    pub client_id: Option<StrBytes>,
     /// The cluster metadata when the request began. Using no newer one keeps a response consistent.
-    pub(crate) metadata: WorkerRef<PublishedImage>,
+    pub metadata: WorkerRef<PublishedImage>,
     /// `None` if the client has no quota.
     pub(crate) throttle: Option<Arc<ClientThrottle>>,
 }
 
 /// The context of a request to a broker.
 #[derive(Clone)]
-pub(crate) struct RequestContext {
-    pub(crate) broker: WorkerRef<Arc<BrokerServices>>,
-    pub(crate) common: NodeContext,
+pub struct RequestContext {
+    pub broker: WorkerRef<Arc<BrokerServices>>,
+    pub common: NodeContext,
 }
 
 impl Deref for RequestContext {
@@ -166,7 +166,7 @@ impl NodeContext {
             && protocol.is_some_and(SecurityProtocol::uses_sasl)
     }
 
-    pub(crate) fn image(&self) -> &MetadataImage {
+    pub fn image(&self) -> &MetadataImage {
         &self.metadata.image
     }
 

@@ -7,24 +7,24 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
 
 use super::context::{NodeContext, NodeServices, wait_until_applied};
-use crate::client::ControllerRoute;
-use crate::controller::Controller;
-use crate::controller::requests::Audited;
-use crate::machine::handle::{Handle, SendError};
-use crate::machine::request::Request;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::quorum::PublishedImage;
-use crate::security::acl::Operation;
-use crate::security::audit::Requester;
+use barnabas_client::ControllerRoute;
+use barnabas_controller::Controller;
+use barnabas_controller::requests::Audited;
+use barnabas_machine::handle::{Handle, SendError};
+use barnabas_machine::request::Request;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_quorum::PublishedImage;
+use barnabas_security::acl::Operation;
+use barnabas_security::audit::Requester;
 
 /// The services of a controller, whether it is active or not.
-pub(crate) struct ControllerServices {
-    pub(crate) node: Arc<NodeServices>,
-    pub(crate) active: ActiveController,
+pub struct ControllerServices {
+    pub node: Arc<NodeServices>,
+    pub active: ActiveController,
     /// The metadata that the options and the broker of this node have applied.
-    pub(crate) applied: watch::Receiver<PublishedImage>,
+    pub applied: watch::Receiver<PublishedImage>,
     /// The way to the next leader, for a request that ends the leadership of this node.
-    pub(crate) route: ControllerRoute,
+    pub route: ControllerRoute,
 }
 
 /// How a request has reached the controller.
@@ -39,7 +39,7 @@ pub(crate) enum RequestOrigin {
 }
 
 /// The context of a request to a controller.
-pub(crate) struct ControllerContext {
+pub struct ControllerContext {
     pub(crate) controller: Arc<ControllerServices>,
     pub(crate) origin: RequestOrigin,
     pub(crate) common: NodeContext,
@@ -118,18 +118,18 @@ pub(crate) fn check_timeout(timeout_ms: i32) -> Result<(), Refusal> {
 
 /// The state machine of this node's controller, which exists only while the node leads the quorum.
 #[derive(Clone)]
-pub(crate) struct ActiveController {
+pub struct ActiveController {
     active: watch::Receiver<Option<Handle<Controller>>>,
 }
 
 impl ActiveController {
     /// Creates a client that always uses the latest controller in a channel.
-    pub(crate) fn new(handle: watch::Receiver<Option<Handle<Controller>>>) -> Self {
+    pub fn new(handle: watch::Receiver<Option<Handle<Controller>>>) -> Self {
         Self { active: handle }
     }
 
     /// Sends a request, and waits until its result is committed.
-    pub(crate) async fn send<T, A>(&self, request: A) -> Result<T, Refusal>
+    pub async fn send<T, A>(&self, request: A) -> Result<T, Refusal>
     where
         A: Request<Controller, Response = Result<T, Refusal>>,
     {
@@ -156,7 +156,7 @@ impl ActiveController {
             .unwrap_or(Err(Refusal::from_code(ErrorCode::UnknownServerError)))
     }
 
-    pub(crate) async fn wait_until_available(&mut self) {
+    pub async fn wait_until_available(&mut self) {
         // The node owns the sender of this channel, so an error means that the node is stopping.
         let _ = self.active.wait_for(Option::is_some).await;
     }

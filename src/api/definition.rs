@@ -14,25 +14,25 @@ use kafka_protocol::protocol::Request;
 use super::context::RequestContext;
 use super::controller::ControllerContext;
 use super::serve::{ReceivedRequest, Refuse, Reply, ReplyFuture};
-use crate::protocol::chunk::Chunks;
-use crate::protocol::error::Refusal;
-use crate::protocol::header::RequestPrefix;
-use crate::protocol::voter::VoterMessageRequest;
-use crate::security::session::ListenerKind;
+use barnabas_protocol::chunk::Chunks;
+use barnabas_protocol::error::Refusal;
+use barnabas_protocol::header::RequestPrefix;
+use barnabas_protocol::voter::VoterMessageRequest;
+use barnabas_security::session::ListenerKind;
 
 /// One Kafka API: its versions, where it is served, and its handler.
-pub(crate) struct Api {
-    pub(crate) key: i16,
-    pub(crate) request_type: &'static str,
-    pub(crate) min: i16,
-    pub(crate) max: i16,
+pub struct Api {
+    pub key: i16,
+    pub request_type: &'static str,
+    pub min: i16,
+    pub max: i16,
     /// The lowest version that ApiVersions reports; it may be lower than `min`.
-    pub(crate) advertised_min: i16,
-    pub(crate) pipelining: Pipelining,
-    pub(crate) is_flexible: fn(i16) -> bool,
-    pub(crate) handlers: Handlers,
+    pub advertised_min: i16,
+    pub pipelining: Pipelining,
+    pub is_flexible: fn(i16) -> bool,
+    pub handlers: Handlers,
     /// Decodes the body of a request, and encodes its refusal.
-    pub(crate) refuse: fn(RequestPrefix, &Bytes, &Refusal) -> Option<Chunks>,
+    pub refuse: fn(RequestPrefix, &Bytes, &Refusal) -> Option<Chunks>,
 }
 
 impl Api {
@@ -69,7 +69,7 @@ impl Api {
         }
     }
 
-    pub(crate) fn name(&self) -> &'static str {
+    pub fn name(&self) -> &'static str {
         let name = self.request_type;
         name.strip_suffix("Request").unwrap_or(name)
     }
@@ -81,31 +81,32 @@ pub(crate) const API_VERSIONS_KEY: i16 = 18;
 const SHARE_STATE_KEYS: RangeInclusive<i16> = 83..=87;
 
 /// Finds an API in a table that is sorted by key.
-pub(crate) fn find_api(apis: &[Api], key: i16) -> Option<&Api> {
+pub fn find_api(apis: &[Api], key: i16) -> Option<&Api> {
     let index = apis.binary_search_by_key(&key, |api| api.key).ok()?;
     Some(&apis[index])
 }
 
-pub(crate) type Handler<C> = fn(C, ReceivedRequest) -> ReplyFuture;
+pub type Handler<C> = fn(C, ReceivedRequest) -> ReplyFuture;
 
 /// The execution of a decoded request.
-pub(crate) type Handling<R> = BoxFuture<'static, Result<Reply<<R as Refuse>::Response>, Refusal>>;
+pub type Handling<R> = BoxFuture<'static, Result<Reply<<R as Refuse>::Response>, Refusal>>;
 
 /// The two ways into the handler of an API on a broker.
-pub(crate) struct BrokerHandler<R: Refuse> {
+pub struct BrokerHandler<R: Refuse> {
     /// Decodes a request, executes it and encodes the response.
-    pub(crate) serve: Handler<RequestContext>,
+    pub serve: Handler<RequestContext>,
     /// Executes a request that an [`Interceptor`] has decoded.
-    pub(crate) execute: fn(RequestContext, Arc<R>) -> Handling<R>,
+    pub execute: fn(RequestContext, Arc<R>) -> Handling<R>,
 }
 
 /// Makes a [`BrokerHandler`] of an async function. That function and the codecs of its messages
 /// are compiled where this macro is called, and so with the optimization of that crate.
+#[macro_export]
 macro_rules! broker_handler {
     ($request:ty, $handler:path) => {{
-        use $crate::api::context::RequestContext;
-        use $crate::api::definition::{BrokerHandler, Handling};
-        use $crate::api::serve::{ReceivedRequest, ReplyFuture, handle_request};
+        use $crate::context::RequestContext;
+        use $crate::definition::{BrokerHandler, Handling};
+        use $crate::serve::{ReceivedRequest, ReplyFuture, handle_request};
 
         // Another crate would compile an inlined function again.
         #[inline(never)]
@@ -125,10 +126,10 @@ macro_rules! broker_handler {
     }};
 }
 
-pub(crate) use broker_handler;
+pub use broker_handler;
 
 /// Gets the requests of clients in place of their handlers, on a broker of `barnabas dev`.
-pub(crate) trait Interceptor: Send + Sync {
+pub trait Interceptor: Send + Sync {
     /// Executes a request, or passes it on to `handler`.
     fn intercept(
         &self,
@@ -139,16 +140,16 @@ pub(crate) trait Interceptor: Send + Sync {
 }
 
 /// The handlers of an API on the listeners of a broker and of a controller.
-pub(crate) struct Handlers {
-    pub(crate) broker: Option<Handler<RequestContext>>,
-    pub(crate) controller: Option<Handler<ControllerContext>>,
+pub struct Handlers {
+    pub broker: Option<Handler<RequestContext>>,
+    pub controller: Option<Handler<ControllerContext>>,
     /// Whether the controller executes the request when it arrives in an Envelope.
-    pub(crate) is_forwarded: bool,
+    pub is_forwarded: bool,
 }
 
 /// Whether later requests of a connection are executed while the response to this one is pending.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Pipelining {
+pub enum Pipelining {
     Never,
     /// Only if the request is small, since a pending request keeps its partitions in memory.
     IfSmall,

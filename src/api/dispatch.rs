@@ -17,16 +17,16 @@ use super::text::to_str_bytes;
 use super::throttle::ClientThrottle;
 use super::versions;
 use super::workers::{BrokerHandles, WorkerServices};
-use crate::base::logging::debug;
-use crate::net::{CloseConnection, EncodedReply, Received, Replies};
-use crate::os::per_worker::WorkerRef;
-use crate::protocol::header::{self, RequestPrefix};
-use crate::protocol::response::EncodeResponse;
-use crate::protocol::simple_fetch::{FETCH_KEY, SimpleFetch};
-use crate::protocol::simple_produce::{PRODUCE_KEY, ProduceTarget};
-use crate::quorum::PublishedImage;
-use crate::security::acl::{Operation, Resource};
-use crate::security::session::Session;
+use barnabas_base::logging::debug;
+use barnabas_net::{CloseConnection, EncodedReply, Received, Replies};
+use barnabas_os::per_worker::WorkerRef;
+use barnabas_protocol::header::{self, RequestPrefix};
+use barnabas_protocol::response::EncodeResponse;
+use barnabas_protocol::simple_fetch::{FETCH_KEY, SimpleFetch};
+use barnabas_protocol::simple_produce::{PRODUCE_KEY, ProduceTarget};
+use barnabas_quorum::PublishedImage;
+use barnabas_security::acl::{Operation, Resource};
+use barnabas_security::session::Session;
 
 const LOGGER: &str = REQUEST_LOG_TARGET;
 

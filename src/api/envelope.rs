@@ -12,17 +12,17 @@ use super::controller::{ControllerContext, RequestOrigin};
 use super::definition::{Api, find_api};
 use super::dispatch::call_controller;
 use super::serve::response_bytes;
-use crate::base::logging::warn;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::header::RequestPrefix;
-use crate::protocol::{request, tags};
-use crate::security::principal::Principal;
-use crate::security::session::Session;
+use barnabas_base::logging::warn;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::header::RequestPrefix;
+use barnabas_protocol::{request, tags};
+use barnabas_security::principal::Principal;
+use barnabas_security::session::Session;
 
 const LOGGER: &str = "barnabas::api::envelope";
 
 /// Executes the request in an Envelope with its handler in `apis`.
-pub(crate) async fn open(
+pub async fn open(
     apis: &[Api],
     ctx: &ControllerContext,
     envelope: &EnvelopeRequest,

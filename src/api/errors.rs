@@ -1,9 +1,9 @@
 //! Kafka's error codes for the faults of logs and partitions. The coordinators choose their own.
 //! `log::refusal` has the answers for batches that a log rejects.
 
-use crate::log::fault::Fault;
-use crate::protocol::error::ErrorCode;
-use crate::replica::fault::{DirMoveFault, PartitionFault};
+use barnabas_log::fault::Fault;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_replica::fault::{DirMoveFault, PartitionFault};
 
 /// The error code for a failed operation on a partition.
 pub(crate) fn partition_error(fault: PartitionFault) -> ErrorCode {
@@ -54,8 +54,8 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::protocol::records::batch::BadBatch;
-    use crate::protocol::records::record::BadRecord;
+    use barnabas_protocol::records::batch::BadBatch;
+    use barnabas_protocol::records::record::BadRecord;
 
     #[test]
     fn every_fault_of_a_partition_has_the_code_of_kafka() {

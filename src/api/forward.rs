@@ -15,14 +15,14 @@ use kafka_protocol::protocol::{Encodable, Request};
 use super::context::{NodeContext, RequestContext, wait_until_applied};
 use super::serve::Reply;
 use super::text::to_str_bytes;
-use crate::base::logging::warn;
-use crate::client::ControllerChannel;
-use crate::client::encoding::{decode_response, encode_request};
-use crate::os::clock;
-use crate::os::node_denial::NodeDenialLog;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::tags;
-use crate::security::principal::Principal;
+use barnabas_base::logging::warn;
+use barnabas_client::ControllerChannel;
+use barnabas_client::encoding::{decode_response, encode_request};
+use barnabas_os::clock;
+use barnabas_os::node_denial::NodeDenialLog;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::tags;
+use barnabas_security::principal::Principal;
 
 const LOGGER: &str = "barnabas::api::forward";
 
@@ -33,7 +33,7 @@ const FORWARDING_TIMEOUT: Duration = Duration::from_secs(60);
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The handler of requests to which a broker adds nothing.
-pub(crate) async fn forward<R: Request>(
+pub async fn forward<R: Request>(
     ctx: RequestContext,
     request: Arc<R>,
 ) -> Result<Reply<R::Response>, Refusal> {
@@ -41,7 +41,7 @@ pub(crate) async fn forward<R: Request>(
 }
 
 /// A request with a time limit of its own.
-pub(crate) trait TimedRequest: Request {
+pub trait TimedRequest: Request {
     fn timeout_ms(&self) -> i32;
 }
 
@@ -63,7 +63,7 @@ timed_requests!(
 
 /// The same for changes of topics. Kafka ignores their time limit while it has no controller, and
 /// executes them long after the client has reported a timeout.
-pub(crate) async fn forward_timed<R: TimedRequest>(
+pub async fn forward_timed<R: TimedRequest>(
     ctx: RequestContext,
     request: Arc<R>,
 ) -> Result<Reply<R::Response>, Refusal> {

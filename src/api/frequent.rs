@@ -11,17 +11,17 @@ use kafka_protocol::messages::{
 
 use super::definition::{BrokerHandler, broker_handler};
 use super::{cluster, data, groups, transactions};
-use crate::coordinator::share_state::WriteState;
-use crate::protocol::newer::list_offsets::ListOffsetsRequest;
-use crate::protocol::newer::offsets::{OffsetCommitRequest, TxnOffsetCommitRequest};
-use crate::protocol::newer::share_acknowledge::ShareAcknowledgeRequest;
-use crate::protocol::newer::share_fetch::ShareFetchRequest;
-use crate::protocol::newer::share_state::WriteShareGroupStateRequest;
-use crate::protocol::newer::txn_markers::WriteTxnMarkersRequest;
+use barnabas_coordinator::share_state::WriteState;
+use barnabas_protocol::newer::list_offsets::ListOffsetsRequest;
+use barnabas_protocol::newer::offsets::{OffsetCommitRequest, TxnOffsetCommitRequest};
+use barnabas_protocol::newer::share_acknowledge::ShareAcknowledgeRequest;
+use barnabas_protocol::newer::share_fetch::ShareFetchRequest;
+use barnabas_protocol::newer::share_state::WriteShareGroupStateRequest;
+use barnabas_protocol::newer::txn_markers::WriteTxnMarkersRequest;
 
 macro_rules! compiled {
     ($($name:ident: $request:ty => $handler:path;)+) => {$(
-        pub(crate) const $name: BrokerHandler<$request> = broker_handler!($request, $handler);
+        pub const $name: BrokerHandler<$request> = broker_handler!($request, $handler);
     )+};
 }
 

@@ -8,13 +8,13 @@ use std::sync::Arc;
 use kafka_protocol::protocol::Request;
 
 use super::context::{NodeContext, NodeServices};
-use crate::client::{ControllerChannel, ControllerRoute};
-use crate::os::per_worker::WorkerRef;
-use crate::protocol::error::Refusal;
-use crate::security::principal::Principal;
-use crate::security::session::{ListenerKind, Session};
+use barnabas_client::{ControllerChannel, ControllerRoute};
+use barnabas_os::per_worker::WorkerRef;
+use barnabas_protocol::error::Refusal;
+use barnabas_security::principal::Principal;
+use barnabas_security::session::{ListenerKind, Session};
 
-pub(crate) struct LocalClient {
+pub struct LocalClient {
     node: Arc<NodeServices>,
     channel: ControllerChannel,
     session: Arc<Session>,
@@ -22,7 +22,7 @@ pub(crate) struct LocalClient {
 }
 
 impl LocalClient {
-    pub(crate) fn new(
+    pub fn new(
         node: Arc<NodeServices>,
         route: &ControllerRoute,
         principal: Principal,
@@ -39,7 +39,7 @@ impl LocalClient {
     }
 
     /// Returns the response once this broker has applied the changes of the request.
-    pub(crate) async fn call<R: Request>(
+    pub async fn call<R: Request>(
         &self,
         request: &R,
         version: i16,

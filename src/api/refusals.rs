@@ -16,7 +16,7 @@ use kafka_protocol::protocol::Request;
 
 use super::serve::Refuse;
 use super::text::{error_message, specific_error_message};
-use crate::protocol::error::Refusal;
+use barnabas_protocol::error::Refusal;
 
 macro_rules! refusals {
     ($($request:ident $(with $message:ident)?;)+) => { $(

@@ -3,29 +3,29 @@
 // The imports by name replace the responses of which the crate lacks a version.
 use kafka_protocol::messages::*;
 
-use crate::protocol::fetch::FetchResponseFrame;
-use crate::protocol::newer::add_voter::AddRaftVoterResponse;
-use crate::protocol::newer::api_versions::ApiVersionsResponse;
-use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatResponse;
-use crate::protocol::newer::delete_groups::DeleteGroupsResponse;
-use crate::protocol::newer::list_offsets::ListOffsetsResponse;
-use crate::protocol::newer::log_dirs::DescribeLogDirsResponse;
-use crate::protocol::newer::offsets::TxnOffsetCommitResponse;
-use crate::protocol::newer::share_acknowledge::ShareAcknowledgeResponse;
-use crate::protocol::newer::share_offsets::DescribeShareGroupOffsetsResponse;
-use crate::protocol::newer::streams_describe::{
+use barnabas_protocol::fetch::FetchResponseFrame;
+use barnabas_protocol::newer::add_voter::AddRaftVoterResponse;
+use barnabas_protocol::newer::api_versions::ApiVersionsResponse;
+use barnabas_protocol::newer::broker_heartbeat::BrokerHeartbeatResponse;
+use barnabas_protocol::newer::delete_groups::DeleteGroupsResponse;
+use barnabas_protocol::newer::list_offsets::ListOffsetsResponse;
+use barnabas_protocol::newer::log_dirs::DescribeLogDirsResponse;
+use barnabas_protocol::newer::offsets::TxnOffsetCommitResponse;
+use barnabas_protocol::newer::share_acknowledge::ShareAcknowledgeResponse;
+use barnabas_protocol::newer::share_offsets::DescribeShareGroupOffsetsResponse;
+use barnabas_protocol::newer::streams_describe::{
     StreamsGroupDescribeResponse, StreamsGroupTopologyDescriptionUpdateResponse,
 };
-use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatResponse;
-use crate::protocol::newer::txn_markers::WriteTxnMarkersResponse;
-use crate::protocol::newer::unregister_controller::UnregisterControllerResponse;
-use crate::protocol::produce::ProduceResponseFrame;
-use crate::protocol::share_fetch_frame::ShareFetchFrame;
-use crate::protocol::simple_fetch::SimpleFetchResponse;
-use crate::protocol::voter::VoterMessageResponse;
+use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatResponse;
+use barnabas_protocol::newer::txn_markers::WriteTxnMarkersResponse;
+use barnabas_protocol::newer::unregister_controller::UnregisterControllerResponse;
+use barnabas_protocol::produce::ProduceResponseFrame;
+use barnabas_protocol::share_fetch_frame::ShareFetchFrame;
+use barnabas_protocol::simple_fetch::SimpleFetchResponse;
+use barnabas_protocol::voter::VoterMessageResponse;
 
 /// A response with error codes.
-pub(crate) trait ResponseErrors {
+pub trait ResponseErrors {
     /// Calls `visit` with each code other than NONE: of the response, its topics and its partitions.
     fn visit_errors(&self, visit: &mut dyn FnMut(i16));
 }

@@ -16,22 +16,22 @@ use super::response_errors::ResponseErrors;
 use super::stats::RequestMeter;
 use super::summary::RequestSummary;
 use super::throttle::{ClientThrottle, ThrottledResponse};
-use crate::base::logging::error;
-use crate::net::{CloseConnection, EncodedReply};
-use crate::os::clock;
-use crate::protocol::chunk::{Chunk, Chunks};
-use crate::protocol::error::Refusal;
-use crate::protocol::frame::SIZE_LEN;
-use crate::protocol::request;
-use crate::protocol::response::EncodeResponse;
+use barnabas_base::logging::error;
+use barnabas_net::{CloseConnection, EncodedReply};
+use barnabas_os::clock;
+use barnabas_protocol::chunk::{Chunk, Chunks};
+use barnabas_protocol::error::Refusal;
+use barnabas_protocol::frame::SIZE_LEN;
+use barnabas_protocol::request;
+use barnabas_protocol::response::EncodeResponse;
 
 const LOGGER: &str = "barnabas::api::serve";
 
 /// The execution of a request.
-pub(crate) type ReplyFuture = BoxFuture<'static, Result<EncodedReply, CloseConnection>>;
+pub type ReplyFuture = BoxFuture<'static, Result<EncodedReply, CloseConnection>>;
 
 /// The result of a request handler.
-pub(crate) enum Reply<T> {
+pub enum Reply<T> {
     Now(T),
     Pending(BoxFuture<'static, T>),
     /// The response is pending, and the connection's next request is executed only after it.
@@ -48,7 +48,7 @@ impl<T> From<T> for Reply<T> {
 }
 
 /// A request for which an error response can be created.
-pub(crate) trait Refuse {
+pub trait Refuse {
     type Response;
 
     /// Creates the response to a request that failed as a whole.
@@ -66,14 +66,14 @@ pub(crate) trait Refuse {
 }
 
 /// A request whose header was decoded; the body is not decoded yet.
-pub(crate) struct ReceivedRequest {
-    pub(crate) facts: RequestFacts,
-    pub(crate) body: Bytes,
+pub struct ReceivedRequest {
+    pub facts: RequestFacts,
+    pub body: Bytes,
 }
 
 #[derive(Clone, Copy)]
-pub(crate) struct RequestFacts {
-    pub(crate) api_key: i16,
+pub struct RequestFacts {
+    pub api_key: i16,
     /// The bytes of header and body.
     pub(crate) size: usize,
     pub(crate) correlation_id: i32,
@@ -87,7 +87,7 @@ pub(crate) struct RequestFacts {
 
 /// Decodes a request, calls its handler and encodes the response. The handler takes the context of
 /// its role, or the part that both roles have.
-pub(crate) async fn handle_request<C, D, R, T, H, F>(
+pub async fn handle_request<C, D, R, T, H, F>(
     context: C,
     call: ReceivedRequest,
     handler: H,
@@ -130,7 +130,7 @@ fn refuse<R: Refuse>(request: &R, version: i16, refusal: &Refusal) -> Reply<R::R
 }
 
 /// A request from its header to its end.
-pub(crate) struct Execution {
+pub struct Execution {
     allows_pipelining: bool,
     version: i16,
     correlation_id: i32,
@@ -141,7 +141,7 @@ pub(crate) struct Execution {
 }
 
 impl Execution {
-    pub(crate) fn begin(context: &NodeContext, call: RequestFacts) -> Self {
+    pub fn begin(context: &NodeContext, call: RequestFacts) -> Self {
         let client_id = context.client_id.as_deref();
         Self {
             meter: match &context.node.request_stats {
@@ -170,10 +170,7 @@ impl Execution {
     }
 
     /// Encodes the result of the handler, now or once it is ready.
-    pub(crate) fn finish<R: ?Sized, T>(
-        mut self,
-        reply: Reply<T>,
-    ) -> Result<EncodedReply, CloseConnection>
+    pub fn finish<R: ?Sized, T>(mut self, reply: Reply<T>) -> Result<EncodedReply, CloseConnection>
     where
         T: EncodeResponse + ThrottledResponse + ResponseErrors,
     {
@@ -209,7 +206,7 @@ impl Execution {
     }
 
     /// Executes `work` as a part of the request.
-    pub(crate) async fn run<O>(&mut self, mut work: BoxFuture<'_, O>) -> O {
+    pub async fn run<O>(&mut self, mut work: BoxFuture<'_, O>) -> O {
         poll_fn(|cx| self.poll(work.as_mut(), cx)).await
     }
 

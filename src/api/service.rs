@@ -13,17 +13,17 @@ use super::dispatch::{
 };
 use super::serve::{self, ReplyFuture};
 use super::workers::BrokerHandles;
-use crate::client::LocalController;
-use crate::net::{Received, Replies, Service};
-use crate::protocol::chunk::Chunks;
-use crate::protocol::error::Refusal;
-use crate::protocol::header::{self, RequestPrefix};
-use crate::security::principal::Principal;
-use crate::security::quota::limits::AddressLimits;
-use crate::security::session::{ListenerKind, Session};
+use barnabas_client::LocalController;
+use barnabas_net::{Received, Replies, Service};
+use barnabas_protocol::chunk::Chunks;
+use barnabas_protocol::error::Refusal;
+use barnabas_protocol::header::{self, RequestPrefix};
+use barnabas_security::principal::Principal;
+use barnabas_security::quota::limits::AddressLimits;
+use barnabas_security::session::{ListenerKind, Session};
 
 /// Passes each request to the handler of its API in one role of the node.
-pub(crate) struct ApiDispatcher {
+pub struct ApiDispatcher {
     apis: &'static [Api],
     role: Role,
 }
@@ -36,7 +36,7 @@ enum Role {
 }
 
 impl ApiDispatcher {
-    pub(crate) fn for_broker(
+    pub fn for_broker(
         apis: &'static [Api],
         broker: &Arc<BrokerServices>,
         interceptor: Option<Box<dyn Interceptor>>,
@@ -49,10 +49,7 @@ impl ApiDispatcher {
         Self { apis, role }
     }
 
-    pub(crate) fn for_controller(
-        apis: &'static [Api],
-        controller: Arc<ControllerServices>,
-    ) -> Self {
+    pub fn for_controller(apis: &'static [Api], controller: Arc<ControllerServices>) -> Self {
         let role = Role::Controller(controller);
         Self { apis, role }
     }
@@ -116,18 +113,14 @@ impl Service for ApiDispatcher {
 }
 
 /// Passes the requests of this node to the handlers of its own controller.
-pub(crate) struct LocalDispatcher {
+pub struct LocalDispatcher {
     apis: &'static [Api],
     controller: Arc<ControllerServices>,
     session: Arc<Session>,
 }
 
 impl LocalDispatcher {
-    pub(crate) fn new(
-        apis: &'static [Api],
-        controller: Arc<ControllerServices>,
-        listener: &str,
-    ) -> Self {
+    pub fn new(apis: &'static [Api], controller: Arc<ControllerServices>, listener: &str) -> Self {
         let kind = ListenerKind::Controller;
         let session = Arc::new(Session::without_connection(
             listener,

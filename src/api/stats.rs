@@ -10,17 +10,17 @@ use std::sync::atomic::Ordering;
 use parking_lot::Mutex;
 
 use super::summary::RequestSummary;
-use crate::base::histogram::Histogram;
-use crate::os::clock;
-use crate::os::per_worker::{PerWorker, WorkerRef};
-use crate::protocol::error::ErrorCode;
-use crate::security::client_traffic::{ClientTraffic, ConnectedClients};
-use crate::security::session::{ListenerKind, Session};
+use barnabas_base::histogram::Histogram;
+use barnabas_os::clock;
+use barnabas_os::per_worker::{PerWorker, WorkerRef};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_security::client_traffic::{ClientTraffic, ConnectedClients};
+use barnabas_security::session::{ListenerKind, Session};
 
 /// The counts of all requests that have arrived on the listeners of a node.
-pub(crate) struct RequestStats {
+pub struct RequestStats {
     shards: PerWorker<Shard>,
-    pub(crate) clients: Arc<ConnectedClients>,
+    pub clients: Arc<ConnectedClients>,
 }
 
 type Shard = WorkerRef<Mutex<Vec<(RequestKind, RequestCounts)>>>;
@@ -35,24 +35,24 @@ struct RequestKind {
 
 /// The counts of one kind of request.
 #[derive(Clone, Default)]
-pub(crate) struct RequestCounts {
+pub struct RequestCounts {
     /// The times of the requests that never had to wait.
     immediate: Histogram,
     /// The times of the others: until their first wait, from then on, and in all.
     before_wait: Histogram,
     after_wait: Histogram,
     waited: Histogram,
-    pub(crate) bytes_in: u64,
-    pub(crate) bytes_out: u64,
+    pub bytes_in: u64,
+    pub bytes_out: u64,
     /// The number of responses with any error, and of requests that closed their connection.
-    pub(crate) failed: u64,
-    pub(crate) errors: ErrorCounts,
-    pub(crate) throttled: u64,
-    pub(crate) throttle_ms: u64,
+    pub failed: u64,
+    pub errors: ErrorCounts,
+    pub throttled: u64,
+    pub throttle_ms: u64,
 }
 
 /// How often each error has occurred, by its name.
-pub(crate) type ErrorCounts = BTreeMap<&'static str, u64>;
+pub type ErrorCounts = BTreeMap<&'static str, u64>;
 
 /// Measures one request.
 pub(crate) struct RequestMeter {
@@ -69,7 +69,7 @@ pub(crate) struct RequestMeter {
 }
 
 impl RequestStats {
-    pub(crate) fn new() -> Arc<Self> {
+    pub fn new() -> Arc<Self> {
         Arc::new(Self {
             shards: PerWorker::default(),
             clients: Arc::default(),
@@ -101,7 +101,7 @@ impl RequestStats {
     }
 
     /// The counts of all threads, by the names of Kafka's request metrics.
-    pub(crate) fn counts(&self) -> BTreeMap<&'static str, RequestCounts> {
+    pub fn counts(&self) -> BTreeMap<&'static str, RequestCounts> {
         let mut all = BTreeMap::<_, RequestCounts>::new();
         for shard in self.shards.all() {
             for (kind, counts) in shard.lock().iter() {
@@ -197,12 +197,12 @@ fn counts_of(
 }
 
 impl RequestCounts {
-    pub(crate) fn requests(&self) -> u64 {
+    pub fn requests(&self) -> u64 {
         self.immediate.count() + self.waited.count()
     }
 
     /// The times of all requests in each phase, and in both.
-    pub(crate) fn phases(&self) -> [(&'static str, Histogram); 3] {
+    pub fn phases(&self) -> [(&'static str, Histogram); 3] {
         let (mut local, mut total) = (self.immediate.clone(), self.immediate.clone());
         local.merge(&self.before_wait);
         total.merge(&self.waited);

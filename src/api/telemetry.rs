@@ -14,16 +14,16 @@ use super::context::RequestContext;
 use super::serve::Reply;
 use super::state::client_metrics::Origin;
 use super::text::to_str_bytes;
-use crate::base::Uuid;
-use crate::os::random;
-use crate::protocol::error::Refusal;
-use crate::protocol::records::compress::Codec;
+use barnabas_base::Uuid;
+use barnabas_os::random;
+use barnabas_protocol::error::Refusal;
+use barnabas_protocol::records::compress::Codec;
 
 /// The codecs of pushes, in Kafka's order of preference.
 const CODECS: [Codec; 4] = [Codec::Zstd, Codec::Lz4, Codec::Gzip, Codec::Snappy];
 
 /// Returns which metrics a client must push, and how often. A new client gets its instance id.
-pub(crate) async fn get_subscriptions(
+pub async fn get_subscriptions(
     ctx: RequestContext,
     request: Arc<GetTelemetrySubscriptionsRequest>,
 ) -> Result<Reply<GetTelemetrySubscriptionsResponse>, Refusal> {
@@ -55,7 +55,7 @@ pub(crate) async fn get_subscriptions(
 }
 
 /// Stores the metrics of a client for the next scrapes.
-pub(crate) async fn push(
+pub async fn push(
     ctx: RequestContext,
     request: Arc<PushTelemetryRequest>,
 ) -> Result<Reply<PushTelemetryResponse>, Refusal> {

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::protocol::StrBytes;
 
-use crate::config::{ConfigError, ErrorKind};
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_config::{ConfigError, ErrorKind};
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// Copies a string out of a request, so that the request's buffer can be freed.
 pub(crate) fn to_arc_str(text: &StrBytes) -> Arc<str> {
@@ -20,12 +20,12 @@ pub(crate) fn to_str_bytes(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-pub(crate) fn topic_name(name: &str) -> TopicName {
+pub fn topic_name(name: &str) -> TopicName {
     TopicName(to_str_bytes(name))
 }
 
 /// The error message of a refusal; without one, Kafka's default message for the error code.
-pub(crate) fn error_message(refusal: &Refusal) -> Option<StrBytes> {
+pub fn error_message(refusal: &Refusal) -> Option<StrBytes> {
     Some(to_str_bytes(refusal.message_or_default()))
 }
 
@@ -39,7 +39,7 @@ pub(crate) fn invalid_request(message: impl Into<Cow<'static, str>>) -> Refusal 
 }
 
 /// Converts a rejected option into the refusal that Kafka sends for it.
-pub(crate) fn config_refusal(error: ConfigError) -> Refusal {
+pub fn config_refusal(error: ConfigError) -> Refusal {
     match error.kind {
         ErrorKind::InvalidConfig => Refusal::new(ErrorCode::InvalidConfig, error.message),
         ErrorKind::InvalidRequest => Refusal::new(ErrorCode::InvalidRequest, error.message),

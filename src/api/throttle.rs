@@ -32,36 +32,36 @@ use kafka_protocol::protocol::Request;
 use parking_lot::Mutex;
 
 use super::summary::RequestSummary;
-use crate::base::logging::debug;
-use crate::os::clock;
-use crate::protocol::fetch::FetchResponseFrame;
-use crate::protocol::newer::add_voter::AddRaftVoterResponse;
-use crate::protocol::newer::api_versions::ApiVersionsResponse;
-use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatResponse;
-use crate::protocol::newer::delete_groups::DeleteGroupsResponse;
-use crate::protocol::newer::list_offsets::ListOffsetsResponse;
-use crate::protocol::newer::log_dirs::DescribeLogDirsResponse;
-use crate::protocol::newer::offsets::TxnOffsetCommitResponse;
-use crate::protocol::newer::share_acknowledge::ShareAcknowledgeResponse;
-use crate::protocol::newer::share_offsets::DescribeShareGroupOffsetsResponse;
-use crate::protocol::newer::streams_describe::{
+use barnabas_base::logging::debug;
+use barnabas_os::clock;
+use barnabas_protocol::fetch::FetchResponseFrame;
+use barnabas_protocol::newer::add_voter::AddRaftVoterResponse;
+use barnabas_protocol::newer::api_versions::ApiVersionsResponse;
+use barnabas_protocol::newer::broker_heartbeat::BrokerHeartbeatResponse;
+use barnabas_protocol::newer::delete_groups::DeleteGroupsResponse;
+use barnabas_protocol::newer::list_offsets::ListOffsetsResponse;
+use barnabas_protocol::newer::log_dirs::DescribeLogDirsResponse;
+use barnabas_protocol::newer::offsets::TxnOffsetCommitResponse;
+use barnabas_protocol::newer::share_acknowledge::ShareAcknowledgeResponse;
+use barnabas_protocol::newer::share_offsets::DescribeShareGroupOffsetsResponse;
+use barnabas_protocol::newer::streams_describe::{
     StreamsGroupDescribeResponse, StreamsGroupTopologyDescriptionUpdateResponse,
 };
-use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatResponse;
-use crate::protocol::newer::txn_markers::WriteTxnMarkersResponse;
-use crate::protocol::newer::unregister_controller::UnregisterControllerResponse;
-use crate::protocol::produce::ProduceResponseFrame;
-use crate::protocol::share_fetch_frame::ShareFetchFrame;
-use crate::protocol::simple_fetch::SimpleFetchResponse;
-use crate::protocol::voter::VoterMessageResponse;
-use crate::security::quota::clients::{ClientQuotas, THROTTLING_MAX};
-use crate::security::quota::mutations::MutationQuota;
-use crate::security::session::Session;
+use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatResponse;
+use barnabas_protocol::newer::txn_markers::WriteTxnMarkersResponse;
+use barnabas_protocol::newer::unregister_controller::UnregisterControllerResponse;
+use barnabas_protocol::produce::ProduceResponseFrame;
+use barnabas_protocol::share_fetch_frame::ShareFetchFrame;
+use barnabas_protocol::simple_fetch::SimpleFetchResponse;
+use barnabas_protocol::voter::VoterMessageResponse;
+use barnabas_security::quota::clients::{ClientQuotas, THROTTLING_MAX};
+use barnabas_security::quota::mutations::MutationQuota;
+use barnabas_security::session::Session;
 
 const LOGGER: &str = "barnabas::api::throttle";
 
 /// A response that may tell the client its throttle time.
-pub(crate) trait ThrottledResponse {
+pub trait ThrottledResponse {
     /// The field for the throttle time in milliseconds, if the response has one.
     fn throttle_time_ms(&mut self) -> Option<&mut i32>;
 }

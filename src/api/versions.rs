@@ -18,16 +18,16 @@ use super::definition::Api;
 use super::serve::Refuse;
 use super::state::client_metrics::cut_property;
 use super::text::to_str_bytes;
-use crate::base::NodeId;
-use crate::base::logging::info;
-use crate::metadata::image::features::KRAFT_VERSION;
-use crate::metadata::support::SUPPORTED_FEATURES;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use crate::protocol::process_check::ProcessCheck;
-use crate::protocol::tags;
-use crate::quorum::LeaderContact;
-use crate::security::session::{ClientSoftware, ListenerKind};
+use barnabas_base::NodeId;
+use barnabas_base::logging::info;
+use barnabas_metadata::image::features::KRAFT_VERSION;
+use barnabas_metadata::support::SUPPORTED_FEATURES;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use barnabas_protocol::process_check::ProcessCheck;
+use barnabas_protocol::tags;
+use barnabas_quorum::LeaderContact;
+use barnabas_security::session::{ClientSoftware, ListenerKind};
 
 const LOGGER: &str = "barnabas::api::versions";
 
@@ -46,7 +46,7 @@ impl Refuse for ApiVersionsRequest {
 }
 
 /// Returns the APIs and features that this broker supports.
-pub(crate) fn api_versions(
+pub fn api_versions(
     apis: &[Api],
     ctx: &NodeContext,
     request: &ApiVersionsRequest,

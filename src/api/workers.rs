@@ -6,8 +6,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::context::{BrokerServices, NodeServices};
-use crate::os::per_worker::{PerWorker, WorkerRef};
-use crate::quorum::PublishedImage;
+use barnabas_os::per_worker::{PerWorker, WorkerRef};
+use barnabas_quorum::PublishedImage;
 
 /// The services of a broker, with references for each worker.
 pub(crate) struct BrokerHandles {
@@ -98,7 +98,7 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::*;
-    use crate::os::testkit::on_worker;
+    use barnabas_os::testkit::on_worker;
 
     fn image_at(end_offset: i64) -> PublishedImage {
         let image = Arc::default();

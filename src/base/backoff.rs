@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// A series of delays. A copy made before the first failure starts the series again.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Backoff {
+pub struct Backoff {
     /// The first delay, and after a failure the latest one.
     delay: Duration,
     percent: u32,
@@ -15,12 +15,12 @@ pub(crate) struct Backoff {
 
 impl Backoff {
     /// Each delay after `first` is twice the previous one.
-    pub(crate) const fn doubling(first: Duration) -> Self {
+    pub const fn doubling(first: Duration) -> Self {
         Self::growing(first, 200, Duration::ZERO)
     }
 
     /// Each delay after `first` is `percent` of the previous one, plus `step`.
-    pub(crate) const fn growing(first: Duration, percent: u32, step: Duration) -> Self {
+    pub const fn growing(first: Duration, percent: u32, step: Duration) -> Self {
         Self {
             delay: first,
             percent,
@@ -31,7 +31,7 @@ impl Backoff {
 
     /// Counts a failure and returns the delay before the next attempt. `max` limits the growth, but
     /// not the first delay, which may be an option of its own.
-    pub(crate) fn next_delay(&mut self, max: Duration) -> Duration {
+    pub fn next_delay(&mut self, max: Duration) -> Duration {
         if self.failures > 0 {
             let grown = self.delay.saturating_mul(self.percent) / 100;
             self.delay = grown.saturating_add(self.step).min(max);
@@ -41,7 +41,7 @@ impl Backoff {
     }
 
     /// The number of delays returned so far.
-    pub(crate) fn failures(&self) -> u32 {
+    pub fn failures(&self) -> u32 {
         self.failures
     }
 }

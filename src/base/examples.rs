@@ -11,13 +11,13 @@ const LIST_BYTES_MAX: usize = 2000;
 
 /// Counts names and keeps the first ones. The text is `a, b, c, d, e and 995 more`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Examples {
+pub struct Examples {
     names: Vec<String>,
     count: usize,
 }
 
 impl Examples {
-    pub(crate) fn add(&mut self, name: impl Display) {
+    pub fn add(&mut self, name: impl Display) {
         self.count += 1;
         if self.names.len() == NAMES_MAX {
             return;
@@ -25,12 +25,12 @@ impl Examples {
         self.names.push(shortened(name));
     }
 
-    pub(crate) fn count(&self) -> usize {
+    pub fn count(&self) -> usize {
         self.count
     }
 
     /// The text, unless there are no names. As a field of a log line, `None` prints nothing.
-    pub(crate) fn text(&self) -> Option<String> {
+    pub fn text(&self) -> Option<String> {
         (self.count > 0).then(|| self.to_string())
     }
 }
@@ -54,7 +54,7 @@ impl Display for Examples {
 }
 
 /// Joins all names into lists that each fit into a field of a line.
-pub(crate) fn complete_lists(names: impl IntoIterator<Item = impl Display>) -> Vec<String> {
+pub fn complete_lists(names: impl IntoIterator<Item = impl Display>) -> Vec<String> {
     let mut lists: Vec<String> = Vec::new();
     for name in names.into_iter().map(shortened) {
         match lists

@@ -27,41 +27,41 @@ static LOWEST_BUCKETS: [(usize, u64); 64] = {
 
 /// The number of durations in each bucket, and their sum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Histogram {
+pub struct Histogram {
     counts: [u64; BOUNDS_MICROS.len() + 1],
     sum_nanos: u128,
 }
 
 impl Histogram {
-    pub(crate) fn record(&mut self, nanos: u64) {
+    pub fn record(&mut self, nanos: u64) {
         let (bucket, bound) = LOWEST_BUCKETS[(nanos | 1).ilog2() as usize];
         self.counts[bucket + usize::from(nanos > bound)] += 1;
         self.sum_nanos += u128::from(nanos);
     }
 
     /// Records `count` durations of zero.
-    pub(crate) fn record_zeros(&mut self, count: u64) {
+    pub fn record_zeros(&mut self, count: u64) {
         self.counts[0] += count;
     }
 
     /// Adds all durations of another histogram.
-    pub(crate) fn merge(&mut self, other: &Self) {
+    pub fn merge(&mut self, other: &Self) {
         for (own, other) in self.counts.iter_mut().zip(other.counts) {
             *own += other;
         }
         self.sum_nanos += other.sum_nanos;
     }
 
-    pub(crate) fn count(&self) -> u64 {
+    pub fn count(&self) -> u64 {
         self.counts.iter().sum()
     }
 
-    pub(crate) fn sum(&self) -> Duration {
+    pub fn sum(&self) -> Duration {
         Duration::from_nanos_u128(self.sum_nanos)
     }
 
     /// Each bound with the number of durations up to it.
-    pub(crate) fn cumulative_counts(&self) -> impl Iterator<Item = (Duration, u64)> {
+    pub fn cumulative_counts(&self) -> impl Iterator<Item = (Duration, u64)> {
         let buckets = BOUNDS_MICROS.into_iter().zip(self.counts);
         buckets.scan(0, |sum, (bound, count)| {
             *sum += count;

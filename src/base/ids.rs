@@ -9,19 +9,19 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 /// The id of a broker or controller; -1 in requests and records means none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct NodeId(pub(crate) i32);
+pub struct NodeId(pub i32);
 
 /// The leader epoch of a partition, which increases with every new leader; -1 if unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct LeaderEpoch(pub(crate) i32);
+pub struct LeaderEpoch(pub i32);
 
 /// The partition epoch, which increases with every change of the partition's metadata record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct PartitionEpoch(pub(crate) i32);
+pub struct PartitionEpoch(pub i32);
 
 /// The id of an idempotent or transactional producer; -1 if there is none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct ProducerId(pub(crate) i64);
+pub struct ProducerId(pub i64);
 
 /// Prints each of these types like its only field.
 macro_rules! display_as_field {
@@ -38,7 +38,7 @@ display_as_field!(NodeId, LeaderEpoch, TopicId, DirectoryId);
 
 impl NodeId {
     /// Formats ids as Kafka's tools do: `1,2,3`.
-    pub(crate) fn list(ids: &[Self]) -> String {
+    pub fn list(ids: &[Self]) -> String {
         let ids: Vec<String> = ids.iter().map(Self::to_string).collect();
         ids.join(",")
     }
@@ -46,17 +46,17 @@ impl NodeId {
 
 /// A 16-byte id, printed as 22 characters of URL-safe base64 (org.apache.kafka.common.Uuid).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
-pub(crate) struct Uuid(pub(crate) [u8; 16]);
+pub struct Uuid(pub [u8; 16]);
 
 impl Uuid {
     /// The id that means "none".
-    pub(crate) const ZERO: Self = Self([0; 16]);
+    pub const ZERO: Self = Self([0; 16]);
     /// The topic id of `__cluster_metadata` (Uuid.METADATA_TOPIC_ID).
-    pub(crate) const ONE: Self = Self([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
+    pub const ONE: Self = Self([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 
     /// Creates a version 4 id from random bytes; `None` if its text would begin with a dash, which
     /// command lines take for an option (Uuid.randomUuid).
-    pub(crate) fn from_random(mut bytes: [u8; 16]) -> Option<Self> {
+    pub fn from_random(mut bytes: [u8; 16]) -> Option<Self> {
         bytes[6] = (bytes[6] & 0x0f) | 0x40;
         bytes[8] = (bytes[8] & 0x3f) | 0x80;
         let id = Self(bytes);
@@ -79,7 +79,7 @@ impl fmt::Debug for Uuid {
 /// The error for an id that is not 22 characters of URL-safe base64.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("an id is 22 characters of URL-safe base64, this is not: {0:?}")]
-pub(crate) struct BadUuid(String);
+pub struct BadUuid(String);
 
 impl FromStr for Uuid {
     type Err = BadUuid;
@@ -108,7 +108,7 @@ impl From<Uuid> for uuid::Uuid {
 
 /// The id of a topic. A topic that is deleted and created again gets another id (KIP-516).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug, Default)]
-pub(crate) struct TopicId(pub(crate) Uuid);
+pub struct TopicId(pub Uuid);
 
 impl From<uuid::Uuid> for TopicId {
     fn from(id: uuid::Uuid) -> Self {
@@ -124,16 +124,16 @@ impl From<TopicId> for uuid::Uuid {
 
 /// The id of a log directory (KIP-858).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug)]
-pub(crate) struct DirectoryId(pub(crate) Uuid);
+pub struct DirectoryId(pub Uuid);
 
 impl DirectoryId {
     /// The id while no directory is chosen yet (DirectoryId.UNASSIGNED).
-    pub(crate) const UNASSIGNED: Self = Self(Uuid::ONE);
+    pub const UNASSIGNED: Self = Self(Uuid::ONE);
     /// The id of a replica from a release without directory ids (DirectoryId.MIGRATING).
-    pub(crate) const MIGRATING: Self = Self(Uuid::ZERO);
+    pub const MIGRATING: Self = Self(Uuid::ZERO);
 
     /// Whether the id is reserved and cannot belong to a directory (DirectoryId.reserved).
-    pub(crate) fn is_reserved(&self) -> bool {
+    pub fn is_reserved(&self) -> bool {
         let Self(Uuid([leading @ .., last])) = self;
         *leading == [0; 15] && *last < 100
     }
@@ -141,19 +141,19 @@ impl DirectoryId {
 
 impl TopicId {
     /// The id if there is no topic, or if only its name is known (Uuid.ZERO_UUID).
-    pub(crate) const ZERO: Self = Self(Uuid::ZERO);
+    pub const ZERO: Self = Self(Uuid::ZERO);
 }
 
 /// A partition by topic name and index, printed like its directory, as `topic-0`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct TopicPartition {
-    pub(crate) topic: Arc<str>,
-    pub(crate) partition: i32,
+pub struct TopicPartition {
+    pub topic: Arc<str>,
+    pub partition: i32,
 }
 
 impl TopicPartition {
     /// Creates the name of partition `partition` of `topic`.
-    pub(crate) fn new(topic: impl Into<Arc<str>>, partition: i32) -> Self {
+    pub fn new(topic: impl Into<Arc<str>>, partition: i32) -> Self {
         Self {
             topic: topic.into(),
             partition,

@@ -7,7 +7,7 @@ use std::str::Chars;
 
 /// A construct of Java that the engine lacks, or would read differently.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Untranslatable {
+pub enum Untranslatable {
     #[error("the class \\p{{{0}}} is unknown or needs the tables of Unicode: list the characters")]
     NamedClass(String),
     #[error("an intersection or a negated class within a class: list the characters")]
@@ -32,7 +32,7 @@ enum Item {
     Set(String),
 }
 
-pub(crate) fn translate(pattern: &str) -> Result<String, Untranslatable> {
+pub fn translate(pattern: &str) -> Result<String, Untranslatable> {
     let unquoted = unquote(pattern);
     let mut rest = unquoted.chars();
     let mut translated = String::new();

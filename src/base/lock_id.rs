@@ -8,17 +8,17 @@ use super::Uuid;
 /// A process puts it into the second half of its incarnation id, so the metadata log keeps it
 /// without a record that Apache Kafka could not read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LockId(pub(crate) i64);
+pub struct LockId(pub i64);
 
 impl LockId {
     /// The incarnation id of a process that holds this lock.
-    pub(crate) fn mark(self, mut random: Uuid) -> Uuid {
+    pub fn mark(self, mut random: Uuid) -> Uuid {
         random.0[8..].copy_from_slice(&self.0.to_be_bytes());
         random
     }
 
     /// Whether the process with this incarnation id held this lock.
-    pub(crate) fn was_held_by(self, incarnation_id: Uuid) -> bool {
+    pub fn was_held_by(self, incarnation_id: Uuid) -> bool {
         incarnation_id.0.ends_with(&self.0.to_be_bytes())
     }
 }

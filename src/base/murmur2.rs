@@ -4,7 +4,7 @@
 const SEED: u32 = 0x9747_b28c;
 const M: u32 = 0x5bd1_e995;
 
-pub(crate) fn murmur2(bytes: &[u8]) -> u32 {
+pub fn murmur2(bytes: &[u8]) -> u32 {
     // Java's lengths are 32-bit integers.
     #[expect(
         clippy::cast_possible_truncation,

@@ -15,17 +15,17 @@ const DELAY_MAX: Duration = Duration::from_millis(i32::MAX as u64);
 
 /// The period over which a rate is measured (`quota.window.num`, `quota.window.size.seconds`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Window {
+pub struct Window {
     /// The step by which the window moves.
-    pub(crate) sample: Duration,
+    pub sample: Duration,
     /// The length without the sample that is being filled. A burst may use the limit for this time.
-    pub(crate) span: Duration,
+    pub span: Duration,
     /// The length of all samples.
-    pub(crate) whole: Duration,
+    pub whole: Duration,
 }
 
 impl Window {
-    pub(crate) fn new(samples: i32, sample_seconds: i32) -> Self {
+    pub fn new(samples: i32, sample_seconds: i32) -> Self {
         let sample = Duration::from_secs(sample_seconds.unsigned_abs().into());
         let span = sample * (samples.unsigned_abs().max(2) - 1);
         let whole = sample * samples.unsigned_abs();
@@ -39,17 +39,17 @@ impl Window {
 
 /// What a rate is compared with.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Limit {
-    pub(crate) per_second: f64,
-    pub(crate) window: Window,
+pub struct Limit {
+    pub per_second: f64,
+    pub window: Window,
     /// The longest time that an amount still counts after it has left the window.
-    pub(crate) debt_max: Duration,
+    pub debt_max: Duration,
 }
 
 impl Limit {
     /// A limit for callers that wait at most one sample. Such delays need not repay a debt, so it
     /// ends after one sample, as in Kafka.
-    pub(crate) fn with_short_delays(per_second: f64, window: Window) -> Self {
+    pub fn with_short_delays(per_second: f64, window: Window) -> Self {
         Self {
             per_second,
             window,
@@ -58,12 +58,12 @@ impl Limit {
     }
 
     /// The amount that the limit allows in this time.
-    pub(crate) fn amount_in(&self, time: Duration) -> f64 {
+    pub fn amount_in(&self, time: Duration) -> f64 {
         self.per_second * time.as_secs_f64()
     }
 
     /// The time in which the limit allows this amount; zero for a negative amount.
-    pub(crate) fn time_for(&self, amount: f64) -> Duration {
+    pub fn time_for(&self, amount: f64) -> Duration {
         if amount <= 0.0 {
             return Duration::ZERO;
         }
@@ -74,7 +74,7 @@ impl Limit {
 
 /// The recent amounts of one client, address or listener.
 #[derive(Debug, Default)]
-pub(crate) struct Rate {
+pub struct Rate {
     limit: Limit,
     /// The start and the amount of each sample in the window.
     samples: VecDeque<(Instant, f64)>,
@@ -87,7 +87,7 @@ pub(crate) struct Rate {
 
 impl Rate {
     /// Adds an amount. Returns how long its sender must wait to keep within the limit.
-    pub(crate) fn record(&mut self, now: Instant, amount: f64, limit: Limit) -> Duration {
+    pub fn record(&mut self, now: Instant, amount: f64, limit: Limit) -> Duration {
         self.update(now, limit);
         match self.samples.back_mut() {
             Some((began, sum)) if now.duration_since(*began) < limit.window.sample => {
@@ -104,7 +104,7 @@ impl Rate {
 
     /// Returns how long the sender of an amount must wait before it may add it: not at all unless
     /// the limit is exceeded already.
-    pub(crate) fn delay_before(&mut self, now: Instant, amount: f64, limit: Limit) -> Duration {
+    pub fn delay_before(&mut self, now: Instant, amount: f64, limit: Limit) -> Duration {
         self.update(now, limit);
         let delay = limit.time_for(self.excess());
         if delay.is_zero() || self.debt > 0.0 {
@@ -118,13 +118,13 @@ impl Rate {
     }
 
     /// The time in which the limit allows all that still counts.
-    pub(crate) fn time_for_total(&mut self, now: Instant) -> Duration {
+    pub fn time_for_total(&mut self, now: Instant) -> Duration {
         self.move_window(now);
         self.limit.time_for(self.total())
     }
 
     /// The mean of the amounts in the window, over at least one sample (SimpleRate).
-    pub(crate) fn per_second(&mut self, now: Instant) -> f64 {
+    pub fn per_second(&mut self, now: Instant) -> f64 {
         self.move_window(now);
         let Some((began, _)) = self.samples.front() else {
             return 0.0;

@@ -13,12 +13,12 @@ use regex_lite::{Regex, RegexBuilder};
 
 /// A compiled regular expression that must match a whole topic name.
 #[derive(Debug)]
-pub(crate) struct TopicRegex(Regex);
+pub struct TopicRegex(Regex);
 
 /// A syntax error with the message of RE2/J.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct InvalidRegex(pub(crate) &'static str);
+pub struct InvalidRegex(pub &'static str);
 
 const CHAR_RANGE: InvalidRegex = InvalidRegex("invalid character class range");
 const ESCAPE: InvalidRegex = InvalidRegex("invalid escape sequence");
@@ -41,7 +41,7 @@ const MAX_REPEAT: u32 = 1000;
 
 impl TopicRegex {
     /// Translates and compiles a regular expression.
-    pub(crate) fn compile(pattern: &str) -> Result<Self, InvalidRegex> {
+    pub fn compile(pattern: &str) -> Result<Self, InvalidRegex> {
         let core = Translator::new(pattern).translate()?;
         RegexBuilder::new(&format!("\\A(?:{core})\\z"))
             .size_limit(SIZE_LIMIT)
@@ -51,7 +51,7 @@ impl TopicRegex {
     }
 
     /// Whether the expression matches the whole name.
-    pub(crate) fn matches(&self, name: &str) -> bool {
+    pub fn matches(&self, name: &str) -> bool {
         self.0.is_match(name)
     }
 }

@@ -21,7 +21,7 @@ const DEPTH_MAX: u32 = 4;
 
 /// A hash map that is cheap to clone and then to change.
 #[derive(Clone, Debug)]
-pub(crate) struct SharedMap<K, V>(Node<K, V>);
+pub struct SharedMap<K, V>(Node<K, V>);
 
 #[derive(Clone, Debug)]
 enum Node<K, V> {
@@ -30,7 +30,7 @@ enum Node<K, V> {
 }
 
 impl<K: Clone + Eq + Hash, V: Clone> SharedMap<K, V> {
-    pub(crate) fn get<Q: Eq + Hash + ?Sized>(&self, key: &Q) -> Option<&V>
+    pub fn get<Q: Eq + Hash + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
     {
@@ -38,7 +38,7 @@ impl<K: Clone + Eq + Hash, V: Clone> SharedMap<K, V> {
     }
 
     /// Copies the part of the map around the key, unless no clone shares it.
-    pub(crate) fn get_mut<Q: Eq + Hash + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
+    pub fn get_mut<Q: Eq + Hash + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
     {
@@ -46,11 +46,11 @@ impl<K: Clone + Eq + Hash, V: Clone> SharedMap<K, V> {
         self.0.leaf_mut(key, 0).get_mut(key)
     }
 
-    pub(crate) fn insert(&mut self, key: K, value: V) {
+    pub fn insert(&mut self, key: K, value: V) {
         self.0.leaf_mut(&key, 0).insert(key, value);
     }
 
-    pub(crate) fn remove<Q: Eq + Hash + ?Sized>(&mut self, key: &Q) -> Option<V>
+    pub fn remove<Q: Eq + Hash + ?Sized>(&mut self, key: &Q) -> Option<V>
     where
         K: Borrow<Q>,
     {
@@ -59,17 +59,17 @@ impl<K: Clone + Eq + Hash, V: Clone> SharedMap<K, V> {
     }
 
     /// All entries, in arbitrary order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         self.0.iter()
     }
 
     /// Whether neither map has changed since one was cloned from the other.
-    pub(crate) fn is_clone_of(&self, other: &Self) -> bool {
+    pub fn is_clone_of(&self, other: &Self) -> bool {
         self.0.is_clone_of(&other.0)
     }
 
     /// The keys whose values differ between two maps, including those that only one contains.
-    pub(crate) fn changed_keys(&self, other: &Self, is_same: fn(&V, &V) -> bool) -> Vec<K> {
+    pub fn changed_keys(&self, other: &Self, is_same: fn(&V, &V) -> bool) -> Vec<K> {
         let (mut changed, mut pairs) = (Vec::new(), vec![(&self.0, &other.0, 0)]);
         while let Some((ours, theirs, depth)) = pairs.pop() {
             if ours.is_clone_of(theirs) {

@@ -8,7 +8,7 @@ use super::FastMap;
 
 /// At most one deadline per key, sorted by time.
 #[derive(Debug)]
-pub(crate) struct Timers<K> {
+pub struct Timers<K> {
     by_key: FastMap<K, Instant>,
     by_time: BTreeSet<(Instant, K)>,
 }
@@ -24,36 +24,36 @@ impl<K> Default for Timers<K> {
 
 impl<K: Clone + Eq + Hash + Ord> Timers<K> {
     /// Sets or moves the deadline of `key`.
-    pub(crate) fn set(&mut self, key: K, deadline: Instant) {
+    pub fn set(&mut self, key: K, deadline: Instant) {
         self.cancel(&key);
         self.by_time.insert((deadline, key.clone()));
         self.by_key.insert(key, deadline);
     }
 
     /// Removes the deadline of `key`, if it has one.
-    pub(crate) fn cancel(&mut self, key: &K) {
+    pub fn cancel(&mut self, key: &K) {
         if let Some(at) = self.by_key.remove(key) {
             self.by_time.remove(&(at, key.clone()));
         }
     }
 
     /// Whether `key` has a deadline.
-    pub(crate) fn is_set(&self, key: &K) -> bool {
+    pub fn is_set(&self, key: &K) -> bool {
         self.by_key.contains_key(key)
     }
 
     /// Whether `key` has a deadline that is not after `now`.
-    pub(crate) fn is_due(&self, key: &K, now: Instant) -> bool {
+    pub fn is_due(&self, key: &K, now: Instant) -> bool {
         self.by_key.get(key).is_some_and(|at| *at <= now)
     }
 
     /// The earliest deadline of all keys.
-    pub(crate) fn next(&self) -> Option<Instant> {
+    pub fn next(&self) -> Option<Instant> {
         self.by_time.first().map(|(at, _)| *at)
     }
 
     /// Removes and returns the key with the earliest deadline, if that is not after `now`.
-    pub(crate) fn pop_due(&mut self, now: Instant) -> Option<K> {
+    pub fn pop_due(&mut self, now: Instant) -> Option<K> {
         let (at, _) = self.by_time.first()?;
         if *at > now {
             return None;

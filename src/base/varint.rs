@@ -4,7 +4,7 @@
 use bytes::BufMut;
 
 /// Appends an unsigned 32-bit integer in 1 to 5 bytes.
-pub(crate) fn put_unsigned(out: &mut impl BufMut, mut value: u32) {
+pub fn put_unsigned(out: &mut impl BufMut, mut value: u32) {
     while value >= 0x80 {
         out.put_u8(low_seven_bits(value.into()) | 0x80);
         value >>= 7;
@@ -13,7 +13,7 @@ pub(crate) fn put_unsigned(out: &mut impl BufMut, mut value: u32) {
 }
 
 /// Appends a signed 32-bit integer with zig-zag encoding, in 1 to 5 bytes.
-pub(crate) fn put_signed(out: &mut impl BufMut, value: i32) {
+pub fn put_signed(out: &mut impl BufMut, value: i32) {
     put_unsigned(
         out,
         (value.cast_unsigned() << 1) ^ (value >> 31).cast_unsigned(),
@@ -21,7 +21,7 @@ pub(crate) fn put_signed(out: &mut impl BufMut, value: i32) {
 }
 
 /// Appends a signed 64-bit integer with zig-zag encoding, in 1 to 10 bytes.
-pub(crate) fn put_signed_long(out: &mut impl BufMut, value: i64) {
+pub fn put_signed_long(out: &mut impl BufMut, value: i64) {
     let mut rest = (value.cast_unsigned() << 1) ^ (value >> 63).cast_unsigned();
     while rest >= 0x80 {
         out.put_u8(low_seven_bits(rest) | 0x80);
@@ -31,7 +31,7 @@ pub(crate) fn put_signed_long(out: &mut impl BufMut, value: i64) {
 }
 
 /// Reads an unsigned 32-bit integer and advances `input`; `None` if truncated or over five bytes.
-pub(crate) fn take_unsigned(input: &mut &[u8]) -> Option<u32> {
+pub fn take_unsigned(input: &mut &[u8]) -> Option<u32> {
     let wide = take_base_128(input, 5)?;
     // Five bytes can encode more than 32 bits, of which Kafka keeps the low 32.
     Some(
@@ -42,24 +42,24 @@ pub(crate) fn take_unsigned(input: &mut &[u8]) -> Option<u32> {
 }
 
 /// Reads a signed 32-bit integer like [`take_unsigned`], with zig-zag encoding.
-pub(crate) fn take_signed(input: &mut &[u8]) -> Option<i32> {
+pub fn take_signed(input: &mut &[u8]) -> Option<i32> {
     let raw = take_unsigned(input)?;
     Some((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed())
 }
 
 /// Reads a signed 64-bit integer and advances `input`; `None` if truncated or over ten bytes.
-pub(crate) fn take_signed_long(input: &mut &[u8]) -> Option<i64> {
+pub fn take_signed_long(input: &mut &[u8]) -> Option<i64> {
     let raw = take_base_128(input, 10)?;
     Some((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed())
 }
 
 /// The number of bytes that [`put_signed`] writes for `value`.
-pub(crate) fn signed_len(value: i32) -> usize {
+pub fn signed_len(value: i32) -> usize {
     unsigned_len(((value << 1) ^ (value >> 31)).cast_unsigned())
 }
 
 /// The number of bytes that [`put_unsigned`] writes for `value`.
-pub(crate) fn unsigned_len(value: u32) -> usize {
+pub fn unsigned_len(value: u32) -> usize {
     let bits = 32 - (value | 1).leading_zeros();
     bits.div_ceil(7) as usize
 }

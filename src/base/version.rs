@@ -3,17 +3,17 @@
 use std::sync::OnceLock;
 
 /// The number of the release.
-pub(crate) const RELEASE: &str = env!("CARGO_PKG_VERSION");
+pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
 /// As a constant of this crate, a new commit would have all crates compiled again.
 static COMMIT: OnceLock<&str> = OnceLock::new();
 
 /// Stores the commit of the binary. `main` calls this first.
-pub(crate) fn set_commit(commit: &'static str) {
+pub fn set_commit(commit: &'static str) {
     COMMIT.get_or_init(|| commit);
 }
 
 /// The commit that `build.rs` has found, or `unknown`.
-pub(crate) fn commit() -> &'static str {
+pub fn commit() -> &'static str {
     COMMIT.get().unwrap_or(&"unknown")
 }

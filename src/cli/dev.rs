@@ -10,12 +10,12 @@ use clap::Args;
 
 use super::settings::{self, StartArgs};
 use super::signals::StopSignals;
-use crate::base::logging::warn;
-use crate::config::listeners::HttpAddress;
-use crate::dev::{
+use barnabas_base::logging::warn;
+use barnabas_config::listeners::HttpAddress;
+use barnabas_dev::{
     Cluster, ControlServer, DataLocation, NodeOptions, Ports, check_metrics_ports, parse_host,
 };
-use crate::os::disk::Disk;
+use barnabas_os::disk::Disk;
 
 const LOGGER: &str = "barnabas::cli::dev";
 

@@ -35,12 +35,11 @@ use self::logging::Stream;
 use self::scripts::Script;
 use self::settings::StartArgs;
 use self::signals::StopSignals;
-use crate::config::BrokerConfig;
-use crate::config::markdown::options_as_markdown;
-use crate::http::metrics_as_markdown;
-use crate::os::limits;
-use crate::server::node::Node;
-use crate::tools;
+use barnabas_config::BrokerConfig;
+use barnabas_config::markdown::options_as_markdown;
+use barnabas_http::metrics_as_markdown;
+use barnabas_os::limits;
+use barnabas_server::node::Node;
 
 /// The text of `--version` after the name of the program.
 const VERSION: &str = concat!(
@@ -55,7 +54,7 @@ const VERSION: &str = concat!(
 /// Without a command, a single node starts on localhost:9092 and keeps its data in ./barnabas-data.
 #[derive(Debug, Parser)]
 #[command(name = "barnabas", version = VERSION)]
-#[command(max_term_width = 100, after_help = tools::list())]
+#[command(max_term_width = 100, after_help = barnabas_tools::list())]
 struct Cli {
     #[command(subcommand)]
     command: Option<Command>,
@@ -86,17 +85,17 @@ enum Command {
     #[command(subcommand)]
     Quorum(quorum::QuorumCommand),
     /// Show the busiest partitions and topics, the lag of groups, and what is out of sync.
-    Top(tools::top::TopArgs),
+    Top(barnabas_tools::top::TopArgs),
     /// Compute traffic and storage from a load, or from what a running cluster receives.
-    Capacity(Box<tools::capacity::CapacityArgs>),
+    Capacity(Box<barnabas_tools::capacity::CapacityArgs>),
     /// Even out replicas, leaders and bytes, empty brokers, or change the replication factor.
     ///
     /// The command prints a plan. Without --execute it changes nothing.
-    Balance(Box<tools::balance::BalanceArgs>),
+    Balance(Box<barnabas_tools::balance::BalanceArgs>),
     /// Create and adjust the topics, users, ACLs and quotas of a YAML file in a running cluster.
     ///
     /// The command prints each change, and never deletes anything.
-    Apply(tools::apply::ApplyArgs),
+    Apply(barnabas_tools::apply::ApplyArgs),
     /// Print the reference of all options as Markdown.
     Options,
     /// Print the list of all metrics as Markdown.
@@ -124,10 +123,10 @@ pub(crate) fn run() -> ExitCode {
         Some(Command::Health(args)) => return check_health(&args),
         Some(Command::Check(args)) => return check::run(args),
         Some(Command::Quorum(command)) => return repair_quorum(command),
-        Some(Command::Top(args)) => return tools::top::run(&args),
-        Some(Command::Capacity(args)) => return tools::capacity::run(&args),
-        Some(Command::Balance(args)) => return tools::balance::run(&args),
-        Some(Command::Apply(args)) => return tools::apply::run(&args),
+        Some(Command::Top(args)) => return barnabas_tools::top::run(&args),
+        Some(Command::Capacity(args)) => return barnabas_tools::capacity::run(&args),
+        Some(Command::Balance(args)) => return barnabas_tools::balance::run(&args),
+        Some(Command::Apply(args)) => return barnabas_tools::apply::run(&args),
         Some(Command::Options) => return print_page(&options_as_markdown()),
         Some(Command::Metrics) => return print_page(&metrics_as_markdown()),
         Some(Command::Scripts) => return print_page(&scripts::list()),

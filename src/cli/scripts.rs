@@ -4,7 +4,6 @@
 use std::process::ExitCode;
 
 use super::{logging, storage};
-use crate::tools;
 
 /// The files in `bin` of Kafka 4.1, without `.sh`.
 const SCRIPTS: [&str; 43] = [
@@ -69,8 +68,10 @@ impl Script {
         self.0.strip_prefix("kafka-").unwrap_or(self.0)
     }
 
-    fn tool(self) -> Option<&'static tools::Tool> {
-        tools::TOOLS.iter().find(|tool| tool.name == self.command())
+    fn tool(self) -> Option<&'static barnabas_tools::Tool> {
+        barnabas_tools::TOOLS
+            .iter()
+            .find(|tool| tool.name == self.command())
     }
 
     fn is_storage(self) -> bool {
@@ -133,7 +134,7 @@ mod tests {
 
     #[test]
     fn each_tool_is_found_by_the_names_of_its_script() {
-        for tool in tools::TOOLS {
+        for tool in barnabas_tools::TOOLS {
             let name = tool.name;
             let script = format!("kafka-{name}");
             for word in [name, &script, &format!("{script}.sh")] {

@@ -7,18 +7,18 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use crate::base::logging::{info, warn};
-use crate::config::listeners::HttpAddress;
-use crate::config::origin::{self, DirectoryState, Origin, Setting};
-use crate::config::properties::{self, DEFAULT_DATA_DIR};
-use crate::config::raw_options::RawOptions;
-use crate::config::value::parse_list;
-use crate::config::{
+use barnabas_base::logging::{info, warn};
+use barnabas_config::listeners::HttpAddress;
+use barnabas_config::origin::{self, DirectoryState, Origin, Setting};
+use barnabas_config::properties::{self, DEFAULT_DATA_DIR};
+use barnabas_config::raw_options::RawOptions;
+use barnabas_config::value::parse_list;
+use barnabas_config::{
     BrokerConfig, ConfigError, OptionValues, bitnami_users, broker, encoding, foreign,
     system_properties,
 };
-use crate::os::disk::Disk;
-use crate::security::config_providers::Providers;
+use barnabas_os::disk::Disk;
+use barnabas_security::config_providers::Providers;
 
 const LOGGER: &str = "barnabas::cli::settings";
 

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use crate::config::properties;
-use crate::os::disk::Disk;
+use barnabas_config::properties;
+use barnabas_os::disk::Disk;
 
 const SERVER_PROPERTIES: &str = "server.properties";
 

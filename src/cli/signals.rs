@@ -4,8 +4,8 @@ use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::base::logging::info;
-use crate::os::signals::is_hangup_ignored;
+use barnabas_base::logging::info;
+use barnabas_os::signals::is_hangup_ignored;
 
 const LOGGER: &str = "barnabas::cli::signals";
 

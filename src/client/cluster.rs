@@ -16,10 +16,10 @@ use kafka_protocol::protocol::{Request, StrBytes};
 use super::connection::Connection;
 use super::error::ClientError;
 use super::security::Security;
-use crate::base::Backoff;
-use crate::base::logging::warn;
-use crate::os::{clock, net};
-use crate::protocol::error::ErrorCode;
+use barnabas_base::Backoff;
+use barnabas_base::logging::warn;
+use barnabas_os::{clock, net};
+use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::client::cluster";
 
@@ -35,20 +35,20 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// How to connect to a cluster.
 #[derive(Clone, Debug)]
-pub(crate) struct ClusterOptions {
+pub struct ClusterOptions {
     /// `host:port` of one or more brokers, separated by commas.
-    pub(crate) bootstrap_servers: String,
-    pub(crate) security: Security,
-    pub(crate) client_id: String,
+    pub bootstrap_servers: String,
+    pub security: Security,
+    pub client_id: String,
     /// The limit for one request, as `request.timeout.ms`.
-    pub(crate) request_timeout: Duration,
+    pub request_timeout: Duration,
     /// The limit for a request with its repetitions, as `default.api.timeout.ms`.
-    pub(crate) api_timeout: Duration,
+    pub api_timeout: Duration,
 }
 
 impl ClusterOptions {
     /// The host and the port of each bootstrap server.
-    pub(crate) fn bootstrap_addresses(&self) -> Result<Vec<(String, u16)>, ClientError> {
+    pub fn bootstrap_addresses(&self) -> Result<Vec<(String, u16)>, ClientError> {
         let addresses = self.bootstrap_servers.split(',').map(str::trim);
         let addresses = addresses.filter(|address| !address.is_empty());
         addresses.map(split_address).collect()
@@ -57,7 +57,7 @@ impl ClusterOptions {
 
 /// The broker that a request is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Target {
+pub enum Target {
     Any,
     Controller,
     Broker(i32),
@@ -65,17 +65,17 @@ pub(crate) enum Target {
 
 /// The nodes that a client connects to, with their codes in DescribeCluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum EndpointType {
+pub enum EndpointType {
     Broker = 1,
     Controller = 2,
 }
 
 /// A broker as listed in a Metadata response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct BrokerAddress {
-    pub(crate) host: String,
-    pub(crate) port: u16,
-    pub(crate) rack: Option<String>,
+pub struct BrokerAddress {
+    pub host: String,
+    pub port: u16,
+    pub rack: Option<String>,
 }
 
 impl BrokerAddress {
@@ -90,7 +90,7 @@ impl BrokerAddress {
 
 /// A cluster and the open connections to its brokers.
 #[derive(Debug)]
-pub(crate) struct Cluster {
+pub struct Cluster {
     options: ClusterOptions,
     endpoint_type: EndpointType,
     bootstrap: Vec<(String, u16)>,
@@ -104,14 +104,14 @@ pub(crate) struct Cluster {
 
 /// The growing pauses between the attempts of one operation, which end at its time limit.
 #[derive(Debug)]
-pub(crate) struct Retries {
+pub struct Retries {
     deadline: Instant,
     backoff: Backoff,
 }
 
 impl Retries {
     /// Waits for the next attempt, or returns `false` at once if there is no time for one.
-    pub(crate) async fn wait(&mut self) -> bool {
+    pub async fn wait(&mut self) -> bool {
         let delay = self.backoff.next_delay(BACKOFF_MAX);
         if clock::now() + delay >= self.deadline {
             return false;
@@ -123,12 +123,12 @@ impl Retries {
 
 impl Cluster {
     /// Connects to the first broker that can be reached, and learns of the others from it.
-    pub(crate) async fn connect(options: ClusterOptions) -> Result<Self, ClientError> {
+    pub async fn connect(options: ClusterOptions) -> Result<Self, ClientError> {
         Self::connect_to(EndpointType::Broker, options).await
     }
 
     /// The same where the bootstrap servers may be controllers.
-    pub(crate) async fn connect_to(
+    pub async fn connect_to(
         endpoint_type: EndpointType,
         options: ClusterOptions,
     ) -> Result<Self, ClientError> {
@@ -149,12 +149,12 @@ impl Cluster {
         Ok(cluster)
     }
 
-    pub(crate) fn endpoint_type(&self) -> EndpointType {
+    pub fn endpoint_type(&self) -> EndpointType {
         self.endpoint_type
     }
 
     /// Requests the current nodes and the active controller.
-    pub(crate) async fn refresh(&mut self) -> Result<(), ClientError> {
+    pub async fn refresh(&mut self) -> Result<(), ClientError> {
         match self.endpoint_type {
             EndpointType::Broker => self.metadata(Some(&[])).await.map(drop),
             EndpointType::Controller => self.find_active_controller(&mut self.retries()).await,
@@ -210,13 +210,13 @@ impl Cluster {
     }
 
     /// The brokers by id, as of the last Metadata response.
-    pub(crate) fn brokers(&self) -> &BTreeMap<i32, BrokerAddress> {
+    pub fn brokers(&self) -> &BTreeMap<i32, BrokerAddress> {
         &self.brokers
     }
 
     /// Sends a request and returns its response. Repeats it until `api_timeout` has passed if the
     /// connection failed, with another broker unless the target is a certain one.
-    pub(crate) async fn call<R: Request>(
+    pub async fn call<R: Request>(
         &mut self,
         target: Target,
         request: &R,
@@ -236,7 +236,7 @@ impl Cluster {
 
     /// Sends a request to each broker. Starts anew with the current brokers if one is unreachable,
     /// since the others take over its work.
-    pub(crate) async fn call_all<R: Request>(
+    pub async fn call_all<R: Request>(
         &mut self,
         request: &R,
     ) -> Result<Vec<R::Response>, ClientError> {
@@ -259,7 +259,7 @@ impl Cluster {
 
     /// Sends a request once, in a version of at most `newest`. This is for requests to a leader or
     /// coordinator, which the caller must look up again if the broker is unreachable.
-    pub(crate) async fn call_once<R: Request>(
+    pub async fn call_once<R: Request>(
         &mut self,
         target: Target,
         request: &R,
@@ -284,7 +284,7 @@ impl Cluster {
     }
 
     /// Starts the time limit of an operation with its repetitions.
-    pub(crate) fn retries(&self) -> Retries {
+    pub fn retries(&self) -> Retries {
         Retries {
             deadline: clock::now() + self.options.api_timeout,
             backoff: Backoff::doubling(BACKOFF_MIN),
@@ -315,13 +315,13 @@ impl Cluster {
     }
 
     /// The limit for one request in milliseconds.
-    pub(crate) fn request_timeout_ms(&self) -> i32 {
+    pub fn request_timeout_ms(&self) -> i32 {
         let limit = self.options.request_timeout.as_millis();
         limit.try_into().unwrap_or(i32::MAX)
     }
 
     /// Opens another connection to a broker, for requests that wait, such as JoinGroup and Fetch.
-    pub(crate) async fn open_connection(&self, node_id: i32) -> Result<Connection, ClientError> {
+    pub async fn open_connection(&self, node_id: i32) -> Result<Connection, ClientError> {
         let listed = self.brokers.get(&node_id);
         let addresses = match listed {
             Some(broker) => vec![(broker.host.clone(), broker.port)],
@@ -374,7 +374,7 @@ impl Cluster {
     }
 
     /// Requests the metadata of some topics, or of all for `None`, without creating them.
-    pub(crate) async fn metadata(
+    pub async fn metadata(
         &mut self,
         topics: Option<&[&str]>,
     ) -> Result<MetadataResponse, ClientError> {
@@ -415,7 +415,7 @@ impl Cluster {
     }
 
     /// The id of the broker that coordinates a group. Waits while the coordinator is not available.
-    pub(crate) async fn group_coordinator(
+    pub async fn group_coordinator(
         &mut self,
         group_id: &str,
     ) -> Result<Result<i32, ErrorCode>, ClientError> {
@@ -423,7 +423,7 @@ impl Cluster {
     }
 
     /// Like [`Self::group_coordinator`], for a transactional id.
-    pub(crate) async fn transaction_coordinator(
+    pub async fn transaction_coordinator(
         &mut self,
         transactional_id: &str,
     ) -> Result<Result<i32, ErrorCode>, ClientError> {

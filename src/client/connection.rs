@@ -20,10 +20,10 @@ use tokio_rustls::TlsConnector;
 use super::encoding::{decode_response, encode_request};
 use super::error::ClientError;
 use super::security::{Renewal, Security};
-use crate::os::{clock, net};
-use crate::protocol::error::ErrorCode;
-use crate::protocol::frame::SIZE_LEN;
-use crate::security::sasl::login::{Login, LoginError};
+use barnabas_os::{clock, net};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::frame::SIZE_LEN;
+use barnabas_security::sasl::login::{Login, LoginError};
 
 /// Maximum size of a response in bytes. A broker sends more than `fetch.max.bytes` only if the
 /// first batch is larger.
@@ -44,7 +44,7 @@ impl<T: AsyncRead + AsyncWrite + Debug + Send + Unpin> Stream for T {}
 
 /// A connection whose broker has listed its API versions.
 #[derive(Debug)]
-pub(crate) struct Connection {
+pub struct Connection {
     stream: Box<dyn Stream>,
     address: String,
     /// The addresses of this end and of the other; boxed, since many futures hold a connection.
@@ -60,7 +60,7 @@ pub(crate) struct Connection {
 impl Connection {
     /// Connects to `host:port`, asks the broker for its API versions, and logs in if there are
     /// credentials. `timeout_after` limits the connection attempt and each later request.
-    pub(crate) async fn open(
+    pub async fn open(
         (host, port): (&str, u16),
         security: &Security,
         client_id: &str,
@@ -96,38 +96,35 @@ impl Connection {
     }
 
     /// Changes the limit for each later request, for those that wait long, such as JoinGroup.
-    pub(crate) fn set_timeout(&mut self, timeout: Duration) {
+    pub fn set_timeout(&mut self, timeout: Duration) {
         self.timeout = timeout;
     }
 
     /// What the broker has answered to ApiVersions.
-    pub(crate) fn api_versions(&self) -> &ApiVersionsResponse {
+    pub fn api_versions(&self) -> &ApiVersionsResponse {
         &self.api_versions
     }
 
     /// The finalized levels of features that the node had when the connection was opened.
-    pub(crate) fn finalized_levels(&self) -> impl Iterator<Item = (&str, i16)> {
+    pub fn finalized_levels(&self) -> impl Iterator<Item = (&str, i16)> {
         let features = self.api_versions.finalized_features.iter();
         features.map(|it| (it.name.as_str(), it.max_version_level))
     }
 
     /// The newest version of `R` that both sides support.
-    pub(crate) fn version_of<R: Request>(&self) -> Option<i16> {
+    pub fn version_of<R: Request>(&self) -> Option<i16> {
         let broker = self.versions.get(&R::KEY)?;
         let newest = broker.max.min(R::VERSIONS.max);
         (newest >= broker.min.max(R::VERSIONS.min)).then_some(newest)
     }
 
     /// Sends a request in the newest common version and waits for its response.
-    pub(crate) async fn call<R: Request>(
-        &mut self,
-        request: &R,
-    ) -> Result<R::Response, ClientError> {
+    pub async fn call<R: Request>(&mut self, request: &R) -> Result<R::Response, ClientError> {
         self.call_up_to(request, i16::MAX).await
     }
 
     /// Like [`Self::call`], but with a version of at most `newest`.
-    pub(crate) async fn call_up_to<R: Request>(
+    pub async fn call_up_to<R: Request>(
         &mut self,
         request: &R,
         newest: i16,
@@ -139,7 +136,7 @@ impl Connection {
     }
 
     /// Like [`Self::call`], in a version that the broker need not have listed.
-    pub(crate) async fn call_in_version<R: Request>(
+    pub async fn call_in_version<R: Request>(
         &mut self,
         request: &R,
         version: i16,
@@ -156,13 +153,13 @@ impl Connection {
     }
 
     /// The addresses of this end of the connection and of the other end.
-    pub(crate) fn ends(&self) -> [SocketAddr; 2] {
+    pub fn ends(&self) -> [SocketAddr; 2] {
         *self.ends
     }
 
     /// Waits until an idle connection ends. Returns whether the other end has closed its socket, as
     /// opposed to a reset, a timeout or a byte that no request has asked for.
-    pub(crate) async fn closed(&mut self) -> bool {
+    pub async fn closed(&mut self) -> bool {
         match self.stream.read(&mut [0]).await {
             Ok(bytes) => bytes == 0,
             // A process that is killed does not end its TLS session.
@@ -171,7 +168,7 @@ impl Connection {
     }
 
     /// Whether the other side has closed an idle connection.
-    pub(crate) fn is_closed(&mut self) -> bool {
+    pub fn is_closed(&mut self) -> bool {
         futures_util::FutureExt::now_or_never(self.closed()).is_some()
     }
 
@@ -345,7 +342,7 @@ impl Connection {
 }
 
 /// An ApiVersions request with the name and version of this program.
-pub(crate) fn api_versions_request() -> ApiVersionsRequest {
+pub fn api_versions_request() -> ApiVersionsRequest {
     ApiVersionsRequest::default()
         .with_client_software_name(StrBytes::from_static_str("barnabas"))
         .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")))

@@ -16,19 +16,19 @@ use uuid::Uuid;
 use super::cluster::{Cluster, Target};
 use super::connection::Connection;
 use super::error::ClientError;
-use crate::base::logging::{info, warn};
-use crate::os::clock;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::records::any_batch::{AnyBatch, AnyBatches};
-use crate::protocol::records::batch::{Batch, TimestampType};
-use crate::protocol::records::control::ControlRecord;
-use crate::protocol::records::record::Records;
+use barnabas_base::logging::{info, warn};
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::records::any_batch::{AnyBatch, AnyBatches};
+use barnabas_protocol::records::batch::{Batch, TimestampType};
+use barnabas_protocol::records::control::ControlRecord;
+use barnabas_protocol::records::record::Records;
 
 const LOGGER: &str = "barnabas::client::consumer";
 
 /// The timestamps that stand for the first and for the next offset in ListOffsets.
-pub(crate) const EARLIEST: i64 = -2;
-pub(crate) const LATEST: i64 = -1;
+pub const EARLIEST: i64 = -2;
+pub const LATEST: i64 = -1;
 
 /// The time to wait before a partition without a leader is looked up again.
 const BACKOFF: Duration = Duration::from_millis(100);
@@ -41,25 +41,25 @@ pub(crate) type PartitionKey = (String, i32);
 
 /// Whether records of open and aborted transactions are returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum IsolationLevel {
+pub enum IsolationLevel {
     ReadUncommitted,
     ReadCommitted,
 }
 
 /// How a consumer reads; the defaults are those of Kafka's consumer.
 #[derive(Clone, Debug)]
-pub(crate) struct ConsumerOptions {
-    pub(crate) isolation_level: IsolationLevel,
+pub struct ConsumerOptions {
+    pub isolation_level: IsolationLevel,
     /// `EARLIEST` or `LATEST`: where to start without a valid position; `None` to fail.
-    pub(crate) offset_reset: Option<i64>,
-    pub(crate) fetch_min_bytes: i32,
-    pub(crate) fetch_max_wait_ms: i32,
-    pub(crate) fetch_max_bytes: i32,
-    pub(crate) max_partition_fetch_bytes: i32,
+    pub offset_reset: Option<i64>,
+    pub fetch_min_bytes: i32,
+    pub fetch_max_wait_ms: i32,
+    pub fetch_max_bytes: i32,
+    pub max_partition_fetch_bytes: i32,
     /// `client.rack`; empty for none.
-    pub(crate) rack: String,
+    pub rack: String,
     /// How long the consumer reads from a preferred replica before it asks the leader again.
-    pub(crate) metadata_max_age_ms: u64,
+    pub metadata_max_age_ms: u64,
 }
 
 impl Default for ConsumerOptions {
@@ -79,15 +79,15 @@ impl Default for ConsumerOptions {
 
 /// The next offset to read from a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct NextOffset {
-    pub(crate) offset: i64,
+pub struct NextOffset {
+    pub offset: i64,
     /// The leader epoch of the record before it; `None` if no record was read.
-    pub(crate) leader_epoch: Option<i32>,
+    pub leader_epoch: Option<i32>,
 }
 
 impl NextOffset {
     /// An offset and its epoch as in requests and responses, where -1 stands for none.
-    pub(crate) fn new(offset: i64, leader_epoch: i32) -> Option<Self> {
+    pub fn new(offset: i64, leader_epoch: i32) -> Option<Self> {
         (offset >= 0).then_some(Self {
             offset,
             leader_epoch: (leader_epoch >= 0).then_some(leader_epoch),
@@ -97,25 +97,25 @@ impl NextOffset {
 
 /// A record that was read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ReceivedRecord {
-    pub(crate) topic: String,
-    pub(crate) partition: i32,
-    pub(crate) offset: i64,
+pub struct ReceivedRecord {
+    pub topic: String,
+    pub partition: i32,
+    pub offset: i64,
     /// The epoch of the leader that has written the record; -1 for records from before Kafka 0.11.
-    pub(crate) leader_epoch: i32,
-    pub(crate) timestamp: i64,
+    pub leader_epoch: i32,
+    pub timestamp: i64,
     /// `None` for records from before Kafka 0.10, which have no timestamp.
-    pub(crate) timestamp_type: Option<TimestampType>,
-    pub(crate) key: Option<Vec<u8>>,
-    pub(crate) value: Option<Vec<u8>>,
-    pub(crate) headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    pub timestamp_type: Option<TimestampType>,
+    pub key: Option<Vec<u8>>,
+    pub value: Option<Vec<u8>>,
+    pub headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
     /// How often a share group has delivered the record; `None` for other consumers.
-    pub(crate) delivery_count: Option<i16>,
+    pub delivery_count: Option<i16>,
 }
 
 /// Why reading cannot go on.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ConsumerError {
+pub enum ConsumerError {
     #[error(transparent)]
     Client(#[from] ClientError),
     #[error("{topic}-{partition}: {code}")]
@@ -137,7 +137,7 @@ pub(crate) enum ConsumerError {
 
 /// Reads from a set of partitions.
 #[derive(Debug)]
-pub(crate) struct Consumer {
+pub struct Consumer {
     options: ConsumerOptions,
     partitions: BTreeMap<PartitionKey, Position>,
     /// One connection to each broker, apart from the cluster's, since a Fetch waits.
@@ -171,7 +171,7 @@ impl Position {
 }
 
 impl Consumer {
-    pub(crate) fn new(options: ConsumerOptions) -> Self {
+    pub fn new(options: ConsumerOptions) -> Self {
         Self {
             options,
             partitions: BTreeMap::new(),
@@ -181,7 +181,7 @@ impl Consumer {
     }
 
     /// Replaces the partitions to read. Each has the offset to start at, `None` for `offset_reset`.
-    pub(crate) fn assign(&mut self, partitions: BTreeMap<PartitionKey, Option<NextOffset>>) {
+    pub fn assign(&mut self, partitions: BTreeMap<PartitionKey, Option<NextOffset>>) {
         self.records.clear();
         let position = |next: Option<NextOffset>| Position {
             offset: next.map(|next| next.offset),
@@ -199,7 +199,7 @@ impl Consumer {
 
     /// The position after the last record that [`Self::next_record`] has returned, for each partition
     /// with a known position.
-    pub(crate) fn consumed_offsets(&self) -> BTreeMap<PartitionKey, NextOffset> {
+    pub fn consumed_offsets(&self) -> BTreeMap<PartitionKey, NextOffset> {
         let known = self.partitions.iter().filter_map(|(key, position)| {
             let next = NextOffset {
                 offset: position.offset?,
@@ -218,7 +218,7 @@ impl Consumer {
     }
 
     /// The next record that has already arrived.
-    pub(crate) fn next_record(&mut self) -> Option<ReceivedRecord> {
+    pub fn next_record(&mut self) -> Option<ReceivedRecord> {
         let record = self.records.pop_front()?;
         let key = (record.topic.clone(), record.partition);
         if let Some(position) = self.partitions.get_mut(&key) {
@@ -228,7 +228,7 @@ impl Consumer {
     }
 
     /// Fetches once from each broker, and waits up to `fetch_max_wait_ms` for records.
-    pub(crate) async fn fetch(&mut self, cluster: &mut Cluster) -> Result<(), ConsumerError> {
+    pub async fn fetch(&mut self, cluster: &mut Cluster) -> Result<(), ConsumerError> {
         if self.partitions.values().any(|position| position.leader < 0) {
             self.find_leaders(cluster).await?;
         }

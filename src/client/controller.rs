@@ -20,10 +20,10 @@ use super::connection::Connection;
 use super::encoding::{decode_response, encode_request};
 use super::error::ClientError;
 use super::node::{HostAndPort, NodeConnector};
-use crate::base::{Backoff, LeaderEpoch, NodeId};
-use crate::os::clock;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
+use barnabas_base::{Backoff, LeaderEpoch, NodeId};
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
 
 /// The most connections of a channel. Further requests wait for one of them.
 const CONNECTIONS_MAX: usize = 4;
@@ -33,14 +33,14 @@ const RETRY_DELAY_MAX: Duration = Duration::from_millis(100);
 
 /// The leader of the metadata quorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ControllerLocation {
-    pub(crate) id: NodeId,
-    pub(crate) epoch: LeaderEpoch,
-    pub(crate) address: HostAndPort,
+pub struct ControllerLocation {
+    pub id: NodeId,
+    pub epoch: LeaderEpoch,
+    pub address: HostAndPort,
 }
 
 /// The request handlers of the controller in this process.
-pub(crate) trait LocalController: Send + Sync {
+pub trait LocalController: Send + Sync {
     /// Executes a request. Returns its response, or the reason why there is none. Both messages
     /// include their header.
     fn execute(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>>;
@@ -48,16 +48,16 @@ pub(crate) trait LocalController: Send + Sync {
 
 /// How this node finds and reaches the active controller.
 #[derive(Clone)]
-pub(crate) struct ControllerRoute {
-    pub(crate) node_id: NodeId,
-    pub(crate) location: watch::Receiver<Option<ControllerLocation>>,
-    pub(crate) connector: NodeConnector,
-    pub(crate) local: Option<Arc<dyn LocalController>>,
+pub struct ControllerRoute {
+    pub node_id: NodeId,
+    pub location: watch::Receiver<Option<ControllerLocation>>,
+    pub connector: NodeConnector,
+    pub local: Option<Arc<dyn LocalController>>,
 }
 
 impl ControllerRoute {
     /// Creates a channel with connections of its own, so that other channels cannot delay it.
-    pub(crate) fn channel(&self) -> ControllerChannel {
+    pub fn channel(&self) -> ControllerChannel {
         ControllerChannel {
             route: self.clone(),
             idle: Mutex::default(),
@@ -67,7 +67,7 @@ impl ControllerRoute {
 }
 
 /// Connections to the active controller, which are opened when requests need them.
-pub(crate) struct ControllerChannel {
+pub struct ControllerChannel {
     route: ControllerRoute,
     idle: Mutex<Vec<(NodeId, Connection)>>,
     permits: Semaphore,
@@ -76,7 +76,7 @@ pub(crate) struct ControllerChannel {
 impl ControllerChannel {
     /// Sends a request until the active controller responds. It may be executed more than once.
     /// After `timeout`, the error is that of the last attempt.
-    pub(crate) async fn call<R: ControllerRequest>(
+    pub async fn call<R: ControllerRequest>(
         &self,
         request: &R,
         timeout: Duration,
@@ -98,7 +98,7 @@ impl ControllerChannel {
     }
 
     /// Whether this node knows a leader of the quorum.
-    pub(crate) fn has_controller(&self) -> bool {
+    pub fn has_controller(&self) -> bool {
         self.route.location.borrow().is_some()
     }
 
@@ -189,7 +189,7 @@ impl ControllerChannel {
 }
 
 /// A request that only the active controller executes.
-pub(crate) trait ControllerRequest: Request {
+pub trait ControllerRequest: Request {
     /// Whether the receiver is not the active controller.
     fn is_not_controller(response: &Self::Response) -> bool;
 }

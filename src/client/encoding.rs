@@ -5,10 +5,10 @@ use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::messages::RequestHeader;
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 
-use crate::base::varint;
+use barnabas_base::varint;
 
 /// Appends the header and the body of a request to `out`.
-pub(crate) fn encode_request<R: Request>(
+pub fn encode_request<R: Request>(
     request: &R,
     version: i16,
     correlation_id: i32,
@@ -25,7 +25,7 @@ pub(crate) fn encode_request<R: Request>(
 }
 
 /// Decodes the header and the body of the response to a request.
-pub(crate) fn decode_response<R: Request>(
+pub fn decode_response<R: Request>(
     mut bytes: Bytes,
     version: i16,
     correlation_id: i32,

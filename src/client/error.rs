@@ -2,12 +2,12 @@
 
 use std::io;
 
-use crate::protocol::error::ErrorCode;
-use crate::security::tls::failure::describe_outgoing;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_security::tls::failure::describe_outgoing;
 
 /// A request got no response that can be read. Error codes in responses are not included.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ClientError {
+pub enum ClientError {
     #[error("{address} is not host:port")]
     InvalidAddress { address: String },
     #[error("DNS resolution failed for {host}")]
@@ -40,17 +40,17 @@ pub(crate) enum ClientError {
 
 impl ClientError {
     /// Whether the broker has no version of the API that fits the request.
-    pub(crate) fn is_unsupported(&self) -> bool {
+    pub fn is_unsupported(&self) -> bool {
         matches!(self, Self::UnsupportedApi { .. })
     }
 
     /// Whether the broker is gone for now, so that another one may have taken over its work.
-    pub(crate) fn is_unreachable(&self) -> bool {
+    pub fn is_unreachable(&self) -> bool {
         self.is_retriable() || matches!(self, Self::UnknownBroker { .. })
     }
 
     /// Whether the same request may succeed on a new connection.
-    pub(crate) fn is_retriable(&self) -> bool {
+    pub fn is_retriable(&self) -> bool {
         matches!(
             self,
             Self::NotConnected { .. } | Self::Disconnected { .. } | Self::TimedOut { .. }

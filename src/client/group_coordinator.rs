@@ -7,14 +7,14 @@ use kafka_protocol::protocol::Request;
 use super::cluster::Cluster;
 use super::connection::Connection;
 use super::error::ClientError;
-use crate::os::clock;
-use crate::protocol::error::ErrorCode;
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
 
 const BACKOFF: Duration = Duration::from_millis(100);
 
 /// Why a member has left its group for good.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum GroupError {
+pub enum GroupError {
     #[error(transparent)]
     Client(#[from] ClientError),
     #[error("{0}")]

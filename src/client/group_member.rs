@@ -25,9 +25,9 @@ use regex_lite::Regex;
 use super::cluster::Cluster;
 use super::consumer::{NextOffset, PartitionKey};
 use super::group_coordinator::{GroupCoordinator, GroupError};
-use crate::os::clock;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::subscription::{
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::subscription::{
     Assignment, NamedPartitions, PROTOCOL_TYPE, Subscription as MemberSubscription,
 };
 
@@ -46,26 +46,26 @@ const MISSING_TOPIC_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The topics that a member reads.
 #[derive(Clone, Debug)]
-pub(crate) enum Subscription {
+pub enum Subscription {
     Topic(String),
     Pattern(Regex),
 }
 
 /// A group and the time limits of its member.
 #[derive(Clone, Debug)]
-pub(crate) struct GroupOptions {
-    pub(crate) group_id: String,
-    pub(crate) instance_id: Option<String>,
-    pub(crate) session_timeout_ms: i32,
-    pub(crate) rebalance_timeout_ms: i32,
-    pub(crate) heartbeat_interval: Duration,
+pub struct GroupOptions {
+    pub group_id: String,
+    pub instance_id: Option<String>,
+    pub session_timeout_ms: i32,
+    pub rebalance_timeout_ms: i32,
+    pub heartbeat_interval: Duration,
 }
 
 /// The number of partitions of each topic.
 type PartitionCounts = BTreeMap<String, i32>;
 
 #[derive(Debug)]
-pub(crate) struct GroupMember {
+pub struct GroupMember {
     options: GroupOptions,
     subscription: Subscription,
     coordinator: GroupCoordinator,
@@ -78,7 +78,7 @@ pub(crate) struct GroupMember {
 }
 
 impl GroupMember {
-    pub(crate) fn new(options: GroupOptions, subscription: Subscription) -> Self {
+    pub fn new(options: GroupOptions, subscription: Subscription) -> Self {
         let now = clock::now();
         // JoinGroup waits for all members, for at most the rebalance timeout.
         let wait_ms = u64::try_from(options.rebalance_timeout_ms).unwrap_or_default();
@@ -96,7 +96,7 @@ impl GroupMember {
     }
 
     /// Keeps the membership alive. Returns whether the member must call [`Self::join`].
-    pub(crate) async fn must_join(&mut self, cluster: &mut Cluster) -> Result<bool, GroupError> {
+    pub async fn must_join(&mut self, cluster: &mut Cluster) -> Result<bool, GroupError> {
         if self.generation.is_none() {
             return Ok(true);
         }
@@ -129,10 +129,7 @@ impl GroupMember {
     }
 
     /// Joins the group and returns the assigned partitions. Waits for the other members.
-    pub(crate) async fn join(
-        &mut self,
-        cluster: &mut Cluster,
-    ) -> Result<Vec<PartitionKey>, GroupError> {
+    pub async fn join(&mut self, cluster: &mut Cluster) -> Result<Vec<PartitionKey>, GroupError> {
         loop {
             self.partition_counts = self.count_partitions(cluster).await?;
             let joined = self.send_join(cluster).await?;
@@ -249,7 +246,7 @@ impl GroupMember {
     }
 
     /// The committed offsets of partitions; `None` for those without one.
-    pub(crate) async fn committed_offsets(
+    pub async fn committed_offsets(
         &mut self,
         cluster: &mut Cluster,
         partitions: &[PartitionKey],
@@ -306,7 +303,7 @@ impl GroupMember {
     }
 
     /// Commits the next offsets to read.
-    pub(crate) async fn commit(
+    pub async fn commit(
         &mut self,
         cluster: &mut Cluster,
         offsets: &BTreeMap<PartitionKey, NextOffset>,
@@ -344,7 +341,7 @@ impl GroupMember {
     }
 
     /// Leaves the group, so that its other members take over at once. Static members stay.
-    pub(crate) async fn leave(&mut self, cluster: &mut Cluster) -> Result<(), GroupError> {
+    pub async fn leave(&mut self, cluster: &mut Cluster) -> Result<(), GroupError> {
         if self.member_id.is_empty() || self.options.instance_id.is_some() {
             return Ok(());
         }
@@ -362,7 +359,7 @@ impl GroupMember {
             .map(|_| ())
     }
 
-    pub(crate) fn group_id(&self) -> GroupId {
+    pub fn group_id(&self) -> GroupId {
         GroupId(StrBytes::from_string(self.options.group_id.clone()))
     }
 

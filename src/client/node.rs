@@ -9,22 +9,22 @@ use rustls::ClientConfig;
 use super::connection::Connection;
 use super::error::ClientError;
 use super::security::Security;
-use crate::os::tasks;
-use crate::security::sasl::login::Login;
+use barnabas_os::tasks;
+use barnabas_security::sasl::login::Login;
 
 /// Returns the TLS settings for a new connection. It may wait for the disk.
-pub(crate) type TlsSource = Arc<dyn Fn() -> io::Result<Arc<ClientConfig>> + Send + Sync>;
+pub type TlsSource = Arc<dyn Fn() -> io::Result<Arc<ClientConfig>> + Send + Sync>;
 
 /// Connects to the listeners with one name, in their security protocol.
 #[derive(Clone)]
-pub(crate) struct NodeConnector {
+pub struct NodeConnector {
     listener_name: Arc<str>,
     tls: Option<TlsSource>,
     login: Option<Arc<Login>>,
 }
 
 impl NodeConnector {
-    pub(crate) fn new(listener_name: &str, tls: Option<TlsSource>) -> Self {
+    pub fn new(listener_name: &str, tls: Option<TlsSource>) -> Self {
         let listener_name = listener_name.into();
         Self {
             listener_name,
@@ -33,16 +33,16 @@ impl NodeConnector {
         }
     }
 
-    pub(crate) fn with_login(self, login: Option<Arc<Login>>) -> Self {
+    pub fn with_login(self, login: Option<Arc<Login>>) -> Self {
         Self { login, ..self }
     }
 
-    pub(crate) fn listener_name(&self) -> &str {
+    pub fn listener_name(&self) -> &str {
         &self.listener_name
     }
 
     /// Opens a connection. `timeout` limits the attempt and each later request.
-    pub(crate) async fn connect(
+    pub async fn connect(
         &self,
         host: &str,
         port: u16,
@@ -77,9 +77,9 @@ impl fmt::Debug for NodeConnector {
 
 /// The address of a listener of another node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct HostAndPort {
-    pub(crate) host: String,
-    pub(crate) port: u16,
+pub struct HostAndPort {
+    pub host: String,
+    pub port: u16,
 }
 
 impl fmt::Display for HostAndPort {

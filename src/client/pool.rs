@@ -11,10 +11,10 @@ use tokio::sync::Semaphore;
 use super::connection::Connection;
 use super::error::ClientError;
 use super::node::{HostAndPort, NodeConnector};
-use crate::base::NodeId;
+use barnabas_base::NodeId;
 
 /// Each request has a connection for itself, so one that waits delays no other.
-pub(crate) struct ConnectionPool {
+pub struct ConnectionPool {
     connector: NodeConnector,
     client_id: String,
     nodes: Mutex<BTreeMap<NodeId, Arc<NodeConnections>>>,
@@ -27,9 +27,9 @@ struct NodeConnections {
 
 impl ConnectionPool {
     /// The most connections to one node. Further requests wait for one of them.
-    pub(crate) const CONNECTIONS_MAX: usize = 32;
+    pub const CONNECTIONS_MAX: usize = 32;
 
-    pub(crate) fn new(connector: NodeConnector, client_id: String) -> Self {
+    pub fn new(connector: NodeConnector, client_id: String) -> Self {
         Self {
             connector,
             client_id,
@@ -37,12 +37,12 @@ impl ConnectionPool {
         }
     }
 
-    pub(crate) fn listener_name(&self) -> &str {
+    pub fn listener_name(&self) -> &str {
         self.connector.listener_name()
     }
 
     /// Sends a request once, in the newest common version if the node lists its API.
-    pub(crate) async fn call<R: Request>(
+    pub async fn call<R: Request>(
         &self,
         node: NodeId,
         address: &HostAndPort,
@@ -56,7 +56,7 @@ impl ConnectionPool {
     }
 
     /// Like [`Self::call`], but sends nothing to a node that lists the API of `Other`.
-    pub(crate) async fn call_unless_listed<R: Request, Other: Request>(
+    pub async fn call_unless_listed<R: Request, Other: Request>(
         &self,
         node: NodeId,
         address: &HostAndPort,
@@ -92,12 +92,12 @@ impl ConnectionPool {
     }
 
     /// Closes the connections to one node, each after its current request.
-    pub(crate) fn disconnect(&self, node: NodeId) {
+    pub fn disconnect(&self, node: NodeId) {
         self.nodes.lock().remove(&node);
     }
 
     /// Closes all connections, each after its current request.
-    pub(crate) fn close(&self) {
+    pub fn close(&self) {
         self.nodes.lock().clear();
     }
 

@@ -13,15 +13,15 @@ use uuid::Uuid;
 
 use super::cluster::{Cluster, Target};
 use super::error::ClientError;
-use crate::base::logging::warn;
-use crate::base::murmur2::murmur2;
-use crate::base::varint;
-use crate::os::{clock, random};
-use crate::protocol::error::ErrorCode;
-use crate::protocol::records::batch::{Batch, HEADER_LEN, add_sequence};
-use crate::protocol::records::build::BatchBuilder;
-use crate::protocol::records::compress::Compression;
-use crate::protocol::records::record::Records;
+use barnabas_base::logging::warn;
+use barnabas_base::murmur2::murmur2;
+use barnabas_base::varint;
+use barnabas_os::{clock, random};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::records::batch::{Batch, HEADER_LEN, add_sequence};
+use barnabas_protocol::records::build::BatchBuilder;
+use barnabas_protocol::records::compress::Compression;
+use barnabas_protocol::records::record::Records;
 
 const LOGGER: &str = "barnabas::client::producer";
 
@@ -32,35 +32,35 @@ const RECORD_OVERHEAD_MAX: usize = 21;
 
 /// How a producer writes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ProducerOptions {
+pub struct ProducerOptions {
     /// The number of replicas that must acknowledge a batch: 0, 1, or -1 for all in sync.
-    pub(crate) acks: i16,
+    pub acks: i16,
     /// Whether batches have a producer id, by which a broker recognizes a repeated one.
-    pub(crate) is_idempotent: bool,
-    pub(crate) compression: Compression,
+    pub is_idempotent: bool,
+    pub compression: Compression,
     /// The size in bytes at which a batch is complete, as `batch.size`.
-    pub(crate) batch_bytes: usize,
+    pub batch_bytes: usize,
     /// The time after which a batch is given up, as `delivery.timeout.ms`.
-    pub(crate) delivery_timeout: Duration,
+    pub delivery_timeout: Duration,
     /// The time to wait for the metadata of the topic, as `max.block.ms`.
-    pub(crate) max_block: Duration,
+    pub max_block: Duration,
 }
 
 /// The headers of a record: names and values, which may be null.
-pub(crate) type Headers = Vec<(String, Option<Vec<u8>>)>;
+pub type Headers = Vec<(String, Option<Vec<u8>>)>;
 
 /// A record to write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct NewRecord {
-    pub(crate) key: Option<Vec<u8>>,
-    pub(crate) value: Option<Vec<u8>>,
-    pub(crate) headers: Headers,
+pub struct NewRecord {
+    pub key: Option<Vec<u8>>,
+    pub value: Option<Vec<u8>>,
+    pub headers: Headers,
 }
 
 impl NewRecord {
     /// The maximum size of a batch with only this record, as Java's producer computes it before it
     /// knows the offset and the timestamp.
-    pub(crate) fn size_upper_bound(&self) -> u64 {
+    pub fn size_upper_bound(&self) -> u64 {
         let nullable = |bytes: Option<&[u8]>| bytes.map_or(1, sized);
         let headers = self.headers.iter();
         let headers =
@@ -79,15 +79,15 @@ fn sized(bytes: &[u8]) -> usize {
 
 /// The records of one batch that could not be written, and the reason.
 #[derive(Debug)]
-pub(crate) struct FailedBatch {
-    pub(crate) records_count: i32,
-    pub(crate) error: ErrorCode,
-    pub(crate) message: Option<String>,
+pub struct FailedBatch {
+    pub records_count: i32,
+    pub error: ErrorCode,
+    pub message: Option<String>,
 }
 
 /// Writes to one topic. Records wait in batches until [`Producer::flush`].
 #[derive(Debug)]
-pub(crate) struct Producer {
+pub struct Producer {
     topic: String,
     topic_id: Uuid,
     options: ProducerOptions,
@@ -107,7 +107,7 @@ struct Partition {
 
 impl Producer {
     /// Finds the partitions of the topic, which the broker may create.
-    pub(crate) async fn start(
+    pub async fn start(
         cluster: &mut Cluster,
         topic: &str,
         options: ProducerOptions,
@@ -161,13 +161,13 @@ impl Producer {
         }
     }
 
-    pub(crate) fn topic(&self) -> &str {
+    pub fn topic(&self) -> &str {
         &self.topic
     }
 
     /// Adds a record to the batch of its partition. Returns true if that batch is complete, so that
     /// [`Self::flush`] should follow.
-    pub(crate) fn append(&mut self, record: &NewRecord) -> bool {
+    pub fn append(&mut self, record: &NewRecord) -> bool {
         let index = match &record.key {
             Some(key) => {
                 let positive = usize::try_from(murmur2(key) & 0x7fff_ffff).unwrap_or_default();
@@ -195,10 +195,7 @@ impl Producer {
     }
 
     /// Writes all batches. Returns those that were given up.
-    pub(crate) async fn flush(
-        &mut self,
-        cluster: &mut Cluster,
-    ) -> Result<Vec<FailedBatch>, ClientError> {
+    pub async fn flush(&mut self, cluster: &mut Cluster) -> Result<Vec<FailedBatch>, ClientError> {
         self.ensure_identity(cluster).await?;
         let mut failed = Vec::new();
         let mut waiting = BTreeMap::new();

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::security::sasl::login::Login;
+use barnabas_security::sasl::login::Login;
 
 /// How a connection protects itself and proves its identity.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Security {
-    pub(crate) tls: Option<Arc<rustls::ClientConfig>>,
-    pub(crate) login: Option<Arc<Login>>,
+pub struct Security {
+    pub tls: Option<Arc<rustls::ClientConfig>>,
+    pub login: Option<Arc<Login>>,
 }
 
 /// A session that the broker ends unless the connection logs in again.

@@ -18,11 +18,11 @@ use super::error::ClientError;
 use super::group_coordinator::GroupError;
 use super::share_member::{ShareMember, SharePartition};
 use super::share_session::{Acknowledgement, ShareSession};
-use crate::base::TopicId;
-use crate::base::logging::warn;
-use crate::os::clock;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::newer::share_fetch::{
+use barnabas_base::TopicId;
+use barnabas_base::logging::warn;
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::newer::share_fetch::{
     ShareFetchPartitionResponse, ShareFetchRequest, ShareFetchResponse,
 };
 
@@ -39,21 +39,21 @@ const UNCONFIRMED: &str =
 
 /// The group, the topic and the limits of a fetch.
 #[derive(Clone, Debug)]
-pub(crate) struct ShareOptions {
-    pub(crate) group_id: String,
-    pub(crate) topic: String,
-    pub(crate) rack: Option<String>,
-    pub(crate) fetch_min_bytes: i32,
-    pub(crate) fetch_max_wait_ms: i32,
-    pub(crate) fetch_max_bytes: i32,
-    pub(crate) max_poll_records: i32,
+pub struct ShareOptions {
+    pub group_id: String,
+    pub topic: String,
+    pub rack: Option<String>,
+    pub fetch_min_bytes: i32,
+    pub fetch_max_wait_ms: i32,
+    pub fetch_max_bytes: i32,
+    pub max_poll_records: i32,
     /// Whether `share.acquire.mode` is `record_limit`.
-    pub(crate) is_record_limit: bool,
+    pub is_record_limit: bool,
 }
 
 /// Why a share consumer cannot go on.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ShareError {
+pub enum ShareError {
     #[error(transparent)]
     Group(#[from] GroupError),
     #[error(transparent)]
@@ -69,7 +69,7 @@ struct Link {
 /// The broker of a fetch, its link, and the outcome.
 type Fetched = (i32, Link, Result<ShareFetchResponse, ClientError>);
 
-pub(crate) struct ShareConsumer {
+pub struct ShareConsumer {
     options: ShareOptions,
     member: ShareMember,
     partitions_by_leader: BTreeMap<i32, BTreeSet<SharePartition>>,
@@ -86,7 +86,7 @@ pub(crate) struct ShareConsumer {
 }
 
 impl ShareConsumer {
-    pub(crate) fn new(options: ShareOptions) -> Self {
+    pub fn new(options: ShareOptions) -> Self {
         let (group_id, topic) = (options.group_id.clone(), options.topic.clone());
         Self {
             member: ShareMember::new(group_id, topic, options.rack.clone()),
@@ -101,7 +101,7 @@ impl ShareConsumer {
         }
     }
 
-    pub(crate) fn group_id(&self) -> &str {
+    pub fn group_id(&self) -> &str {
         &self.options.group_id
     }
 
@@ -109,7 +109,7 @@ impl ShareConsumer {
     ///
     /// `wanted` is the number of records after which the caller stops. No leader is asked for more,
     /// because a record that is acquired and not returned loses one of its deliveries.
-    pub(crate) async fn next_record(
+    pub async fn next_record(
         &mut self,
         cluster: &mut Cluster,
         wanted: Option<u64>,
@@ -145,7 +145,7 @@ impl ShareConsumer {
     }
 
     /// Acknowledges the record that was returned last. The next request carries this to its leader.
-    pub(crate) fn acknowledge(&mut self, kind: Acknowledgement) {
+    pub fn acknowledge(&mut self, kind: Acknowledgement) {
         if let (Some((partition, offset)), Some(Some(link))) =
             (self.returned.take(), self.links.get_mut(&self.source))
         {
@@ -154,7 +154,7 @@ impl ShareConsumer {
     }
 
     /// Sends the last acknowledgements, releases all other records and leaves the group.
-    pub(crate) async fn close(&mut self, cluster: &mut Cluster) -> Result<(), ShareError> {
+    pub async fn close(&mut self, cluster: &mut Cluster) -> Result<(), ShareError> {
         // A broker that is silent must hold up neither the others nor the coordinator.
         let links = std::mem::take(&mut self.links).into_values().flatten();
         let ids = (self.member.group_id.clone(), self.member.id.clone());

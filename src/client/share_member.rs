@@ -9,9 +9,9 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::Cluster;
 use super::group_coordinator::{GroupCoordinator, GroupError};
-use crate::base::TopicId;
-use crate::os::{clock, random};
-use crate::protocol::error::ErrorCode;
+use barnabas_base::TopicId;
+use barnabas_os::{clock, random};
+use barnabas_protocol::error::ErrorCode;
 
 /// The member epochs with which a heartbeat joins and leaves.
 const JOIN: i32 = 0;

@@ -6,17 +6,17 @@ use std::mem;
 
 use super::consumer::ReceivedRecord;
 use super::share_member::SharePartition;
-use crate::protocol::newer::share_acknowledge::{
+use barnabas_protocol::newer::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
 };
-use crate::protocol::newer::share_fetch::{AcquiredRecords, ForgottenTopic, ShareFetchRequest};
+use barnabas_protocol::newer::share_fetch::{AcquiredRecords, ForgottenTopic, ShareFetchRequest};
 
 /// The epoch of the request that ends a session.
 const FINAL_EPOCH: i32 = -1;
 
 /// What a consumer has done with an offset, with the codes of the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Acknowledgement {
+pub enum Acknowledgement {
     /// The offset has no record, or the marker of a transaction.
     Gap = 0,
     Accept = 1,
@@ -142,7 +142,7 @@ impl ShareSession {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::TopicId;
+    use barnabas_base::TopicId;
 
     const FIRST: SharePartition = (TopicId::ZERO, 0);
     const SECOND: SharePartition = (TopicId::ZERO, 1);

@@ -20,7 +20,7 @@ use super::value::{self, ConfigType, OptionType};
 
 /// An operation on an option, with its number in IncrementalAlterConfigs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ConfigOp {
+pub enum ConfigOp {
     Set,
     Delete,
     Append,
@@ -30,7 +30,7 @@ pub(crate) enum ConfigOp {
 impl ConfigOp {
     /// Converts the number of an operation. For an unknown number Kafka's controller returns an
     /// error without a text; for broker options the broker checks it first and returns a text.
-    pub(crate) fn from_id(resource: ResourceKind, id: i8) -> Result<Self, ConfigError> {
+    pub fn from_id(resource: ResourceKind, id: i8) -> Result<Self, ConfigError> {
         let unknown = format!("Unknown operations type {id}");
         match (id, resource) {
             (0, _) => Ok(Self::Set),
@@ -56,15 +56,15 @@ impl ConfigOp {
 
 /// A change of one option.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ConfigChange {
-    pub(crate) name: String,
-    pub(crate) op: ConfigOp,
-    pub(crate) value: Option<String>,
+pub struct ConfigChange {
+    pub name: String,
+    pub op: ConfigOp,
+    pub value: Option<String>,
 }
 
 /// The kind of a resource whose options can change. Loggers are handled elsewhere.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ResourceKind {
+pub enum ResourceKind {
     Topic,
     /// A single broker, or all brokers.
     Broker,
@@ -94,7 +94,7 @@ impl ResourceKind {
 }
 
 /// Returns an error if a request repeats an option, or lacks a value that its operation needs.
-pub(crate) fn check_request(changes: &[ConfigChange]) -> Result<(), ConfigError> {
+pub fn check_request(changes: &[ConfigChange]) -> Result<(), ConfigError> {
     let mut names: Vec<&str> = changes.iter().map(|change| change.name.as_str()).collect();
     names.sort_unstable();
     let mut pairs = names.windows(2);
@@ -119,9 +119,7 @@ fn refuse_missing_values(names: &[&str]) -> Result<(), ConfigError> {
 }
 
 /// The options of a resource after AlterConfigs, which replaces all existing options.
-pub(crate) fn replacement_values(
-    given: &[(String, Option<String>)],
-) -> Result<OptionValues, ConfigError> {
+pub fn replacement_values(given: &[(String, Option<String>)]) -> Result<OptionValues, ConfigError> {
     let nulls = given.iter().filter(|(_, value)| value.is_none());
     refuse_missing_values(&nulls.map(|(name, _)| name.as_str()).collect::<Vec<_>>())?;
     let pair = |(name, value): &(String, Option<String>)| Some((name.clone(), value.clone()?));
@@ -130,7 +128,7 @@ pub(crate) fn replacement_values(
 
 /// Applies operations to the options of a resource and returns the result. For lists of brokers the
 /// errors differ, because in Kafka the broker checks them before the controller.
-pub(crate) fn apply_changes(
+pub fn apply_changes(
     resource: ResourceKind,
     current: &OptionValues,
     changes: &[ConfigChange],
@@ -208,7 +206,7 @@ fn edit_list(
 }
 
 /// Checks the new options of a topic; `old_values` are its present options.
-pub(crate) fn check_topic(
+pub fn check_topic(
     new_values: &OptionValues,
     old_values: &OptionValues,
     broker: &BrokerConfig,
@@ -225,7 +223,7 @@ pub(crate) fn check_topic(
 }
 
 /// Checks the new options of a group.
-pub(crate) fn check_group(
+pub fn check_group(
     new_values: &OptionValues,
     broker: &BrokerConfig,
     release: Release,
@@ -239,7 +237,7 @@ pub(crate) fn check_group(
 }
 
 /// Checks the new options of a client metrics subscription.
-pub(crate) fn check_client_metrics(
+pub fn check_client_metrics(
     new_values: &OptionValues,
     is_valid_pattern: &dyn Fn(&str) -> bool,
 ) -> Result<ClientMetricsConfig, ConfigError> {
@@ -274,7 +272,7 @@ fn refuse_unknown_names(
 
 /// The brokers whose options change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum BrokerTarget {
+pub enum BrokerTarget {
     /// The broker that received the request.
     Node,
     /// All brokers.
@@ -283,7 +281,7 @@ pub(crate) enum BrokerTarget {
 
 /// Checks the new options for one broker or for all brokers, and returns the options that result.
 /// `layers` and `current` are the present options. Every error is INVALID_REQUEST (KAFKA-13609).
-pub(crate) fn check_broker(
+pub fn check_broker(
     target: BrokerTarget,
     new_values: &OptionValues,
     layers: &ConfigLayers,
@@ -330,12 +328,12 @@ fn check_sasl_of_listeners(
 }
 
 /// Whether an option belongs to SASL, with or without the prefix of a listener.
-pub(crate) fn is_sasl_option(name: &str) -> bool {
+pub fn is_sasl_option(name: &str) -> bool {
     super::broker::find_option(name).is_some_and(|key| key.name.starts_with("sasl."))
 }
 
 /// The options that can be checked without config providers, which need the files of a broker.
-pub(crate) fn without_placeholders(values: &OptionValues) -> OptionValues {
+pub fn without_placeholders(values: &OptionValues) -> OptionValues {
     let mut plain = values.clone();
     plain.retain(|name, value| {
         let is_dynamic = describe::find_definition(name).is_some_and(ConfigKey::is_dynamic);
@@ -390,7 +388,7 @@ fn check_broker_names(target: BrokerTarget, new_values: &OptionValues) -> Result
 }
 
 /// The form of an error that Kafka returns if a part of the broker cannot apply the change.
-pub(crate) fn wrap_dynamic_error(error: &ConfigError) -> ConfigError {
+pub fn wrap_dynamic_error(error: &ConfigError) -> ConfigError {
     ConfigError::invalid_config(format!(
         "Invalid value org.apache.kafka.common.config.ConfigException: {error} for configuration \
          Invalid dynamic configuration"

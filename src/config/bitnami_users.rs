@@ -9,7 +9,7 @@ use super::error::ConfigError;
 use super::raw_options::RawOptions;
 
 /// The options that these variables set. With the suffix `.file`, each names a file with its value.
-pub(crate) const OPTIONS: [&str; 6] = [
+pub const OPTIONS: [&str; 6] = [
     "client.users",
     "client.passwords",
     "inter.broker.user",
@@ -19,16 +19,16 @@ pub(crate) const OPTIONS: [&str; 6] = [
 ];
 
 /// The name of a user and its password.
-pub(crate) type User<'a> = (&'a str, &'a str);
+pub type User<'a> = (&'a str, &'a str);
 
-pub(crate) struct BitnamiUsers<'a> {
-    pub(crate) clients: Vec<User<'a>>,
-    pub(crate) inter_broker: Option<User<'a>>,
-    pub(crate) controller: Option<User<'a>>,
+pub struct BitnamiUsers<'a> {
+    pub clients: Vec<User<'a>>,
+    pub inter_broker: Option<User<'a>>,
+    pub controller: Option<User<'a>>,
 }
 
 impl<'a> BitnamiUsers<'a> {
-    pub(crate) fn of(config: &'a BrokerConfig) -> Result<Self, ConfigError> {
+    pub fn of(config: &'a BrokerConfig) -> Result<Self, ConfigError> {
         let [
             users,
             passwords,

@@ -17,18 +17,18 @@ use super::{OptionValues, bitnami_users, lists, properties};
 
 /// The options of a file about which the node logs a message.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Warnings {
+pub struct Warnings {
     /// Unknown options, which Kafka ignores as well.
-    pub(crate) unknown: Vec<String>,
+    pub unknown: Vec<String>,
     /// Accepted options that have no effect, grouped by the reason.
-    pub(crate) without_effect: BTreeMap<&'static str, Vec<String>>,
+    pub without_effect: BTreeMap<&'static str, Vec<String>>,
     /// Lists in which an item is repeated, and counts once.
-    pub(crate) with_repetitions: Vec<String>,
+    pub with_repetitions: Vec<String>,
 }
 
 impl BrokerConfig {
     /// Parses the options of a node. If an option occurs twice, the last value applies.
-    pub(crate) fn from_properties(
+    pub fn from_properties(
         properties: &[(String, String)],
     ) -> Result<(Self, Warnings), ConfigError> {
         let mut given = add_node_defaults(properties::last_values(properties));
@@ -57,7 +57,7 @@ impl BrokerConfig {
 
     /// The configuration for one listener: `listener.name.<listener>.<option>` replaces `<option>`,
     /// and `listener.name.<listener>.<mechanism>.<option>` replaces both.
-    pub(crate) fn for_listener(
+    pub fn for_listener(
         &self,
         listener: &str,
         mechanism: Option<&str>,
@@ -81,7 +81,7 @@ impl BrokerConfig {
     }
 
     /// The configuration of a topic. `own` contains the options that are set for the topic itself.
-    pub(crate) fn topic_config(&self, own: &OptionValues) -> Result<TopicConfig, ConfigError> {
+    pub fn topic_config(&self, own: &OptionValues) -> Result<TopicConfig, ConfigError> {
         TopicConfig::read(&|name| self.own_or_inherited_value(super::topic::TOPIC_KEYS, own, name))
     }
 
@@ -104,7 +104,7 @@ impl BrokerConfig {
     }
 
     /// The value of an option as text; `None` if it is null or secret, or if the name is unknown.
-    pub(crate) fn value_text(&self, name: &str) -> Option<String> {
+    pub fn value_text(&self, name: &str) -> Option<String> {
         let key = key::find(BROKER_KEYS, name).filter(|key| !key.is_sensitive())?;
         let given = self.given.get(name).map(String::as_str);
         let value = key.parse(given.or_else(|| key.default_text())?).ok()?;
@@ -143,7 +143,7 @@ impl BrokerConfig {
     }
 
     /// The hosts and ports in `controller.quorum.bootstrap.servers`.
-    pub(crate) fn bootstrap_controllers(&self) -> impl Iterator<Item = (&str, u16)> {
+    pub fn bootstrap_controllers(&self) -> impl Iterator<Item = (&str, u16)> {
         self.controller_quorum_bootstrap_servers
             .iter()
             .filter_map(|server| {
@@ -153,7 +153,7 @@ impl BrokerConfig {
     }
 
     /// The log directories.
-    pub(crate) fn data_dirs(&self) -> Vec<String> {
+    pub fn data_dirs(&self) -> Vec<String> {
         let list = self.log_dirs.as_deref().unwrap_or(&self.log_dir);
         parse_list(list)
             .into_iter()
@@ -162,34 +162,34 @@ impl BrokerConfig {
     }
 
     /// The directory of the metadata log: `metadata.log.dir`, or the first log directory.
-    pub(crate) fn metadata_dir(&self) -> Option<String> {
+    pub fn metadata_dir(&self) -> Option<String> {
         self.metadata_log_dir
             .clone()
             .or_else(|| self.data_dirs().into_iter().next())
     }
 
     /// Whether groups with this protocol (`classic`, `consumer`, `share`, `streams`) are served.
-    pub(crate) fn serves_group_protocol(&self, protocol: &str) -> bool {
+    pub fn serves_group_protocol(&self, protocol: &str) -> bool {
         self.group_coordinator_rebalance_protocols
             .iter()
             .any(|name| name == protocol)
     }
 
     /// The IP addresses with a connection limit of their own, and these limits.
-    pub(crate) fn connections_per_address(&self) -> Result<Vec<(String, i32)>, ConfigError> {
+    pub fn connections_per_address(&self) -> Result<Vec<(String, i32)>, ConfigError> {
         let items = parse_list(&self.max_connections_per_ip_overrides);
         items.iter().map(|item| parse_address_limit(item)).collect()
     }
 
     /// The cluster id in the option `cluster.id`, or else in the variable `CLUSTER_ID`.
-    pub(crate) fn given_cluster_id(&self) -> Option<&str> {
+    pub fn given_cluster_id(&self) -> Option<&str> {
         let option = self.given.get("cluster.id").map(|id| id.trim());
         let given = option.or(self.cluster_id_variable.as_deref());
         given.filter(|id| !id.is_empty())
     }
 
     /// The users with all permissions (`super.users`, an option of Kafka's authorizer).
-    pub(crate) fn super_users(&self) -> Vec<String> {
+    pub fn super_users(&self) -> Vec<String> {
         let list = self.given.get("super.users").map_or("", String::as_str);
         let users = list
             .split(';')
@@ -199,14 +199,14 @@ impl BrokerConfig {
     }
 
     /// Whether every user may access a resource without ACLs (an option of Kafka's authorizer).
-    pub(crate) fn allow_everyone_if_no_acl_found(&self) -> bool {
+    pub fn allow_everyone_if_no_acl_found(&self) -> bool {
         let given = self.given.get("allow.everyone.if.no.acl.found");
         given.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
     }
 }
 
 /// Which of the options that identify a node and its data are not among `properties`.
-pub(crate) fn implied_options(properties: &[(String, String)]) -> Vec<&'static str> {
+pub fn implied_options(properties: &[(String, String)]) -> Vec<&'static str> {
     let options: [&[&str]; 3] = [
         &["node.id", "broker.id"],
         &["process.roles"],
@@ -332,7 +332,7 @@ fn parse_address_limit(item: &str) -> Result<(String, i32), ConfigError> {
 }
 
 /// Finds the options that are unknown or have no effect.
-pub(crate) fn find_warnings(given: &OptionValues) -> Warnings {
+pub fn find_warnings(given: &OptionValues) -> Warnings {
     let mut warnings = Warnings::default();
     for (name, text) in given {
         match find_option(name) {
@@ -357,7 +357,7 @@ pub(crate) fn find_warnings(given: &OptionValues) -> Warnings {
 }
 
 /// Finds a broker option by name, with or without a prefix for a listener and SASL mechanism.
-pub(crate) fn find_option(name: &str) -> Option<&'static ConfigKey> {
+pub fn find_option(name: &str) -> Option<&'static ConfigKey> {
     key::find(BROKER_KEYS, name).or_else(|| key::find(BROKER_KEYS, strip_listener_prefix(name)?))
 }
 

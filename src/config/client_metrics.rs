@@ -18,7 +18,7 @@ config_keys! {
 }
 
 /// Parses `property=pattern` conditions. `is_valid_pattern` checks a regular expression.
-pub(crate) fn parse_match(
+pub fn parse_match(
     items: &[String],
     is_valid_pattern: &dyn Fn(&str) -> bool,
 ) -> Result<Vec<(String, String)>, ConfigError> {
@@ -40,7 +40,7 @@ pub(crate) fn parse_match(
 
 /// Whether a text looks like a regular expression: brackets are closed, and every repetition has a
 /// subject. This check is for code that only stores patterns and does not compile them.
-pub(crate) fn is_plausible_pattern(pattern: &str) -> bool {
+pub fn is_plausible_pattern(pattern: &str) -> bool {
     let mut groups = 0_u32;
     let mut rest = pattern.chars();
     let mut subject = false;

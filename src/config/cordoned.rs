@@ -6,19 +6,19 @@
 use super::broker_keys::BrokerConfig;
 use super::error::ConfigError;
 
-pub(crate) const CORDONED_LOG_DIRS: &str = "cordoned.log.dirs";
+pub const CORDONED_LOG_DIRS: &str = "cordoned.log.dirs";
 /// The entry that stands for all log directories.
 const ALL: &str = "*";
 
 impl BrokerConfig {
     /// Whether this entry of `log.dirs` is cordoned.
-    pub(crate) fn is_cordoned(&self, dir: &str) -> bool {
+    pub fn is_cordoned(&self, dir: &str) -> bool {
         let mut entries = self.cordoned_log_dirs.iter();
         entries.any(|entry| entry == dir || entry == ALL)
     }
 
     /// Checks that each entry names a log directory (KafkaConfig.validateCordonedLogDirs).
-    pub(crate) fn check_cordoned_dirs(&self) -> Result<(), ConfigError> {
+    pub fn check_cordoned_dirs(&self) -> Result<(), ConfigError> {
         let (entries, dirs) = (&self.cordoned_log_dirs, self.data_dirs());
         let missing = entries.iter().filter(|entry| !dirs.contains(entry));
         let missing: Vec<&str> = missing.map(String::as_str).collect();

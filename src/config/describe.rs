@@ -18,7 +18,7 @@ use super::{OptionValues, lists, order};
 /// The source of a value, with its number in DescribeConfigs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i8)]
-pub(crate) enum ConfigSource {
+pub enum ConfigSource {
     Topic = 1,
     DynamicBroker = 2,
     DynamicDefaultBroker = 3,
@@ -31,42 +31,42 @@ pub(crate) enum ConfigSource {
 
 impl ConfigSource {
     /// The number of this source in DescribeConfigs.
-    pub(crate) fn id(self) -> i8 {
+    pub fn id(self) -> i8 {
         self as i8
     }
 }
 
 /// One option in a DescribeConfigs response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ConfigEntry {
-    pub(crate) name: String,
+pub struct ConfigEntry {
+    pub name: String,
     /// The value; `None` for null and for secrets.
-    pub(crate) value: Option<String>,
-    pub(crate) read_only: bool,
-    pub(crate) source: ConfigSource,
-    pub(crate) sensitive: bool,
-    pub(crate) kind: ConfigType,
-    pub(crate) documentation: Option<&'static str>,
-    pub(crate) synonyms: Vec<ConfigSynonym>,
+    pub value: Option<String>,
+    pub read_only: bool,
+    pub source: ConfigSource,
+    pub sensitive: bool,
+    pub kind: ConfigType,
+    pub documentation: Option<&'static str>,
+    pub synonyms: Vec<ConfigSynonym>,
 }
 
 /// A value that the option has, or would have if the synonyms before it were not set.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ConfigSynonym {
-    pub(crate) name: String,
-    pub(crate) value: Option<String>,
-    pub(crate) source: ConfigSource,
+pub struct ConfigSynonym {
+    pub name: String,
+    pub value: Option<String>,
+    pub source: ConfigSource,
 }
 
 /// The options of a broker by source. Later layers take precedence.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct ConfigLayers {
+pub struct ConfigLayers {
     /// The options at the start, as completed by [`BrokerConfig::from_properties`].
-    pub(crate) file: RawOptions,
+    pub file: RawOptions,
     /// The options set at run time for all brokers.
-    pub(crate) cluster: RawOptions,
+    pub cluster: RawOptions,
     /// The options set at run time for this broker.
-    pub(crate) node: RawOptions,
+    pub node: RawOptions,
 }
 
 impl ConfigLayers {
@@ -84,7 +84,7 @@ impl ConfigLayers {
     }
 
     /// Whether the options that were set at run time declare or use config providers.
-    pub(crate) fn uses_providers(&self) -> bool {
+    pub fn uses_providers(&self) -> bool {
         let mut options = self.cluster.iter().chain(self.node.iter());
         options.any(|(name, value)| name == "config.providers" || value.contains("${"))
     }
@@ -96,7 +96,7 @@ impl ConfigLayers {
 
     /// The configuration that results from all layers, and the names of the options that were left
     /// out because the value that was set at run time is invalid.
-    pub(crate) fn readable_config(&self) -> Result<(BrokerConfig, Vec<String>), ConfigError> {
+    pub fn readable_config(&self) -> Result<(BrokerConfig, Vec<String>), ConfigError> {
         let (cluster, mut unreadable) = remove_unreadable(&self.cluster);
         let (node, more) = remove_unreadable(&self.node);
         unreadable.extend(more);
@@ -157,7 +157,7 @@ fn remove_unreadable(layer: &OptionValues) -> (OptionValues, Vec<String>) {
 }
 
 /// Describes the options of a topic. `own` contains those that are set for the topic itself.
-pub(crate) fn describe_topic(
+pub fn describe_topic(
     own: &OptionValues,
     layers: &ConfigLayers,
     config: &BrokerConfig,
@@ -243,7 +243,7 @@ fn is_distinct_list(key: &ConfigKey, release: Release) -> bool {
 }
 
 /// Describes the options of this broker.
-pub(crate) fn describe_node(
+pub fn describe_node(
     layers: &ConfigLayers,
     config: &BrokerConfig,
     release: Release,
@@ -286,7 +286,7 @@ fn adapt_to_release(entry: &mut ConfigEntry, release: Release) {
 }
 
 /// Describes the options that were set for all brokers.
-pub(crate) fn describe_cluster_default(layers: &ConfigLayers) -> Vec<ConfigEntry> {
+pub fn describe_cluster_default(layers: &ConfigLayers) -> Vec<ConfigEntry> {
     let describe = |(name, value): (&String, &String)| {
         let mut entry = broker_entry(name, Some(value.clone()), layers);
         let is_default = |it: &ConfigSynonym| it.source == ConfigSource::DynamicDefaultBroker;
@@ -325,12 +325,12 @@ fn broker_entry(name: &str, value: Option<String>, layers: &ConfigLayers) -> Con
 }
 
 /// Finds the definition of a broker option, with or without a listener prefix.
-pub(crate) fn find_definition(name: &str) -> Option<&'static ConfigKey> {
+pub fn find_definition(name: &str) -> Option<&'static ConfigKey> {
     broker::find_option(name).or_else(|| key::find(DYNAMIC_ONLY_KEYS, name))
 }
 
 /// Describes the options of a group; `own` contains those set for the group.
-pub(crate) fn describe_group(
+pub fn describe_group(
     own: &OptionValues,
     layers: &ConfigLayers,
     config: &BrokerConfig,
@@ -353,7 +353,7 @@ pub(crate) fn describe_group(
 }
 
 /// Describes the options of a client metrics subscription. A missing one has the defaults.
-pub(crate) fn describe_client_metrics(own: &OptionValues) -> Vec<ConfigEntry> {
+pub fn describe_client_metrics(own: &OptionValues) -> Vec<ConfigEntry> {
     let describe = |key: &'static ConfigKey| {
         let given = own.get(key.name);
         let value = given.map(String::as_str).or_else(|| key.default_text());
@@ -367,7 +367,7 @@ pub(crate) fn describe_client_metrics(own: &OptionValues) -> Vec<ConfigEntry> {
 
 /// Describes the options of a new topic for CreateTopics, sorted by name. Unlike in
 /// DescribeConfigs, values in other units are converted, and there are no synonyms.
-pub(crate) fn describe_created_topic(
+pub fn describe_created_topic(
     own: &OptionValues,
     layers: &ConfigLayers,
     release: Release,
@@ -438,7 +438,7 @@ fn synonym(name: &str, value: &str, source: ConfigSource, sensitive: bool) -> Co
 }
 
 /// Keeps only the options in `names`; an empty list keeps all.
-pub(crate) fn retain_named(mut entries: Vec<ConfigEntry>, names: &[String]) -> Vec<ConfigEntry> {
+pub fn retain_named(mut entries: Vec<ConfigEntry>, names: &[String]) -> Vec<ConfigEntry> {
     if !names.is_empty() {
         entries.retain(|entry| names.contains(&entry.name));
         order::sort_like_kafka(&mut entries, |entry| &entry.name);

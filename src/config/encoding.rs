@@ -5,14 +5,14 @@ use super::properties::physical_lines;
 
 /// The decoded text of a file.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct DecodedText {
-    pub(crate) text: String,
+pub struct DecodedText {
+    pub text: String,
     /// The text that Java reads from the same file, if it differs. Both texts have the same lines.
     pub(crate) java_text: Option<String>,
 }
 
 /// Decodes each line as UTF-8 if it is valid, and otherwise as ISO 8859-1.
-pub(crate) fn decode(bytes: &[u8]) -> DecodedText {
+pub fn decode(bytes: &[u8]) -> DecodedText {
     if let Some(text) = decode_wide(bytes) {
         return DecodedText {
             text: remove_byte_order_marks(&text),

@@ -5,14 +5,14 @@ use std::fmt;
 
 /// The error for an invalid option, with the error code for the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ConfigError {
-    pub(crate) kind: ErrorKind,
-    pub(crate) message: String,
+pub struct ConfigError {
+    pub kind: ErrorKind,
+    pub message: String,
 }
 
 /// The error code of the response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ErrorKind {
+pub enum ErrorKind {
     /// INVALID_CONFIG: invalid options of topics and groups, and most invalid values.
     InvalidConfig,
     /// INVALID_REQUEST: all invalid options of brokers.
@@ -23,7 +23,7 @@ pub(crate) enum ErrorKind {
 
 impl ConfigError {
     /// Creates an INVALID_CONFIG error.
-    pub(crate) fn invalid_config(message: impl Into<String>) -> Self {
+    pub fn invalid_config(message: impl Into<String>) -> Self {
         Self {
             kind: ErrorKind::InvalidConfig,
             message: message.into(),
@@ -31,7 +31,7 @@ impl ConfigError {
     }
 
     /// Creates an INVALID_REQUEST error.
-    pub(crate) fn invalid_request(message: impl Into<String>) -> Self {
+    pub fn invalid_request(message: impl Into<String>) -> Self {
         Self {
             kind: ErrorKind::InvalidRequest,
             message: message.into(),
@@ -47,11 +47,7 @@ impl ConfigError {
     }
 
     /// Creates an INVALID_CONFIG error for the value of one option.
-    pub(crate) fn invalid_value(
-        name: &str,
-        value: impl fmt::Display,
-        why: impl fmt::Display,
-    ) -> Self {
+    pub fn invalid_value(name: &str, value: impl fmt::Display, why: impl fmt::Display) -> Self {
         Self::invalid_config(format!(
             "Invalid value {value} for configuration {name}: {why}"
         ))
@@ -63,7 +59,7 @@ impl ConfigError {
     }
 
     /// Changes the code to INVALID_REQUEST, which requests about broker options always return.
-    pub(crate) fn into_invalid_request(self) -> Self {
+    pub fn into_invalid_request(self) -> Self {
         Self {
             kind: ErrorKind::InvalidRequest,
             message: self.message,

@@ -10,7 +10,7 @@ use super::properties::BITNAMI_PREFIX;
 use super::value::parse_list;
 
 /// The `KAFKA_CFG_*` variable that a setting comes from.
-pub(crate) fn bitnami_variable(setting: &Setting) -> Option<&String> {
+pub fn bitnami_variable(setting: &Setting) -> Option<&String> {
     match &setting.origin {
         Origin::Variable(name) => Some(name).filter(|name| name.starts_with(BITNAMI_PREFIX)),
         Origin::Line(..) | Origin::CommandLine | Origin::Dev => None,
@@ -18,7 +18,7 @@ pub(crate) fn bitnami_variable(setting: &Setting) -> Option<&String> {
 }
 
 /// The options whose effective value comes from a `KAFKA_CFG_*` variable, each with its variable.
-pub(crate) fn bitnami_variables(settings: &[Setting]) -> OptionValues {
+pub fn bitnami_variables(settings: &[Setting]) -> OptionValues {
     let mut found = OptionValues::new();
     for setting in settings {
         match bitnami_variable(setting) {
@@ -30,7 +30,7 @@ pub(crate) fn bitnami_variables(settings: &[Setting]) -> OptionValues {
 }
 
 /// The consequence of ignoring an option of another set-up; `None` for all other options.
-pub(crate) fn consequence_of_ignoring(option: &str) -> Option<&'static str> {
+pub fn consequence_of_ignoring(option: &str) -> Option<&'static str> {
     let is_among = |names: &[&str]| names.iter().any(|name| option.starts_with(name));
     let found = CONSEQUENCES.iter().find(|(names, _)| is_among(names));
     found.map(|(_, consequence)| *consequence)
@@ -68,7 +68,7 @@ const CONSEQUENCES: &[(&[&str], &str)] = &[
 impl BrokerConfig {
     /// Refuses the options of other set-ups without which a node would be open to every client, or
     /// would read none of its options.
-    pub(crate) fn check_foreign_options(&self) -> Result<(), ConfigError> {
+    pub fn check_foreign_options(&self) -> Result<(), ConfigError> {
         for (name, _) in self.given.iter().filter(|(_, value)| !value.is_empty()) {
             let why = match name.strip_suffix(".file").unwrap_or(name) {
                 "client.users" | "client.passwords" if self.has_only_listeners_without_sasl() => {
@@ -89,13 +89,13 @@ impl BrokerConfig {
     }
 
     /// The option by which the file of a broker with ZooKeeper shows that there are more brokers.
-    pub(crate) fn sign_of_zookeeper_cluster(&self) -> Option<&'static str> {
+    pub fn sign_of_zookeeper_cluster(&self) -> Option<&'static str> {
         self.given.get("zookeeper.connect")?;
         self.option_for_several_brokers()
     }
 
     /// The number of voters in Bitnami's `KAFKA_INITIAL_CONTROLLERS`.
-    pub(crate) fn initial_controller_count(&self) -> usize {
+    pub fn initial_controller_count(&self) -> usize {
         let list = self.given.get("initial.controllers");
         let entries = parse_list(list.map_or("", String::as_str));
         entries.iter().filter(|entry| !entry.is_empty()).count()
@@ -103,7 +103,7 @@ impl BrokerConfig {
 
     /// Whether Bitnami's variables describe a single node. That image needs no option for its quorum,
     /// because its bootstrap server is the node itself by default.
-    pub(crate) fn is_single_node_of_bitnami(&self) -> bool {
+    pub fn is_single_node_of_bitnami(&self) -> bool {
         self.bitnami_variables.contains_key("process.roles")
             && self.roles.broker
             && self.initial_controller_count() == 0
@@ -112,7 +112,7 @@ impl BrokerConfig {
 
     /// Whether a TLS listener would require certificates in Bitnami's image only because that is the
     /// default of `KAFKA_TLS_CLIENT_AUTH`.
-    pub(crate) fn relies_on_client_auth_of_bitnami(&self) -> bool {
+    pub fn relies_on_client_auth_of_bitnami(&self) -> bool {
         let is_unset = |listener: &str| {
             let option = format!("listener.name.{}.ssl.client.auth", listener.to_lowercase());
             !self.given.contains_key(&option)

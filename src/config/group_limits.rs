@@ -9,7 +9,7 @@ use super::error::ConfigError;
 use super::release::Release;
 
 /// A numeric option of groups.
-pub(crate) struct LimitedOption {
+pub struct LimitedOption {
     name: &'static str,
     default: fn(&BrokerConfig) -> i32,
     limits: fn(&BrokerConfig) -> Limits,
@@ -25,7 +25,7 @@ enum Limits {
 
 impl LimitedOption {
     /// The value for a group. `own` contains the options that are set for the group itself.
-    pub(crate) fn value(&self, own: &OptionValues, broker: &BrokerConfig) -> i32 {
+    pub fn value(&self, own: &OptionValues, broker: &BrokerConfig) -> i32 {
         match self.own_value(own) {
             Some(value) => (self.limits)(broker).cap(value),
             None => (self.default)(broker),
@@ -76,7 +76,7 @@ impl Limits {
 
 /// The shortest time between two assignments of a consumer group. Kafka before 4.3 assigns at once,
 /// and so does a cluster at its levels unless the option is set.
-pub(crate) fn consumer_assignment_interval_ms(
+pub fn consumer_assignment_interval_ms(
     own: &OptionValues,
     broker: &BrokerConfig,
     release: Release,
@@ -103,7 +103,7 @@ pub(super) fn check(
     }
 }
 
-pub(crate) const CONSUMER_HEARTBEAT_INTERVAL: LimitedOption = LimitedOption {
+pub const CONSUMER_HEARTBEAT_INTERVAL: LimitedOption = LimitedOption {
     name: "consumer.heartbeat.interval.ms",
     default: |it| it.group_consumer_heartbeat_interval_ms,
     limits: |it| {
@@ -114,7 +114,7 @@ pub(crate) const CONSUMER_HEARTBEAT_INTERVAL: LimitedOption = LimitedOption {
     },
 };
 
-pub(crate) const CONSUMER_SESSION_TIMEOUT: LimitedOption = LimitedOption {
+pub const CONSUMER_SESSION_TIMEOUT: LimitedOption = LimitedOption {
     name: "consumer.session.timeout.ms",
     default: |it| it.group_consumer_session_timeout_ms,
     limits: |it| {
@@ -136,7 +136,7 @@ const CONSUMER_ASSIGNMENT_INTERVAL: LimitedOption = LimitedOption {
     },
 };
 
-pub(crate) const SHARE_HEARTBEAT_INTERVAL: LimitedOption = LimitedOption {
+pub const SHARE_HEARTBEAT_INTERVAL: LimitedOption = LimitedOption {
     name: "share.heartbeat.interval.ms",
     default: |it| it.group_share_heartbeat_interval_ms,
     limits: |it| {
@@ -147,7 +147,7 @@ pub(crate) const SHARE_HEARTBEAT_INTERVAL: LimitedOption = LimitedOption {
     },
 };
 
-pub(crate) const SHARE_SESSION_TIMEOUT: LimitedOption = LimitedOption {
+pub const SHARE_SESSION_TIMEOUT: LimitedOption = LimitedOption {
     name: "share.session.timeout.ms",
     default: |it| it.group_share_session_timeout_ms,
     limits: |it| {
@@ -158,7 +158,7 @@ pub(crate) const SHARE_SESSION_TIMEOUT: LimitedOption = LimitedOption {
     },
 };
 
-pub(crate) const SHARE_LOCK_DURATION: LimitedOption = LimitedOption {
+pub const SHARE_LOCK_DURATION: LimitedOption = LimitedOption {
     name: "share.record.lock.duration.ms",
     default: |it| it.group_share_record_lock_duration_ms,
     limits: |it| {
@@ -169,7 +169,7 @@ pub(crate) const SHARE_LOCK_DURATION: LimitedOption = LimitedOption {
     },
 };
 
-pub(crate) const SHARE_DELIVERY_LIMIT: LimitedOption = LimitedOption {
+pub const SHARE_DELIVERY_LIMIT: LimitedOption = LimitedOption {
     name: "share.delivery.count.limit",
     default: |it| it.group_share_delivery_count_limit,
     limits: |it| {
@@ -180,7 +180,7 @@ pub(crate) const SHARE_DELIVERY_LIMIT: LimitedOption = LimitedOption {
     },
 };
 
-pub(crate) const SHARE_RECORD_LOCKS: LimitedOption = LimitedOption {
+pub const SHARE_RECORD_LOCKS: LimitedOption = LimitedOption {
     name: "share.partition.max.record.locks",
     default: |it| it.group_share_partition_max_record_locks,
     limits: |it| {
@@ -193,7 +193,7 @@ pub(crate) const SHARE_RECORD_LOCKS: LimitedOption = LimitedOption {
     },
 };
 
-pub(crate) const SHARE_ASSIGNMENT_INTERVAL: LimitedOption = LimitedOption {
+pub const SHARE_ASSIGNMENT_INTERVAL: LimitedOption = LimitedOption {
     name: "share.assignment.interval.ms",
     default: |it| it.group_share_assignment_interval_ms,
     limits: |it| {
@@ -204,7 +204,7 @@ pub(crate) const SHARE_ASSIGNMENT_INTERVAL: LimitedOption = LimitedOption {
     },
 };
 
-pub(crate) const STREAMS_HEARTBEAT_INTERVAL: LimitedOption = LimitedOption {
+pub const STREAMS_HEARTBEAT_INTERVAL: LimitedOption = LimitedOption {
     name: "streams.heartbeat.interval.ms",
     default: |it| it.group_streams_heartbeat_interval_ms,
     limits: |it| {
@@ -215,7 +215,7 @@ pub(crate) const STREAMS_HEARTBEAT_INTERVAL: LimitedOption = LimitedOption {
     },
 };
 
-pub(crate) const STREAMS_SESSION_TIMEOUT: LimitedOption = LimitedOption {
+pub const STREAMS_SESSION_TIMEOUT: LimitedOption = LimitedOption {
     name: "streams.session.timeout.ms",
     default: |it| it.group_streams_session_timeout_ms,
     limits: |it| {
@@ -226,13 +226,13 @@ pub(crate) const STREAMS_SESSION_TIMEOUT: LimitedOption = LimitedOption {
     },
 };
 
-pub(crate) const STREAMS_STANDBY_REPLICAS: LimitedOption = LimitedOption {
+pub const STREAMS_STANDBY_REPLICAS: LimitedOption = LimitedOption {
     name: "streams.num.standby.replicas",
     default: |it| it.group_streams_num_standby_replicas,
     limits: |it| Limits::AtMost(it.group_streams_max_standby_replicas),
 };
 
-pub(crate) const STREAMS_ASSIGNMENT_INTERVAL: LimitedOption = LimitedOption {
+pub const STREAMS_ASSIGNMENT_INTERVAL: LimitedOption = LimitedOption {
     name: "streams.assignment.interval.ms",
     default: |it| it.group_streams_assignment_interval_ms,
     limits: |it| {
@@ -243,7 +243,7 @@ pub(crate) const STREAMS_ASSIGNMENT_INTERVAL: LimitedOption = LimitedOption {
     },
 };
 
-pub(crate) const STREAMS_TASK_OFFSET_INTERVAL: LimitedOption = LimitedOption {
+pub const STREAMS_TASK_OFFSET_INTERVAL: LimitedOption = LimitedOption {
     name: "streams.task.offset.interval.ms",
     default: |it| it.group_streams_task_offset_interval_ms,
     limits: |it| Limits::AtLeast(it.group_streams_min_task_offset_interval_ms),
@@ -255,7 +255,7 @@ const STREAMS_WARMUP_REPLICAS: LimitedOption = LimitedOption {
     limits: |it| Limits::AtMost(it.group_streams_max_warmup_replicas),
 };
 
-pub(crate) const STREAMS_INITIAL_REBALANCE_DELAY: LimitedOption = LimitedOption {
+pub const STREAMS_INITIAL_REBALANCE_DELAY: LimitedOption = LimitedOption {
     name: "streams.initial.rebalance.delay.ms",
     default: |it| it.group_streams_initial_rebalance_delay_ms,
     limits: |_| Limits::None,
@@ -293,8 +293,8 @@ const WITH_OLDER_TEXT: &[&str] = &[
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::group::GROUP_KEYS;
-    use crate::config::{key, properties};
+    use crate::group::GROUP_KEYS;
+    use crate::{key, properties};
 
     fn broker(options: &str) -> BrokerConfig {
         let pairs = properties::parse_pairs(options);

@@ -10,17 +10,17 @@ use super::raw_options::RawOptions;
 
 /// One entry: `class flag name="value" ... ;`. The flag has no meaning for Kafka's modules.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct LoginModule {
+pub struct LoginModule {
     pub(crate) class: String,
     pub(crate) options: RawOptions,
 }
 
 /// The login modules of a file, by the name of their section.
-pub(crate) type Sections = BTreeMap<String, Vec<LoginModule>>;
+pub type Sections = BTreeMap<String, Vec<LoginModule>>;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{problem} (line {line})")]
-pub(crate) struct JaasError {
+pub struct JaasError {
     problem: &'static str,
     line: usize,
 }
@@ -36,7 +36,7 @@ pub(crate) fn parse_option(text: &str) -> Result<LoginModule, JaasError> {
 }
 
 /// Parses a file of the form `Section { module; ... };`.
-pub(crate) fn parse_file(text: &str) -> Result<Sections, JaasError> {
+pub fn parse_file(text: &str) -> Result<Sections, JaasError> {
     let (mut parser, mut sections) = (Parser::new(text), Sections::new());
     while let Some(first) = parser.next()? {
         let (Token::Text(name), Some(Token::Sign('{'))) = (first, parser.next()?) else {

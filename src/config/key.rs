@@ -11,13 +11,13 @@ use super::value::{self, ConfigType, ConfigValue, OptionType};
 
 /// The properties of one option.
 #[derive(Debug)]
-pub(crate) struct ConfigKey {
-    pub(crate) name: &'static str,
-    pub(crate) kind: ConfigType,
+pub struct ConfigKey {
+    pub name: &'static str,
+    pub kind: ConfigType,
     pub(crate) default: DefaultValue,
     pub(crate) valid: Validator,
     pub(crate) mode: UpdateMode,
-    pub(crate) flags: &'static [Flag],
+    pub flags: &'static [Flag],
     /// The broker options whose value applies while this option is not set, by precedence.
     pub(crate) synonyms: &'static [Synonym],
     pub(crate) doc: &'static str,
@@ -25,7 +25,7 @@ pub(crate) struct ConfigKey {
 
 impl ConfigKey {
     /// Whether the value is a secret, which no response contains.
-    pub(crate) fn is_sensitive(&self) -> bool {
+    pub fn is_sensitive(&self) -> bool {
         self.kind == ConfigType::Password
     }
 
@@ -37,7 +37,7 @@ impl ConfigKey {
 
     /// Why the option has no effect in this release, if so. It is accepted and described all the
     /// same.
-    pub(crate) fn without_effect(&self) -> Option<&'static str> {
+    pub fn without_effect(&self) -> Option<&'static str> {
         self.flags.iter().find_map(|flag| flag.no_effect_reason())
     }
 
@@ -47,7 +47,7 @@ impl ConfigKey {
     }
 
     /// The default as text; `None` if there is no default.
-    pub(crate) fn default_text(&self) -> Option<&'static str> {
+    pub fn default_text(&self) -> Option<&'static str> {
         match self.default {
             DefaultValue::Text(text) => Some(text),
             DefaultValue::Required | DefaultValue::Null => None,
@@ -55,12 +55,12 @@ impl ConfigKey {
     }
 
     /// Parses and validates a text for this option.
-    pub(crate) fn parse(&self, text: &str) -> Result<ConfigValue, ConfigError> {
+    pub fn parse(&self, text: &str) -> Result<ConfigValue, ConfigError> {
         self.parse_as(self.name, text)
     }
 
     /// Parses and validates a text for this option. Errors contain `name` as the option's name.
-    pub(crate) fn parse_as(&self, name: &str, text: &str) -> Result<ConfigValue, ConfigError> {
+    pub fn parse_as(&self, name: &str, text: &str) -> Result<ConfigValue, ConfigError> {
         let kind = match self.flags.contains(&Flag::Descriptions) {
             true => ConfigType::String,
             false => self.kind,
@@ -72,7 +72,7 @@ impl ConfigKey {
 }
 
 /// Finds an option by name.
-pub(crate) fn find<'a>(table: &'a [ConfigKey], name: &str) -> Option<&'a ConfigKey> {
+pub fn find<'a>(table: &'a [ConfigKey], name: &str) -> Option<&'a ConfigKey> {
     table.iter().find(|key| key.name == name)
 }
 
@@ -99,7 +99,7 @@ pub(crate) enum DefaultValue {
 
 /// Special properties of an option. All after `Newer` are reasons why it has no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Flag {
+pub enum Flag {
     /// The option is not public, and is described only if it is set.
     Internal,
     /// Apache Kafka does not have the option. It is described only if it is set.
@@ -157,14 +157,14 @@ macro_rules! config_keys {
         )+
     ) => {
         $(#[$meta])*
-        pub(crate) static $table: &[$crate::config::key::ConfigKey] = {
+        pub static $table: &[$crate::key::ConfigKey] = {
             #[allow(unused_imports, reason = "not every table has every kind of row")]
-            use $crate::config::key::{ConfigKey, Flag, Synonym, UpdateMode};
-            use $crate::config::validator::Validator::*;
+            use $crate::key::{ConfigKey, Flag, Synonym, UpdateMode};
+            use $crate::validator::Validator::*;
             &[ $( ConfigKey {
                 name: $key,
-                kind: <$type as $crate::config::value::OptionType>::TYPE,
-                default: $crate::config::key::default_of!($default),
+                kind: <$type as $crate::value::OptionType>::TYPE,
+                default: $crate::key::default_of!($default),
                 valid: $valid,
                 mode: UpdateMode::$mode,
                 flags: &[$(Flag::$flag),*],
@@ -184,7 +184,7 @@ macro_rules! config_keys {
             $(, $flag:ident)* ;
         )+
     ) => {
-        $crate::config::key::config_keys! {
+        $crate::key::config_keys! {
             #[doc = concat!("The options of [`", stringify!($name), "`] and related ones.")]
             table $table;
             $(
@@ -197,9 +197,9 @@ macro_rules! config_keys {
 
         $(#[$meta])*
         #[derive(Debug, Clone, PartialEq)]
-        pub(crate) struct $name {
-            $($( #[doc = concat!("The option `", $key, "`.")] pub(crate) $field: $type, )?)+
-            $($( $(#[doc = $extra_doc])+ pub(crate) $extra: $extra_type, )*)?
+        pub struct $name {
+            $($( #[doc = concat!("The option `", $key, "`.")] pub $field: $type, )?)+
+            $($( $(#[doc = $extra_doc])+ pub $extra: $extra_type, )*)?
         }
 
         impl $name {
@@ -209,12 +209,12 @@ macro_rules! config_keys {
                 &[$($( ($key, stringify!($field)), )?)+];
 
             /// Parses every option from the text that `given` returns for its name, or its default.
-            pub(crate) fn read<'a>(
+            pub fn read<'a>(
                 given: &dyn Fn(&str) -> Option<std::borrow::Cow<'a, str>>,
-            ) -> Result<Self, $crate::config::error::ConfigError> {
-                let mut values = $crate::config::key::parse_table($table, given)?;
+            ) -> Result<Self, $crate::error::ConfigError> {
+                let mut values = $crate::key::parse_table($table, given)?;
                 Ok(Self {
-                    $($( $field: $crate::config::key::next_field(&mut values, $key), )?)+
+                    $($( $field: $crate::key::next_field(&mut values, $key), )?)+
                     $($( $extra: std::default::Default::default(), )*)?
                 })
             }
@@ -226,13 +226,13 @@ pub(super) use config_keys;
 /// Converts the default in a row of [`config_keys!`].
 macro_rules! default_of {
     (Null) => {
-        $crate::config::key::DefaultValue::Null
+        $crate::key::DefaultValue::Null
     };
     (Required) => {
-        $crate::config::key::DefaultValue::Required
+        $crate::key::DefaultValue::Required
     };
     ($text:literal) => {
-        $crate::config::key::DefaultValue::Text($text)
+        $crate::key::DefaultValue::Text($text)
     };
 }
 pub(super) use default_of;

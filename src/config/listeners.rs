@@ -11,15 +11,15 @@ use super::value::parse_list;
 /// A listener with its address. An empty host stands for every interface; in an advertised
 /// listener, for the host name of this machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Endpoint {
-    pub(crate) listener: String,
-    pub(crate) host: String,
-    pub(crate) port: u16,
+pub struct Endpoint {
+    pub listener: String,
+    pub host: String,
+    pub port: u16,
 }
 
 impl Endpoint {
     /// Whether the host is empty, `0.0.0.0` or `::`, to which clients cannot connect.
-    pub(crate) fn is_wildcard(&self) -> bool {
+    pub fn is_wildcard(&self) -> bool {
         let unspecified = |address: IpAddr| address.is_unspecified();
         self.host.is_empty() || self.host.parse().is_ok_and(unspecified)
     }
@@ -27,9 +27,9 @@ impl Endpoint {
 
 /// The address of the HTTP server. An empty host stands for every interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct HttpAddress {
-    pub(crate) host: String,
-    pub(crate) port: u16,
+pub struct HttpAddress {
+    pub host: String,
+    pub port: u16,
 }
 
 impl FromStr for HttpAddress {
@@ -63,7 +63,7 @@ impl fmt::Display for HttpAddress {
 
 /// The security protocol of a listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum SecurityProtocol {
+pub enum SecurityProtocol {
     Plaintext,
     Ssl,
     SaslPlaintext,
@@ -72,7 +72,7 @@ pub(crate) enum SecurityProtocol {
 
 impl SecurityProtocol {
     /// Parses the name of a protocol in upper or lower case.
-    pub(crate) fn from_name(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         match name.to_ascii_uppercase().as_str() {
             "PLAINTEXT" => Some(Self::Plaintext),
             "SSL" => Some(Self::Ssl),
@@ -83,7 +83,7 @@ impl SecurityProtocol {
     }
 
     /// The number of the protocol in broker registrations.
-    pub(crate) fn id(self) -> i16 {
+    pub fn id(self) -> i16 {
         match self {
             Self::Plaintext => 0,
             Self::Ssl => 1,
@@ -92,7 +92,7 @@ impl SecurityProtocol {
         }
     }
 
-    pub(crate) fn from_id(id: i16) -> Option<Self> {
+    pub fn from_id(id: i16) -> Option<Self> {
         let all = [
             Self::Plaintext,
             Self::Ssl,
@@ -103,50 +103,50 @@ impl SecurityProtocol {
     }
 
     /// Whether clients authenticate with SASL.
-    pub(crate) fn uses_sasl(self) -> bool {
+    pub fn uses_sasl(self) -> bool {
         matches!(self, Self::SaslPlaintext | Self::SaslSsl)
     }
 
     /// Whether connections are encrypted with TLS.
-    pub(crate) fn uses_tls(self) -> bool {
+    pub fn uses_tls(self) -> bool {
         matches!(self, Self::Ssl | Self::SaslSsl)
     }
 }
 
 /// All addresses in the options.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Endpoints {
+pub struct Endpoints {
     /// The listeners for clients and brokers.
-    pub(crate) listeners: Vec<Endpoint>,
+    pub listeners: Vec<Endpoint>,
     /// The listeners for controllers; empty if no other process may connect to the controller.
-    pub(crate) controllers: Vec<Endpoint>,
+    pub controllers: Vec<Endpoint>,
     /// The advertised addresses of the listeners for clients; empty without the role `broker`.
-    pub(crate) advertised: Vec<Endpoint>,
+    pub advertised: Vec<Endpoint>,
     /// The advertised addresses of this node's listeners for controllers.
-    pub(crate) advertised_controllers: Vec<Endpoint>,
+    pub advertised_controllers: Vec<Endpoint>,
     /// The names of the listeners for controllers on any node.
-    pub(crate) controller_names: Vec<String>,
+    pub controller_names: Vec<String>,
     /// The listener that other brokers connect to.
-    pub(crate) inter_broker: String,
+    pub inter_broker: String,
     pub(super) protocols: BTreeMap<String, SecurityProtocol>,
 }
 
 impl Endpoints {
     /// The listeners advertised without a host: clients get the address that they connected to.
-    pub(crate) fn listeners_without_host(&self) -> Vec<String> {
+    pub fn listeners_without_host(&self) -> Vec<String> {
         let advertised = self.advertised.iter().chain(&self.advertised_controllers);
         let open = advertised.filter(|endpoint| endpoint.is_wildcard());
         open.map(|endpoint| endpoint.listener.clone()).collect()
     }
 
     /// The security protocol of a listener in the options.
-    pub(crate) fn protocol(&self, listener: &str) -> Option<SecurityProtocol> {
+    pub fn protocol(&self, listener: &str) -> Option<SecurityProtocol> {
         self.protocols.get(&listener.to_uppercase()).copied()
     }
 }
 
 /// Parses a list of `NAME://host:port`. Names are converted to upper case, empty items are skipped.
-pub(crate) fn parse_endpoints(text: &str) -> Result<Vec<Endpoint>, ConfigError> {
+pub fn parse_endpoints(text: &str) -> Result<Vec<Endpoint>, ConfigError> {
     parse_list(text)
         .iter()
         .filter(|item| !item.is_empty())
@@ -174,7 +174,7 @@ fn parse_endpoint(item: &str) -> Result<Endpoint, ConfigError> {
 }
 
 /// Formats endpoints like the option `listeners`.
-pub(crate) fn print_endpoints(endpoints: &[Endpoint]) -> String {
+pub fn print_endpoints(endpoints: &[Endpoint]) -> String {
     let format = |endpoint: &Endpoint| {
         let host = match endpoint.host.contains(':') {
             true => format!("[{}]", endpoint.host),

@@ -90,7 +90,7 @@ start if one of its TLS listeners asks for no certificate. Otherwise it causes a
 ";
 
 /// Returns the reference, with a table for each section of broker options and each other kind.
-pub(crate) fn options_as_markdown() -> String {
+pub fn options_as_markdown() -> String {
     let mut text = INTRODUCTION.to_owned();
     for (title, table) in broker_sections().chain(OTHER_SECTIONS.iter().copied()) {
         let _ = write!(
@@ -216,7 +216,7 @@ mod tests {
 
     #[test]
     fn the_committed_page_is_what_the_binary_prints() {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/configuration.md");
+        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/configuration.md");
         let page = std::fs::read_to_string(page).unwrap_or_default();
         assert!(
             page == options_as_markdown(),

@@ -8,30 +8,30 @@ use super::broker_keys::BrokerConfig;
 use super::describe::ConfigLayers;
 
 /// The options of a node: those it started with, and the current ones.
-pub(crate) struct Options {
+pub struct Options {
     startup_config: BrokerConfig,
     current: RwLock<Arc<EffectiveOptions>>,
 }
 
 /// The current options, and the layers that they come from.
-pub(crate) struct EffectiveOptions {
-    pub(crate) layers: ConfigLayers,
-    pub(crate) config: BrokerConfig,
+pub struct EffectiveOptions {
+    pub layers: ConfigLayers,
+    pub config: BrokerConfig,
 }
 
 impl EffectiveOptions {
     /// The number of bytes per second at which replicas may move between log directories.
-    pub(crate) fn replica_move_bytes_per_second(&self) -> i64 {
+    pub fn replica_move_bytes_per_second(&self) -> i64 {
         self.rate("replica.alter.log.dirs.io.max.bytes.per.second")
     }
 
     /// The number of bytes per second that this broker may send for throttled replicas.
-    pub(crate) fn leader_bytes_per_second(&self) -> i64 {
+    pub fn leader_bytes_per_second(&self) -> i64 {
         self.rate("leader.replication.throttled.rate")
     }
 
     /// The number of bytes per second that this broker may fetch for throttled replicas.
-    pub(crate) fn follower_bytes_per_second(&self) -> i64 {
+    pub fn follower_bytes_per_second(&self) -> i64 {
         self.rate("follower.replication.throttled.rate")
     }
 
@@ -46,7 +46,7 @@ impl EffectiveOptions {
 
 impl Options {
     /// Creates the options of a node for which nothing was set at run time.
-    pub(crate) fn new(file: BrokerConfig) -> Self {
+    pub fn new(file: BrokerConfig) -> Self {
         let layers = ConfigLayers {
             file: file.given.clone(),
             ..ConfigLayers::default()
@@ -62,17 +62,17 @@ impl Options {
     }
 
     /// The options that the node started with, for options that cannot change at run time.
-    pub(crate) fn startup_config(&self) -> &BrokerConfig {
+    pub fn startup_config(&self) -> &BrokerConfig {
         &self.startup_config
     }
 
     /// The current options.
-    pub(crate) fn current(&self) -> Arc<EffectiveOptions> {
+    pub fn current(&self) -> Arc<EffectiveOptions> {
         self.current.read().clone()
     }
 
     /// Replaces the current options.
-    pub(crate) fn replace(&self, effective: EffectiveOptions) {
+    pub fn replace(&self, effective: EffectiveOptions) {
         *self.current.write() = Arc::new(effective);
     }
 }

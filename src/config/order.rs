@@ -2,7 +2,7 @@
 //! 2.13, which depends on the names and their number. Responses are thus equal byte by byte.
 
 /// Sorts entries by the bucket of their name, and by hash within a bucket.
-pub(crate) fn sort_like_kafka<T>(entries: &mut [T], name: impl Fn(&T) -> &str) {
+pub fn sort_like_kafka<T>(entries: &mut [T], name: impl Fn(&T) -> &str) {
     let mask = bucket_count(entries.len()) - 1;
     entries.sort_by_key(|entry| {
         let hash = bucket_hash(name(entry));
@@ -12,7 +12,7 @@ pub(crate) fn sort_like_kafka<T>(entries: &mut [T], name: impl Fn(&T) -> &str) {
 
 /// Sorts entries as a HashSet of Java does to which they are added in this order. That set grows
 /// one entry later, and keeps the order within a bucket.
-pub(crate) fn sort_like_java<T>(entries: &mut [T], name: impl Fn(&T) -> &str) {
+pub fn sort_like_java<T>(entries: &mut [T], name: impl Fn(&T) -> &str) {
     let mask = bucket_count(entries.len().saturating_sub(1)) - 1;
     entries.sort_by_key(|entry| bucket_hash(name(entry)) & mask);
 }

@@ -13,7 +13,7 @@ use super::value::{ConfigType, parse_list, trim_like_java};
 
 /// The place that sets an option.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Origin {
+pub enum Origin {
     /// A line of a properties file, counted from 1, and the name of the file.
     Line(usize, Arc<str>),
     /// An environment variable.
@@ -37,19 +37,16 @@ impl fmt::Display for Origin {
 
 /// An option with the place that sets it.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Setting {
-    pub(crate) name: String,
-    pub(crate) value: String,
+pub struct Setting {
+    pub name: String,
+    pub value: String,
     /// The value that Java reads in the same place, if it differs.
-    pub(crate) java_value: Option<String>,
-    pub(crate) origin: Origin,
+    pub java_value: Option<String>,
+    pub origin: Origin,
 }
 
 /// Parses a properties file; `file` is its name.
-pub(crate) fn settings_from_file(
-    text: &DecodedText,
-    file: &str,
-) -> Result<Vec<Setting>, MalformedEscape> {
+pub fn settings_from_file(text: &DecodedText, file: &str) -> Result<Vec<Setting>, MalformedEscape> {
     let file: Arc<str> = file.into();
     let properties = properties::parse(&text.text)?;
     let as_java = match &text.java_text {
@@ -66,10 +63,7 @@ pub(crate) fn settings_from_file(
 }
 
 /// The option that an environment variable sets, if the variable sets any.
-pub(crate) fn setting_from_variable(
-    name: &str,
-    value: &str,
-) -> Result<Option<Setting>, MalformedEscape> {
+pub fn setting_from_variable(name: &str, value: &str) -> Result<Option<Setting>, MalformedEscape> {
     let Some(option) = properties::option_of_variable(name) else {
         return Ok(None);
     };
@@ -82,7 +76,7 @@ pub(crate) fn setting_from_variable(
 }
 
 /// The option that a variable would set if its prefix `KAFKA_` were in upper case.
-pub(crate) fn option_of_lower_case_variable(variable: &str) -> Option<&'static str> {
+pub fn option_of_lower_case_variable(variable: &str) -> Option<&'static str> {
     let (prefix, rest) = variable.split_once('_')?;
     let lower = prefix != "KAFKA" && prefix.eq_ignore_ascii_case("KAFKA");
     lower.then(|| find_similar_option(rest))?
@@ -95,7 +89,7 @@ fn last_setting<'a>(settings: &'a [Setting], name: &str) -> Option<&'a Setting> 
 
 /// Derives `listeners` from `KAFKA_ADVERTISED_LISTENERS` like the official image: the same names
 /// and ports on every interface. The default listener stays if it can serve all advertised ones.
-pub(crate) fn derive_listeners(settings: &[Setting]) -> Option<Setting> {
+pub fn derive_listeners(settings: &[Setting]) -> Option<Setting> {
     let advertised = last_setting(settings, "advertised.listeners")?;
     let from_variable = matches!(advertised.origin, Origin::Variable(_));
     if !from_variable
@@ -121,7 +115,7 @@ pub(crate) fn derive_listeners(settings: &[Setting]) -> Option<Setting> {
 
 /// The state of a directory before it is opened. Later variants are preferred.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum DirectoryState {
+pub enum DirectoryState {
     Missing,
     Exists,
     /// The directory was formatted by a broker.
@@ -133,7 +127,7 @@ pub(crate) enum DirectoryState {
 ///
 /// Java reads a UTF-8 name as ISO 8859-1, and reads quotation marks and comments as parts of the
 /// name. A directory that Kafka created with such a name stays in use.
-pub(crate) fn choose_directories(
+pub fn choose_directories(
     settings: &mut [Setting],
     directory_state: &dyn Fn(&str) -> DirectoryState,
 ) -> Vec<String> {
@@ -182,7 +176,7 @@ fn unquoted_path(text: &str) -> &str {
 }
 
 /// Describes the part of a path or id that was meant to be replaced by a shell or a config provider.
-pub(crate) fn unexpanded_part(value: &str) -> Option<&'static str> {
+pub fn unexpanded_part(value: &str) -> Option<&'static str> {
     if value.contains("${") {
         return Some(UNRESOLVED_PLACEHOLDER);
     }
@@ -197,7 +191,7 @@ const UNRESOLVED_PLACEHOLDER: &str =
     "${...} is not replaced, because no provider in config.providers has a value for it";
 
 /// The text of an error, with the places that set the named options and hints at mistakes.
-pub(crate) fn explain_error(error: &ConfigError, settings: &[Setting]) -> String {
+pub fn explain_error(error: &ConfigError, settings: &[Setting]) -> String {
     let mut text = error.message.clone();
     // Kafka's errors about either list of listeners say "listeners", and quote the list.
     let is_quoted = |name| {
@@ -259,7 +253,7 @@ fn contains_name(message: &str, name: &str) -> bool {
 }
 
 /// Warnings about values that are used unchanged although they look like mistakes.
-pub(crate) fn value_warnings(settings: &[Setting]) -> Vec<String> {
+pub fn value_warnings(settings: &[Setting]) -> Vec<String> {
     let remark = |setting: &Setting| {
         let key = broker::find_option(&setting.name)?;
         let odd = match key.kind == ConfigType::Password {
@@ -301,7 +295,7 @@ const LOOKALIKE_CHARACTERS: [char; 14] = [
 ];
 
 /// Describes an unknown option, with the place that sets it and a similar known option.
-pub(crate) fn describe_unknown_option(name: &str, settings: &[Setting]) -> String {
+pub fn describe_unknown_option(name: &str, settings: &[Setting]) -> String {
     let place = last_setting(settings, name).map(|setting| setting.origin.to_string());
     let notes: Vec<String> = place
         .into_iter()

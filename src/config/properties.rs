@@ -5,11 +5,11 @@ use super::OptionValues;
 
 /// One entry of a properties file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Property {
+pub struct Property {
     /// The line on which the entry begins, counted from 1.
     pub(crate) line: usize,
-    pub(crate) name: String,
-    pub(crate) value: String,
+    pub name: String,
+    pub value: String,
 }
 
 /// A `\u` that is not followed by four hexadecimal digits. Java rejects the whole file for it.
@@ -18,12 +18,12 @@ pub(crate) struct Property {
     "line {line}: a backslash before u needs four hexadecimal digits after it: write \\\\ where a \
      backslash is meant"
 )]
-pub(crate) struct MalformedEscape {
+pub struct MalformedEscape {
     pub(crate) line: usize,
 }
 
 /// Parses a properties file like `java.util.Properties`, but returns repeated names repeatedly.
-pub(crate) fn parse(text: &str) -> Result<Vec<Property>, MalformedEscape> {
+pub fn parse(text: &str) -> Result<Vec<Property>, MalformedEscape> {
     let property = |(line, text): &(usize, String)| {
         let (name, value) = split_property(text).ok_or(MalformedEscape { line: *line })?;
         Ok(Property {
@@ -36,8 +36,9 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Property>, MalformedEscape> {
 }
 
 /// Parses a valid properties file into names and values.
-#[cfg(test)]
-pub(crate) fn parse_pairs(text: &str) -> Vec<(String, String)> {
+#[cfg(any(test, feature = "sim"))]
+#[allow(clippy::unwrap_used, reason = "only tests run this code")]
+pub fn parse_pairs(text: &str) -> Vec<(String, String)> {
     let properties = parse(text).unwrap().into_iter();
     properties
         .map(|property| (property.name, property.value))
@@ -45,13 +46,13 @@ pub(crate) fn parse_pairs(text: &str) -> Vec<(String, String)> {
 }
 
 /// The last value of each name.
-pub(crate) fn last_values(properties: &[(String, String)]) -> OptionValues {
+pub fn last_values(properties: &[(String, String)]) -> OptionValues {
     properties.iter().cloned().collect()
 }
 
 /// Replaces every `${provider:path:key}` and `${provider:key}` with the result of `look_up` for the
 /// provider, the path and the key. Placeholders without a result stay unchanged.
-pub(crate) fn replace_placeholders<E>(
+pub fn replace_placeholders<E>(
     text: &str,
     look_up: &mut impl FnMut(&str, &str, &str) -> Result<Option<String>, E>,
 ) -> Result<String, E> {
@@ -80,7 +81,7 @@ pub(crate) fn replace_placeholders<E>(
 }
 
 /// The names of the providers in the placeholders of a value.
-pub(crate) fn placeholder_providers(text: &str) -> Vec<&str> {
+pub fn placeholder_providers(text: &str) -> Vec<&str> {
     let insides = text.split("${").skip(1);
     let providers = insides.filter_map(|rest| Some(rest.split_once('}')?.0.split_once(':')?.0));
     providers.collect()
@@ -115,7 +116,7 @@ fn logical_lines(text: &str) -> Vec<(usize, String)> {
 
 /// The numbers of lines that end in whitespace after a backslash. The backslash then escapes the
 /// whitespace and does not continue the line, which is easily overlooked.
-pub(crate) fn broken_continuations(text: &str) -> Vec<usize> {
+pub fn broken_continuations(text: &str) -> Vec<usize> {
     let is_broken = |line: &str| {
         let bare = line.trim_end_matches(WHITESPACE);
         let is_comment = line.trim_start_matches(WHITESPACE).starts_with(['#', '!']);
@@ -220,12 +221,12 @@ const NON_OPTION_VARIABLES: [&str; 13] = [
 ];
 
 /// The variables with which the image wurstmeister/kafka creates topics.
-pub(crate) const CREATE_TOPICS: &str = "KAFKA_CREATE_TOPICS";
-pub(crate) const CREATE_TOPICS_SEPARATOR: &str = "KAFKA_CREATE_TOPICS_SEPARATOR";
+pub const CREATE_TOPICS: &str = "KAFKA_CREATE_TOPICS";
+pub const CREATE_TOPICS_SEPARATOR: &str = "KAFKA_CREATE_TOPICS_SEPARATOR";
 
 /// The option that an environment variable sets: one `_` stands for a dot, two for `_`, three for
 /// `-` (the rule of `kafka.docker.KafkaDockerWrapper`).
-pub(crate) fn option_of_variable(name: &str) -> Option<String> {
+pub fn option_of_variable(name: &str) -> Option<String> {
     let rest = name.strip_prefix("KAFKA_")?;
     if NON_OPTION_VARIABLES.contains(&name) {
         return None;
@@ -249,7 +250,7 @@ pub(crate) fn option_of_variable(name: &str) -> Option<String> {
 
 /// Whether a variable replaces another one for the same option. Bitnami's image reads only its own
 /// variables, so these are the ones that an operator has tested.
-pub(crate) fn takes_precedence(variable: &str) -> bool {
+pub fn takes_precedence(variable: &str) -> bool {
     variable.starts_with(BITNAMI_PREFIX)
 }
 
@@ -274,7 +275,7 @@ pub(crate) fn single_node_defaults() -> Vec<(String, String)> {
 
 /// Adds [`single_node_defaults`] for options that are not given. If any option about addresses is
 /// given, no default of such an option is added, because they depend on each other.
-pub(crate) fn with_single_node_defaults(given: &[(String, String)]) -> Vec<(String, String)> {
+pub fn with_single_node_defaults(given: &[(String, String)]) -> Vec<(String, String)> {
     let names = |name: &str| given.iter().any(|(given, _)| given == name);
     let own_addresses = ADDRESS_OPTIONS.iter().any(|name| names(name));
     let own_id = names("broker.id");
@@ -292,7 +293,7 @@ pub(super) fn is_image_default(name: &str, value: &str) -> bool {
 }
 
 /// The data directory of a node without a file.
-pub(crate) const DEFAULT_DATA_DIR: &str = "barnabas-data";
+pub const DEFAULT_DATA_DIR: &str = "barnabas-data";
 
 const SINGLE_NODE_DEFAULTS: &[(&str, &str)] = &[
     ("process.roles", "broker,controller"),

@@ -7,7 +7,7 @@ use super::OptionValues;
 
 /// The texts of options as they were set. Debug output hides the values, which can be secrets.
 #[derive(Clone, PartialEq, Eq, Default)]
-pub(crate) struct RawOptions(pub(crate) OptionValues);
+pub struct RawOptions(pub OptionValues);
 
 impl Deref for RawOptions {
     type Target = OptionValues;

@@ -5,7 +5,7 @@
 
 /// A minor release of Apache Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Release {
+pub enum Release {
     V4_1,
     V4_2,
     V4_3,
@@ -23,7 +23,7 @@ pub(super) struct ChangedDefault {
 
 impl Release {
     /// The release that has introduced a level of `metadata.version`, or 4.1 for older levels.
-    pub(crate) fn at_level(metadata_version: i16) -> Self {
+    pub fn at_level(metadata_version: i16) -> Self {
         match metadata_version {
             ..28 => Self::V4_1,
             28..30 => Self::V4_2,

@@ -8,13 +8,13 @@ const LEADER: &str = "org.apache.kafka.common.replica.LeaderSelector";
 
 impl BrokerConfig {
     /// Whether this broker directs consumers to the replica in their rack.
-    pub(crate) fn selects_replicas_by_rack(&self) -> bool {
+    pub fn selects_replicas_by_rack(&self) -> bool {
         self.replica_selector_class.as_deref().map(str::trim) == Some(RACK_AWARE)
     }
 
     /// The warning for a broker with a selector whose rules are not implemented. Reading from the
     /// leader is always correct, so it does not prevent the start.
-    pub(crate) fn replica_selector_warning(&self) -> Option<String> {
+    pub fn replica_selector_warning(&self) -> Option<String> {
         let class = self.replica_selector_class.as_deref().unwrap_or("").trim();
         (self.roles.broker && !["", LEADER, RACK_AWARE].contains(&class)).then(|| {
             format!(

@@ -69,7 +69,7 @@ const BUILT_IN_CLASSES: &[(&str, &[&str])] = &[
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SaslMechanism {
+pub enum SaslMechanism {
     Plain,
     ScramSha256,
     ScramSha512,
@@ -85,7 +85,7 @@ impl SaslMechanism {
     ];
 
     /// Parses a name in the value of `option`.
-    pub(crate) fn parse(option: &str, name: &str) -> Result<Self, ConfigError> {
+    pub fn parse(option: &str, name: &str) -> Result<Self, ConfigError> {
         let found = Self::ALL.into_iter().find(|it| it.name() == name);
         found.ok_or_else(|| {
             let what = match name {
@@ -98,7 +98,7 @@ impl SaslMechanism {
         })
     }
 
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Plain => "PLAIN",
             Self::ScramSha256 => "SCRAM-SHA-256",
@@ -120,17 +120,17 @@ impl SaslMechanism {
 
 /// What Kafka takes from its Java virtual machine and not from its options.
 #[derive(Debug, Default)]
-pub(crate) struct JavaEnvironment {
-    pub(crate) system_properties: RawOptions,
+pub struct JavaEnvironment {
+    pub system_properties: RawOptions,
     /// The contents of the JAAS file that the system properties name.
-    pub(crate) jaas_file: Sections,
+    pub jaas_file: Sections,
 }
 
 /// The options that apply to one mechanism.
 #[derive(Debug)]
-pub(crate) struct SaslOptions<'a> {
-    pub(crate) mechanism: SaslMechanism,
-    pub(crate) java: &'a JavaEnvironment,
+pub struct SaslOptions<'a> {
+    pub mechanism: SaslMechanism,
+    pub java: &'a JavaEnvironment,
     given: RawOptions,
     /// The prefixes of the names, by precedence.
     prefixes: Vec<String>,
@@ -141,7 +141,7 @@ pub(crate) struct SaslOptions<'a> {
 
 impl<'a> SaslOptions<'a> {
     /// The options of a listener, which also apply to connections to that listener on other nodes.
-    pub(crate) fn of_listener(
+    pub fn of_listener(
         config: &BrokerConfig,
         java: &'a JavaEnvironment,
         listener: &str,
@@ -166,10 +166,7 @@ impl<'a> SaslOptions<'a> {
     }
 
     /// The options of a client, as in the file of `--command-config`.
-    pub(crate) fn of_client(
-        given: &OptionValues,
-        java: &'a JavaEnvironment,
-    ) -> Result<Self, ConfigError> {
+    pub fn of_client(given: &OptionValues, java: &'a JavaEnvironment) -> Result<Self, ConfigError> {
         let name = given.get("sasl.mechanism").map_or("GSSAPI", |it| it.trim());
         let mechanism = SaslMechanism::parse("sasl.mechanism", name)?;
         let sections = vec!["KafkaClient".to_owned()];
@@ -197,7 +194,7 @@ impl<'a> SaslOptions<'a> {
     }
 
     /// The value of an option of the table, or its default.
-    pub(crate) fn get<T: OptionType>(&self, name: &str) -> Result<T, ConfigError> {
+    pub fn get<T: OptionType>(&self, name: &str) -> Result<T, ConfigError> {
         let key = key::find(BROKER_KEYS, name).expect("the table has every option of SASL");
         let value = match (self.find(name), key.default_text()) {
             (Some((name, text)), _) => key.parse_as(name, text)?,
@@ -208,19 +205,19 @@ impl<'a> SaslOptions<'a> {
     }
 
     /// The text of an option, if it is set and not blank.
-    pub(crate) fn text(&self, name: &str) -> Option<&str> {
+    pub fn text(&self, name: &str) -> Option<&str> {
         self.find(name).map(|(_, text)| text.trim())
     }
 
     /// An option of the first login module that has it. Kafka, too, logs in with the first user
     /// name of a section, whichever mechanism its module belongs to.
-    pub(crate) fn jaas(&self, name: &str) -> Option<&str> {
+    pub fn jaas(&self, name: &str) -> Option<&str> {
         let mut modules = self.modules.iter();
         modules.find_map(|it| it.options.get(name).map(String::as_str))
     }
 
     /// The options of the mechanism's own login modules that begin with a prefix, without it.
-    pub(crate) fn jaas_with_prefix(&self, prefix: &str) -> OptionValues {
+    pub fn jaas_with_prefix(&self, prefix: &str) -> OptionValues {
         let class = self.mechanism.login_module();
         let own = self.modules.iter().rev().filter(|it| it.class == class);
         let options = own.flat_map(|module| module.options.iter());
@@ -230,7 +227,7 @@ impl<'a> SaslOptions<'a> {
     }
 
     /// Fails unless there is a login module of the mechanism.
-    pub(crate) fn require_login_module(&self) -> Result<(), ConfigError> {
+    pub fn require_login_module(&self) -> Result<(), ConfigError> {
         let class = self.mechanism.login_module();
         if self.modules.iter().any(|module| module.class == class) {
             return Ok(());
@@ -242,7 +239,7 @@ impl<'a> SaslOptions<'a> {
     }
 
     /// The error for options without a JAAS entry. It begins with Kafka's words.
-    pub(crate) fn missing_entry(&self) -> ConfigError {
+    pub fn missing_entry(&self) -> ConfigError {
         let sections = self.sections.iter().rev().map(|name| format!("'{name}'"));
         let file = self.java.system_properties.get(JAAS_FILE);
         ConfigError::invalid_config(format!(
@@ -254,7 +251,7 @@ impl<'a> SaslOptions<'a> {
         ))
     }
 
-    pub(crate) fn has_jaas_entry(&self) -> bool {
+    pub fn has_jaas_entry(&self) -> bool {
         !self.modules.is_empty()
     }
 
@@ -264,7 +261,7 @@ impl<'a> SaslOptions<'a> {
     }
 
     /// An error about this mechanism.
-    pub(crate) fn error(&self, why: impl std::fmt::Display) -> ConfigError {
+    pub fn error(&self, why: impl std::fmt::Display) -> ConfigError {
         ConfigError::invalid_config(format!("mechanism {}: {why}", self.mechanism.name()))
     }
 

@@ -1,11 +1,11 @@
 //! The options of share groups that several layers name.
 
 /// The option of a group that names its dead-letter topic.
-pub(crate) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 /// The option of a topic that allows dead letters in it.
-pub(crate) const ACCEPTS_DEAD_LETTERS: &str = "errors.deadletterqueue.group.enable";
+pub const ACCEPTS_DEAD_LETTERS: &str = "errors.deadletterqueue.group.enable";
 
 /// Whether the text of a boolean option means true.
-pub(crate) fn is_true(text: &str) -> bool {
+pub fn is_true(text: &str) -> bool {
     text.trim().eq_ignore_ascii_case("true")
 }

@@ -6,7 +6,7 @@ use super::broker_keys::{BROKER_KEYS, BrokerConfig};
 /// An unknown option that resembles a known one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the unknown option {} resembles {meant}", .written.escape_debug())]
-pub(crate) struct Misspelling {
+pub struct Misspelling {
     pub(crate) written: String,
     pub(crate) meant: &'static str,
 }
@@ -14,7 +14,7 @@ pub(crate) struct Misspelling {
 impl BrokerConfig {
     /// Finds a misspelling of one of these options that matters: the option is not set under its
     /// right name either, and it does not have the wanted value anyway.
-    pub(crate) fn find_misspelling(&self, options: &[&str]) -> Option<Misspelling> {
+    pub fn find_misspelling(&self, options: &[&str]) -> Option<Misspelling> {
         self.given.iter().find_map(|(written, value)| {
             if broker::find_option(written).is_some() || is_known_outside_table(written) {
                 return None;
@@ -38,7 +38,7 @@ impl BrokerConfig {
     }
 
     /// The options that ask for client certificates under a prefix that no listener has.
-    pub(crate) fn stray_client_auth_options(&self) -> Vec<&str> {
+    pub fn stray_client_auth_options(&self) -> Vec<&str> {
         let endpoints = &self.endpoints;
         let listeners = endpoints.listeners.iter().map(|it| &it.listener);
         let prefixes: Vec<String> = listeners
@@ -101,7 +101,7 @@ fn edit_distance(from: &[u8], to: &[u8]) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::properties::parse_pairs;
+    use crate::properties::parse_pairs;
 
     #[test]
     fn names_with_typing_mistakes_resemble_their_option() {

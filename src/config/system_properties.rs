@@ -3,16 +3,16 @@
 use super::raw_options::RawOptions;
 
 /// The variable with options for the Java virtual machine of Kafka's scripts.
-pub(crate) const VARIABLE: &str = "KAFKA_OPTS";
+pub const VARIABLE: &str = "KAFKA_OPTS";
 
 /// The path of the file with JAAS sections.
-pub(crate) const JAAS_FILE: &str = "java.security.auth.login.config";
+pub const JAAS_FILE: &str = "java.security.auth.login.config";
 
 /// The URLs from which keys and tokens may be fetched, separated by commas.
-pub(crate) const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
+pub const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
 /// The properties for the certificates that HTTPS trusts, each with the option of the same meaning.
-pub(crate) const TRUST_STORE: [(&str, &str); 3] = [
+pub const TRUST_STORE: [(&str, &str); 3] = [
     ("javax.net.ssl.trustStore", "ssl.truststore.location"),
     (
         "javax.net.ssl.trustStorePassword",
@@ -22,12 +22,12 @@ pub(crate) const TRUST_STORE: [(&str, &str); 3] = [
 ];
 
 /// The properties in the value of the variable, which Kafka's scripts split at white space.
-pub(crate) fn parse(value: &str) -> RawOptions {
+pub fn parse(value: &str) -> RawOptions {
     RawOptions(value.split_whitespace().filter_map(property).collect())
 }
 
 /// Whether the value of the variable has other words than the properties above.
-pub(crate) fn has_unused_words(value: &str) -> bool {
+pub fn has_unused_words(value: &str) -> bool {
     let is_used = |name: &str| {
         [JAAS_FILE, ALLOWED_URLS].contains(&name) || TRUST_STORE.iter().any(|it| it.0 == name)
     };

@@ -10,7 +10,7 @@ use super::value::{ConfigValue, OptionType, Password};
 
 /// Whether a server asks its clients for a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ClientAuth {
+pub enum ClientAuth {
     None,
     /// A client may connect without a certificate.
     Requested,
@@ -19,38 +19,38 @@ pub(crate) enum ClientAuth {
 
 /// The options `ssl.*` that apply to one listener or one client.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct TlsOptions {
+pub struct TlsOptions {
     /// `ssl.enabled.protocols`; empty for all versions up to `protocol`.
-    pub(crate) enabled_protocols: Vec<String>,
+    pub enabled_protocols: Vec<String>,
     /// `ssl.protocol`
-    pub(crate) protocol: String,
+    pub protocol: String,
     /// `ssl.cipher.suites`; empty for all that are secure.
-    pub(crate) cipher_suites: Vec<String>,
-    pub(crate) client_auth: ClientAuth,
+    pub cipher_suites: Vec<String>,
+    pub client_auth: ClientAuth,
     /// Whether a client compares the name of the host with the certificate
     /// (`ssl.endpoint.identification.algorithm`).
-    pub(crate) checks_host_name: bool,
-    pub(crate) key_store: Option<Store>,
-    pub(crate) trust_store: Option<Store>,
+    pub checks_host_name: bool,
+    pub key_store: Option<Store>,
+    pub trust_store: Option<Store>,
     /// `ssl.principal.mapping.rules`
-    pub(crate) principal_mapping_rules: String,
+    pub principal_mapping_rules: String,
     /// `ssl.allow.dn.changes`
-    pub(crate) allow_dn_changes: bool,
+    pub allow_dn_changes: bool,
     /// `ssl.allow.san.changes`
-    pub(crate) allow_san_changes: bool,
+    pub allow_san_changes: bool,
 }
 
 /// Where keys or certificates come from, and their passwords.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Store {
-    pub(crate) source: StoreSource,
-    pub(crate) password: Option<Password>,
-    pub(crate) key_password: Option<Password>,
+pub struct Store {
+    pub source: StoreSource,
+    pub password: Option<Password>,
+    pub key_password: Option<Password>,
 }
 
 /// The place and the format of keys or certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum StoreSource {
+pub enum StoreSource {
     /// A file with the type of Java's `KeyStore`, such as PKCS12 or JKS.
     File { path: String, kind: String },
     /// A file in PEM format.
@@ -64,7 +64,7 @@ pub(crate) enum StoreSource {
 
 impl StoreSource {
     /// The file, if there is one.
-    pub(crate) fn path(&self) -> Option<&str> {
+    pub fn path(&self) -> Option<&str> {
         match self {
             Self::File { path, .. } | Self::PemFile { path } => Some(path),
             Self::PemText { .. } => None,
@@ -74,7 +74,7 @@ impl StoreSource {
 
 impl BrokerConfig {
     /// The listeners of this node that use TLS and ask no client for a certificate.
-    pub(crate) fn tls_listeners_without_client_auth(&self) -> impl Iterator<Item = &str> {
+    pub fn tls_listeners_without_client_auth(&self) -> impl Iterator<Item = &str> {
         let endpoints = &self.endpoints;
         let all = endpoints.listeners.iter().chain(&endpoints.controllers);
         all.map(|it| it.listener.as_str()).filter(|name| {
@@ -88,7 +88,7 @@ impl BrokerConfig {
 
 impl TlsOptions {
     /// The options of a listener: `listener.name.<listener>.ssl.*`, then `ssl.*`.
-    pub(crate) fn of_listener(config: &BrokerConfig, listener: &str) -> Result<Self, ConfigError> {
+    pub fn of_listener(config: &BrokerConfig, listener: &str) -> Result<Self, ConfigError> {
         let prefix = format!("listener.name.{}.", listener.to_lowercase());
         let own = |name: &str| config.given.get(&format!("{prefix}{name}"));
         let mut options = Self::read(&|name| own(name).or_else(|| config.given.get(name)))?;
@@ -104,7 +104,7 @@ impl TlsOptions {
     }
 
     /// The options of a client, as in the file of `--command-config`.
-    pub(crate) fn of_client(given: &OptionValues) -> Result<Self, ConfigError> {
+    pub fn of_client(given: &OptionValues) -> Result<Self, ConfigError> {
         Self::read(&|name| given.get(name))
     }
 

@@ -146,9 +146,9 @@ config_keys! {
 
 /// The treatment of old records: compaction, deletion, or both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct CleanupPolicy {
-    pub(crate) compact: bool,
-    pub(crate) delete: bool,
+pub struct CleanupPolicy {
+    pub compact: bool,
+    pub delete: bool,
 }
 
 impl CleanupPolicy {
@@ -164,7 +164,7 @@ impl CleanupPolicy {
 
 /// The compression of stored batches: that of the producer, or always the same one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CompressionType {
+pub enum CompressionType {
     Producer,
     Uncompressed,
     Gzip,
@@ -190,24 +190,24 @@ impl CompressionType {
 
 /// The source of a record's timestamp: the producer or the broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum TimestampType {
+pub enum TimestampType {
     CreateTime,
     LogAppendTime,
 }
 
 impl TopicConfig {
     /// The treatment of old records.
-    pub(crate) fn cleanup(&self) -> CleanupPolicy {
+    pub fn cleanup(&self) -> CleanupPolicy {
         CleanupPolicy::from_names(&self.cleanup_policy)
     }
 
     /// The compression of stored batches.
-    pub(crate) fn compression(&self) -> CompressionType {
+    pub fn compression(&self) -> CompressionType {
         CompressionType::from_name(&self.compression_type).expect("parsing allows only known names")
     }
 
     /// The source of a record's timestamp: the producer or the broker.
-    pub(crate) fn timestamp_type(&self) -> TimestampType {
+    pub fn timestamp_type(&self) -> TimestampType {
         match self.message_timestamp_type == "LogAppendTime" {
             true => TimestampType::LogAppendTime,
             false => TimestampType::CreateTime,
@@ -215,7 +215,7 @@ impl TopicConfig {
     }
 
     /// The size at which the log begins a new segment; tests may set a small one.
-    pub(crate) fn segment_size(&self) -> i32 {
+    pub fn segment_size(&self) -> i32 {
         self.internal_segment_bytes.unwrap_or(self.segment_bytes)
     }
 
@@ -343,7 +343,7 @@ const KEEPS_REMOTE_DATA: &str = "It is invalid to disable remote storage without
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::BrokerConfig;
+    use crate::BrokerConfig;
 
     fn tiered(more: &[(&str, &str)]) -> TopicConfig {
         let (broker, _) = BrokerConfig::from_properties(&[]).unwrap();

@@ -171,7 +171,7 @@ fn is_offset_reset(text: &str) -> bool {
 
 /// Parses an ISO 8601 duration with days, hours, minutes and seconds (`P1DT2H3M4.5S`) into
 /// milliseconds, in the forms that `java.time.Duration` accepts.
-pub(crate) fn parse_duration_ms(text: &str) -> Option<i64> {
+pub fn parse_duration_ms(text: &str) -> Option<i64> {
     let (sign, text) = match text.strip_prefix('-') {
         Some(rest) => (-1, rest),
         None => (1, text.strip_prefix('+').unwrap_or(text)),
@@ -229,8 +229,8 @@ fn parse_seconds_ms(whole: &str, fraction: &str) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::ErrorKind;
-    use crate::config::value::{ConfigType, parse};
+    use crate::ErrorKind;
+    use crate::value::{ConfigType, parse};
 
     fn refusal(kind: ConfigType, valid: Validator, text: &str) -> String {
         let error = parse(kind, "k", text)

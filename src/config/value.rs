@@ -7,7 +7,7 @@ use super::error::ConfigError;
 /// The types of Kafka's `ConfigDef`, with their numbers in DescribeConfigs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i8)]
-pub(crate) enum ConfigType {
+pub enum ConfigType {
     Unknown = 0,
     Boolean = 1,
     String = 2,
@@ -22,7 +22,7 @@ pub(crate) enum ConfigType {
 
 impl ConfigType {
     /// The number of this type in DescribeConfigs.
-    pub(crate) fn id(self) -> i8 {
+    pub fn id(self) -> i8 {
         self as i8
     }
 
@@ -45,7 +45,7 @@ impl ConfigType {
 
 /// A parsed value. Parsing also checks the range of 16-bit and 32-bit integers.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum ConfigValue {
+pub enum ConfigValue {
     Boolean(bool),
     Integer(i64),
     Double(f64),
@@ -55,7 +55,7 @@ pub(crate) enum ConfigValue {
 
 impl ConfigValue {
     /// The value as DescribeConfigs shows it.
-    pub(crate) fn to_text(&self) -> String {
+    pub fn to_text(&self) -> String {
         match self {
             Self::List(items) => items.join(","),
             Self::Boolean(_) | Self::Integer(_) | Self::Double(_) | Self::Text(_) => {
@@ -131,7 +131,7 @@ pub(crate) fn parse(kind: ConfigType, name: &str, text: &str) -> Result<ConfigVa
 }
 
 /// Splits a list at commas and trims the items. Empty items remain, as in Kafka.
-pub(crate) fn parse_list(text: &str) -> Vec<String> {
+pub fn parse_list(text: &str) -> Vec<String> {
     let text = trim_like_java(text);
     if text.is_empty() {
         return Vec::new();
@@ -159,7 +159,7 @@ fn parse_double(text: &str) -> Option<f64> {
 }
 
 /// Prints a floating-point number like `Double.toString` in Java.
-pub(crate) fn print_double(value: f64) -> String {
+pub fn print_double(value: f64) -> String {
     if value.is_nan() {
         return "NaN".to_owned();
     }
@@ -178,7 +178,7 @@ pub(crate) fn print_double(value: f64) -> String {
 }
 
 /// A Rust type that can store the value of an option.
-pub(crate) trait OptionType: Sized {
+pub trait OptionType: Sized {
     /// The type that DescribeConfigs reports for the option.
     const TYPE: ConfigType;
 
@@ -230,7 +230,7 @@ option_types! {
 
 /// The name of a Java class. It can only be compared with known names.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Class(pub(crate) String);
+pub struct Class(pub String);
 
 impl OptionType for Class {
     const TYPE: ConfigType = ConfigType::Class;
@@ -242,15 +242,15 @@ impl OptionType for Class {
 
 /// A secret that is hidden in logs and responses.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Password(String);
+pub struct Password(String);
 
 impl Password {
-    pub(crate) fn new(text: String) -> Self {
+    pub fn new(text: String) -> Self {
         Self(text)
     }
 
     /// The secret text.
-    pub(crate) fn reveal(&self) -> &str {
+    pub fn reveal(&self) -> &str {
         &self.0
     }
 }
@@ -272,7 +272,7 @@ impl OptionType for Password {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::ErrorKind;
+    use crate::ErrorKind;
 
     fn refusal(kind: ConfigType, text: &str) -> String {
         let error = parse(kind, "k", text).unwrap_err();

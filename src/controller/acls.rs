@@ -5,13 +5,13 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use super::decision::{ControllerResult, Decision, MAX_RECORDS, too_many_records};
 use super::requests::{CreateAcls, DeleteAcls};
 use super::state::ControllerState;
-use crate::config::release::Release;
-use crate::metadata::image::acls::acl_record;
-use crate::metadata::image::features::Features;
-use crate::metadata::record::{Record, RemoveAccessControlEntryRecord};
-use crate::metadata::version::MetadataVersion;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::acl::{Acl, AclFilter, Network, PatternType};
+use barnabas_config::release::Release;
+use barnabas_metadata::image::acls::acl_record;
+use barnabas_metadata::image::features::Features;
+use barnabas_metadata::record::{Record, RemoveAccessControlEntryRecord};
+use barnabas_metadata::version::MetadataVersion;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::acl::{Acl, AclFilter, Network, PatternType};
 
 /// The most ACLs in the response to one DeleteAcls, which lists an ACL for each filter that selects
 /// it. Without a limit, a small request with many equal filters could take all memory.
@@ -162,8 +162,8 @@ fn invalid(message: String) -> Refusal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::testkit::{TestCluster, new_cluster};
-    use crate::security::acl::{OperationCode, Permission, ResourceType};
+    use crate::testkit::{TestCluster, new_cluster};
+    use barnabas_security::acl::{OperationCode, Permission, ResourceType};
 
     fn acl(user: &str, topic: impl std::fmt::Display) -> Acl {
         Acl::parse(&format!("ALLOW User:{user} * READ TOPIC LITERAL {topic}"))

@@ -7,31 +7,31 @@ use std::collections::BTreeMap;
 
 use super::requests::Event;
 use super::state::ControllerState;
-use crate::base::{NodeId, TopicId, TopicPartition};
-use crate::config::describe;
-use crate::metadata::image::acls::acl_of;
-use crate::metadata::image::configs::{Resource, ResourceType};
-use crate::metadata::image::features::KRAFT_VERSION;
-use crate::metadata::image::quotas::QuotaEntity;
-use crate::metadata::record::{
+use barnabas_base::{NodeId, TopicId, TopicPartition};
+use barnabas_config::describe;
+use barnabas_metadata::image::acls::acl_of;
+use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_metadata::image::features::KRAFT_VERSION;
+use barnabas_metadata::image::quotas::QuotaEntity;
+use barnabas_metadata::record::{
     ClientQuotaRecord, ConfigRecord, DelegationTokenRecord, PartitionChangeRecord, Record,
 };
-use crate::security::acl::Acl;
-use crate::security::audit::{Change, Requester};
-use crate::security::scram::Mechanism;
+use barnabas_security::acl::Acl;
+use barnabas_security::audit::{Change, Requester};
+use barnabas_security::scram::Mechanism;
 
 /// The text in place of a secret, as in Kafka.
 const HIDDEN: &str = "[hidden]";
 
 /// The changes of one request, which are logged once its records are committed.
 #[derive(Debug)]
-pub(crate) struct AuditEntry {
+pub struct AuditEntry {
     pub(super) requester: Requester,
     pub(super) changes: Vec<Change>,
 }
 
 impl AuditEntry {
-    pub(crate) fn log(self) {
+    pub fn log(self) {
         self.requester.log(self.changes);
     }
 }

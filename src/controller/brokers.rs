@@ -4,17 +4,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::base::logging::{info, warn};
-use crate::base::{DirectoryId, NodeId};
-use crate::machine::Now;
-use crate::metadata::image::brokers::{BrokerRegistration, SupportedLevels};
-use crate::metadata::image::topics::{Partition, Topic};
-use crate::metadata::record::{
+use barnabas_base::logging::{info, warn};
+use barnabas_base::{DirectoryId, NodeId};
+use barnabas_machine::Now;
+use barnabas_metadata::image::brokers::{BrokerRegistration, SupportedLevels};
+use barnabas_metadata::image::topics::{Partition, Topic};
+use barnabas_metadata::record::{
     BrokerRegistrationChangeRecord, FeatureRange, Record, RegisterBrokerRecord,
     RegisterControllerRecord, UnregisterBrokerRecord, UnregisterControllerRecord,
 };
-use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 use super::decision::{ControllerResult, Decision};
 use super::last_replicas::is_on_lost_disk;

@@ -1,11 +1,11 @@
 //! Tests of broker registration, heartbeats, shutdown and log directories.
 
-use crate::base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch};
-use crate::metadata::image::topics::LeaderRecovery;
-use crate::metadata::record::{NO_LEADER, PartitionChangeRecord, Record, RegisterBrokerRecord};
-use crate::metadata::version::MetadataVersion;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::error::ErrorCode::{
+use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch};
+use barnabas_metadata::image::topics::LeaderRecovery;
+use barnabas_metadata::record::{NO_LEADER, PartitionChangeRecord, Record, RegisterBrokerRecord};
+use barnabas_metadata::version::MetadataVersion;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::error::ErrorCode::{
     BrokerIdNotRegistered, DuplicateBrokerRegistration, InconsistentClusterId, InvalidRegistration,
     StaleBrokerEpoch, UnknownTopicOrPartition, UnsupportedVersion,
 };

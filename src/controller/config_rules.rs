@@ -1,10 +1,10 @@
 //! What the controller must know about the names and values of dynamic configs.
 
-use crate::config::release::Release;
-use crate::metadata::image::configs::{DynamicOptions, Resource, ResourceType};
-use crate::protocol::error::Refusal;
+use barnabas_config::release::Release;
+use barnabas_metadata::image::configs::{DynamicOptions, Resource, ResourceType};
+use barnabas_protocol::error::Refusal;
 
-pub(crate) trait ConfigRules: Send + Sync {
+pub trait ConfigRules: Send + Sync {
     /// Returns an error for the client unless the configs of a resource are valid. `all` are the
     /// configs after the change, `existing` those before.
     fn validate(

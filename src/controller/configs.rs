@@ -5,10 +5,10 @@
 
 use std::collections::HashMap;
 
-use crate::base::NodeId;
-use crate::metadata::image::configs::{DynamicOptions, Resource, ResourceType};
-use crate::metadata::record::{ClearElrRecord, ConfigRecord, Record};
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_base::NodeId;
+use barnabas_metadata::image::configs::{DynamicOptions, Resource, ResourceType};
+use barnabas_metadata::record::{ClearElrRecord, ConfigRecord, Record};
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 use super::decision::{ControllerResult, Decision};
 use super::requests::{AlterConfigs, ConfigChange, ConfigOp, IncrementalAlterConfigs};
@@ -18,8 +18,8 @@ use super::state::{ControllerState, MIN_INSYNC_REPLICAS};
 const MAX_CONFIG_VALUE_BYTES: usize = 32_767;
 
 /// Kafka's messages for requests that name something twice.
-pub(crate) const DUPLICATE_RESOURCE: &str = "Each resource must appear at most once.";
-pub(crate) const DUPLICATE_CONFIG: &str = "Error due to duplicate config keys";
+pub const DUPLICATE_RESOURCE: &str = "Each resource must appear at most once.";
+pub const DUPLICATE_CONFIG: &str = "Error due to duplicate config keys";
 
 type ResultsByResource = Vec<(Resource, Result<(), Refusal>)>;
 

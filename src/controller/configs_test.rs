@@ -1,12 +1,12 @@
 //! Tests of configs, features and producer ids.
 
-use crate::base::{NodeId, ProducerId};
-use crate::config::share::DEAD_LETTER_TOPIC;
-use crate::metadata::image::configs::{Resource, ResourceType};
-use crate::protocol::error::ErrorCode::{
+use barnabas_base::{NodeId, ProducerId};
+use barnabas_config::share::DEAD_LETTER_TOPIC;
+use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_protocol::error::ErrorCode::{
     InvalidConfig, InvalidUpdateVersion, StaleBrokerEpoch, UnknownTopicOrPartition,
 };
-use crate::protocol::error::Refusal;
+use barnabas_protocol::error::Refusal;
 
 use super::requests::{
     AllocateProducerIds, AlterConfigs, ConfigChange, ConfigOp, FeatureUpdate, ProducerIdBlock,

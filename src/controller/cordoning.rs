@@ -4,11 +4,11 @@
 use super::brokers::registration_change_record;
 use super::requests::Heartbeat;
 use super::state::ControllerState;
-use crate::config::cordoned::CORDONED_LOG_DIRS;
-use crate::metadata::image::configs::{Resource, ResourceType};
-use crate::metadata::record::{ConfigRecord, Record};
-use crate::metadata::version::MetadataVersion;
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_config::cordoned::CORDONED_LOG_DIRS;
+use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_metadata::record::{ConfigRecord, Record};
+use barnabas_metadata::version::MetadataVersion;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 impl ControllerState {
     pub(super) fn supports_cordoning(&self) -> bool {

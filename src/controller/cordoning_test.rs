@@ -1,10 +1,10 @@
 //! Tests of cordoned log directories.
 
-use crate::base::{DirectoryId, NodeId};
-use crate::config::cordoned::CORDONED_LOG_DIRS;
-use crate::metadata::image::configs::{Resource, ResourceType};
-use crate::metadata::record::ConfigRecord;
-use crate::protocol::error::ErrorCode;
+use barnabas_base::{DirectoryId, NodeId};
+use barnabas_config::cordoned::CORDONED_LOG_DIRS;
+use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_metadata::record::ConfigRecord;
+use barnabas_protocol::error::ErrorCode;
 
 use super::requests::{AlterConfigs, ReplicaAssignment};
 use super::testkit::{
@@ -34,7 +34,7 @@ fn a_heartbeat_writes_a_record_only_if_its_cordoned_directories_are_news() {
     assert_eq!(report(&mut cluster, broker, Some(&[own, own])), 1);
     assert_eq!(report(&mut cluster, broker, Some(&[own])), 0);
     assert_eq!(report(&mut cluster, broker, None), 0);
-    crate::metadata::testkit::assert_rebuild_is_equal(cluster.story.machine.image());
+    barnabas_metadata::testkit::assert_rebuild_is_equal(cluster.story.machine.image());
     cluster.check_reload();
 
     let mut older = cluster_at_metadata_version(29);

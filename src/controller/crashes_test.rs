@@ -1,8 +1,8 @@
 //! Tests of brokers that crash: what proves their exit, and who leads after all replicas crashed.
 
-use crate::base::{DirectoryId, LockId, NodeId};
-use crate::metadata::record::NO_LEADER;
-use crate::protocol::error::ErrorCode::DuplicateBrokerRegistration;
+use barnabas_base::{DirectoryId, LockId, NodeId};
+use barnabas_metadata::record::NO_LEADER;
+use barnabas_protocol::error::ErrorCode::DuplicateBrokerRegistration;
 
 use super::requests::BrokerExited;
 use super::testkit::{

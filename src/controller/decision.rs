@@ -1,7 +1,7 @@
 //! The outcome of a request: the records to write and the reply, or an error.
 
-use crate::metadata::record::Record;
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_metadata::record::Record;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// The result of a request: records and reply, or an error.
 pub(super) type ControllerResult<T> = Result<Decision<T>, Refusal>;

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::logging::warn;
-use crate::base::{DirectoryId, NodeId, TopicId};
-use crate::metadata::image::brokers::EMPTY;
-use crate::metadata::record::Record;
-use crate::metadata::version::MetadataVersion;
-use crate::protocol::error::ErrorCode;
+use barnabas_base::logging::warn;
+use barnabas_base::{DirectoryId, NodeId, TopicId};
+use barnabas_metadata::image::brokers::EMPTY;
+use barnabas_metadata::record::Record;
+use barnabas_metadata::version::MetadataVersion;
+use barnabas_protocol::error::ErrorCode;
 
 use super::brokers::registration_change_record;
 use super::decision::{ControllerResult, Decision};

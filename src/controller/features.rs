@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::NodeId;
-use crate::base::logging::warn;
-use crate::config::order;
-use crate::config::share::DEAD_LETTER_TOPIC;
-use crate::metadata::image::brokers::SupportedLevels;
-use crate::metadata::image::configs::ResourceType;
-use crate::metadata::image::features::{
+use barnabas_base::NodeId;
+use barnabas_base::logging::warn;
+use barnabas_config::order;
+use barnabas_config::share::DEAD_LETTER_TOPIC;
+use barnabas_metadata::image::brokers::SupportedLevels;
+use barnabas_metadata::image::configs::ResourceType;
+use barnabas_metadata::image::features::{
     DEAD_LETTERS_LEVEL, ELIGIBLE_LEADER_REPLICAS_VERSION, KRAFT_VERSION, SHARE_VERSION,
 };
-use crate::metadata::record::{ClearElrRecord, FeatureLevelRecord, NoOpRecord, Record};
-use crate::metadata::support::{DISABLED, SUPPORTED_FEATURES, supported_levels};
-use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_metadata::record::{ClearElrRecord, FeatureLevelRecord, NoOpRecord, Record};
+use barnabas_metadata::support::{DISABLED, SUPPORTED_FEATURES, supported_levels};
+use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 use super::decision::{ControllerResult, Decision};
 use super::requests::{FeatureUpdate, UpdateFeatures, UpgradeType};
@@ -31,8 +31,8 @@ const DEPENDENCIES: [(&str, i16, &str, i16); 1] = [(
     MetadataVersion::ELIGIBLE_LEADER_REPLICAS.0,
 )];
 
-#[cfg(test)]
-pub(super) fn supported_features() -> Vec<crate::metadata::record::FeatureRange> {
+#[cfg(any(test, feature = "sim"))]
+pub(super) fn supported_features() -> Vec<barnabas_metadata::record::FeatureRange> {
     let range = |(name, levels): &(&str, SupportedLevels)| levels.to_range(name);
     SUPPORTED_FEATURES.iter().map(range).collect()
 }

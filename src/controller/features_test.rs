@@ -1,10 +1,10 @@
 //! Tests of feature levels, and of clusters with an older metadata.version.
 
-use crate::base::{DirectoryId, NodeId};
-use crate::metadata::image::features::KRAFT_VERSION;
-use crate::metadata::record::Record;
-use crate::metadata::version::METADATA_VERSION;
-use crate::protocol::error::ErrorCode;
+use barnabas_base::{DirectoryId, NodeId};
+use barnabas_metadata::image::features::KRAFT_VERSION;
+use barnabas_metadata::record::Record;
+use barnabas_metadata::version::METADATA_VERSION;
+use barnabas_protocol::error::ErrorCode;
 
 use super::features;
 use super::requests::{
@@ -176,7 +176,7 @@ fn upgrading_metadata_version_writes_registration_data_that_old_records_could_no
     assert!(registered.directories.is_empty());
     let partition = image.partition("t", 0).unwrap();
     assert_eq!(partition.directories, [DirectoryId::MIGRATING]);
-    crate::metadata::testkit::assert_rebuild_is_equal(image);
+    barnabas_metadata::testkit::assert_rebuild_is_equal(image);
 
     updates(&mut cluster, Upgrade, &RELEASE_4_1).unwrap();
     let image = cluster.story.machine.image();

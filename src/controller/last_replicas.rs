@@ -11,11 +11,11 @@
 use std::collections::{HashMap, HashSet};
 
 use super::sessions::BrokerSessions;
-use crate::base::{DirectoryId, NodeId, TopicId};
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::brokers::EMPTY;
-use crate::metadata::image::topics::Partition;
-use crate::metadata::record::{NO_LEADER, NO_LEADER_CHANGE, PartitionChangeRecord, Record};
+use barnabas_base::{DirectoryId, NodeId, TopicId};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::brokers::EMPTY;
+use barnabas_metadata::image::topics::Partition;
+use barnabas_metadata::record::{NO_LEADER, NO_LEADER_CHANGE, PartitionChangeRecord, Record};
 
 /// For each partition whose leader is gone or in doubt: its last leader, the rest of its ISR and
 /// ELR, and then their former members, the latest first.

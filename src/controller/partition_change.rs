@@ -11,11 +11,11 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::requests::Election;
 use super::state::{BrokerTransition, ControllerState};
-use crate::base::{DirectoryId, NodeId, TopicId};
-use crate::metadata::image::brokers::EMPTY;
-use crate::metadata::image::topics::{LeaderRecovery, Partition, Topic};
-use crate::metadata::record::{NO_LEADER, NO_LEADER_CHANGE, PartitionChangeRecord, Record};
-use crate::metadata::version::MetadataVersion;
+use barnabas_base::{DirectoryId, NodeId, TopicId};
+use barnabas_metadata::image::brokers::EMPTY;
+use barnabas_metadata::image::topics::{LeaderRecovery, Partition, Topic};
+use barnabas_metadata::record::{NO_LEADER, NO_LEADER_CHANGE, PartitionChangeRecord, Record};
+use barnabas_metadata::version::MetadataVersion;
 
 impl ControllerState {
     /// Builds the record that changes a partition: `modify` sets the new values, and a leader is

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use crate::base::NodeId;
-use crate::base::logging::{info, warn};
-use crate::machine::Now;
-use crate::metadata::image::topics::{LeaderRecovery, Partition, Topic};
-use crate::metadata::record::{NO_LEADER_CHANGE, PartitionChangeRecord, Record};
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_base::NodeId;
+use barnabas_base::logging::{info, warn};
+use barnabas_machine::Now;
+use barnabas_metadata::image::topics::{LeaderRecovery, Partition, Topic};
+use barnabas_metadata::record::{NO_LEADER_CHANGE, PartitionChangeRecord, Record};
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 use super::decision::{ControllerResult, Decision};
 use super::partition_change::PartitionChangeBuilder;

@@ -1,8 +1,8 @@
 //! Tests of ISR changes, leader elections and reassignments.
 
-use crate::base::{LeaderEpoch, NodeId, PartitionEpoch};
-use crate::metadata::image::topics::LeaderRecovery;
-use crate::protocol::error::ErrorCode::{
+use barnabas_base::{LeaderEpoch, NodeId, PartitionEpoch};
+use barnabas_metadata::image::topics::LeaderRecovery;
+use barnabas_protocol::error::ErrorCode::{
     ElectionNotNeeded, IneligibleReplica, InvalidRequest, NewLeaderElected,
     NoReassignmentInProgress, NotController, PreferredLeaderNotAvailable,
 };

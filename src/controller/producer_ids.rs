@@ -1,8 +1,8 @@
 //! Allocates blocks of producer ids to brokers (ProducerIdControlManager).
 
-use crate::base::ProducerId;
-use crate::metadata::record::ProducerIdsRecord;
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_base::ProducerId;
+use barnabas_metadata::record::ProducerIdsRecord;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 use super::decision::{ControllerResult, Decision};
 use super::requests::{AllocateProducerIds, ProducerIdBlock};

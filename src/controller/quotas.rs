@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::decision::{ControllerResult, Decision};
 use super::requests::{AlterClientQuotas, QuotaAlteration};
 use super::state::ControllerState;
-use crate::config::key::{self, ConfigKey};
-use crate::config::quota::{CLIENT_QUOTA_KEYS, IP_QUOTA_KEYS};
-use crate::config::value::ConfigType;
-use crate::metadata::image::quotas::{QuotaEntity, quota_record};
-use crate::metadata::record::Record;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::text::STRING_BYTES_MAX;
-use crate::security::quota::limits::{CLIENT_ID, IP, USER};
+use barnabas_config::key::{self, ConfigKey};
+use barnabas_config::quota::{CLIENT_QUOTA_KEYS, IP_QUOTA_KEYS};
+use barnabas_config::value::ConfigType;
+use barnabas_metadata::image::quotas::{QuotaEntity, quota_record};
+use barnabas_metadata::record::Record;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::text::STRING_BYTES_MAX;
+use barnabas_security::quota::limits::{CLIENT_ID, IP, USER};
 
 /// The largest fraction that a value may have to count as a whole number.
 const FRACTION_MAX: f64 = 1e-6;

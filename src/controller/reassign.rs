@@ -1,10 +1,10 @@
 //! Partition reassignments: new replicas are added first, and the old ones are removed once all
 //! remaining replicas are in sync (ReplicationControlManager.alterPartitionReassignments, KIP-455).
 
-use crate::base::NodeId;
-use crate::metadata::image::topics::{Partition, Topic};
-use crate::metadata::record::{PartitionChangeRecord, Record};
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_base::NodeId;
+use barnabas_metadata::image::topics::{Partition, Topic};
+use barnabas_metadata::record::{PartitionChangeRecord, Record};
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 use super::decision::{ControllerResult, Decision};
 use super::requests::{AlterReassignments, PartitionResultsByName, Reassignment};

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::metadata::record::{Record, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
-use crate::metadata::version::MetadataVersion;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::scram::{ITERATIONS, Mechanism};
+use barnabas_metadata::record::{
+    Record, RemoveUserScramCredentialRecord, UserScramCredentialRecord,
+};
+use barnabas_metadata::version::MetadataVersion;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::scram::{ITERATIONS, Mechanism};
 
 use super::decision::{ControllerResult, Decision, MAX_RECORDS, too_many_records};
 use super::requests::{AlterCredentials, CredentialChange, NewCredential};

@@ -1,10 +1,10 @@
 //! Tests of the changes of SCRAM credentials.
 
-use crate::protocol::error::ErrorCode::{
+use barnabas_protocol::error::ErrorCode::{
     self, DuplicateResource, PolicyViolation, ResourceNotFound, UnacceptableCredential,
     UnsupportedSaslMechanism, UnsupportedVersion,
 };
-use crate::security::scram::Mechanism;
+use barnabas_security::scram::Mechanism;
 
 use super::requests::{AlterCredentials, CredentialChange, NewCredential};
 use super::testkit::{TestCluster, assert_refused, cluster_at_metadata_version, new_cluster};

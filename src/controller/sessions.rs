@@ -20,8 +20,8 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use crate::base::NodeId;
-use crate::base::timers::Timers;
+use barnabas_base::NodeId;
+use barnabas_base::timers::Timers;
 
 use super::requests::Heartbeat;
 

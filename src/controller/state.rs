@@ -8,52 +8,52 @@ use super::config_rules::ConfigRules;
 use super::last_replicas::LastReplicas;
 use super::requests::Election;
 use super::sessions::{BrokerSessions, Deadline};
-use crate::base::{DirectoryId, NodeId, Uuid};
-use crate::machine::Now;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::topics::Topic;
-use crate::metadata::record::{Record, RegisterControllerRecord};
-use crate::metadata::version::MetadataVersion;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::token::HmacIndex;
+use barnabas_base::{DirectoryId, NodeId, Uuid};
+use barnabas_machine::Now;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::topics::Topic;
+use barnabas_metadata::record::{Record, RegisterControllerRecord};
+use barnabas_metadata::version::MetadataVersion;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::token::HmacIndex;
 
 /// The settings of a controller, fixed while it runs, and its sources of random values.
-pub(crate) struct ControllerSettings {
-    pub(crate) node_id: NodeId,
+pub struct ControllerSettings {
+    pub node_id: NodeId,
     /// The id of this process, with which its broker registers.
-    pub(crate) incarnation_id: Uuid,
-    pub(crate) cluster_id: String,
+    pub incarnation_id: Uuid,
+    pub cluster_id: String,
     /// Whether this node was the only voter when its process started.
-    pub(crate) started_as_only_voter: bool,
-    pub(crate) session_timeout: Duration,
+    pub started_as_only_voter: bool,
+    pub session_timeout: Duration,
     /// The option `broker.exit.detection.enable`.
-    pub(crate) detects_exits: bool,
-    pub(crate) num_partitions: i32,
-    pub(crate) default_replication_factor: i16,
+    pub detects_exits: bool,
+    pub num_partitions: i32,
+    pub default_replication_factor: i16,
     /// The option `min.insync.replicas` in this node's configuration file.
-    pub(crate) min_insync_replicas: i32,
+    pub min_insync_replicas: i32,
     /// The option `unclean.leader.election.enable` in this node's configuration file.
-    pub(crate) unclean_leader_election: bool,
+    pub unclean_leader_election: bool,
     /// The option `leader.imbalance.check.interval.seconds`, or `None` if
     /// `auto.leader.rebalance.enable` is false.
-    pub(crate) balance_interval: Option<Duration>,
-    pub(crate) unclean_election_interval: Duration,
-    pub(crate) tokens: TokenSettings,
-    pub(crate) config_rules: Box<dyn ConfigRules>,
+    pub balance_interval: Option<Duration>,
+    pub unclean_election_interval: Duration,
+    pub tokens: TokenSettings,
+    pub config_rules: Box<dyn ConfigRules>,
     /// Returns a random UUID that is valid as a topic id in Kafka. It must be unpredictable, because
     /// delegation tokens get such ids.
-    pub(crate) random_uuid: Box<dyn Fn() -> Uuid + Send + Sync>,
+    pub random_uuid: Box<dyn Fn() -> Uuid + Send + Sync>,
     /// Returns a random number that is less than its argument.
-    pub(crate) random_below: Box<dyn Fn(u64) -> u64 + Send + Sync>,
+    pub random_below: Box<dyn Fn(u64) -> u64 + Send + Sync>,
 }
 
 /// The options `delegation.token.*`. The type has no `Debug`, because it contains the secret.
-pub(crate) struct TokenSettings {
+pub struct TokenSettings {
     /// `None` if tokens are disabled.
-    pub(crate) secret: Option<String>,
-    pub(crate) max_lifetime_ms: i64,
-    pub(crate) expiry_time_ms: i64,
-    pub(crate) expiry_check_interval: Duration,
+    pub secret: Option<String>,
+    pub max_lifetime_ms: i64,
+    pub expiry_time_ms: i64,
+    pub expiry_check_interval: Duration,
 }
 
 /// The partition limit of a periodic election (MAX_ELECTIONS_PER_IMBALANCE in Kafka).

@@ -1,23 +1,25 @@
 //! A test cluster whose brokers are simulated by requests to a real controller. The tests are in
 //! the `_test` files.
+#![allow(clippy::unwrap_used, reason = "only tests run this code")]
+#![cfg_attr(not(test), expect(dead_code, reason = "other crates use a part"))]
 
 use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::base::{DirectoryId, LockId, NodeId, Uuid};
-use crate::machine::Now;
-use crate::machine::request::Request;
-use crate::machine::testkit::{ReplayableMachine, Scenario};
-use crate::metadata::bootstrap;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::configs::{DynamicOptions, Resource, ResourceType};
-use crate::metadata::image::topics::Partition;
-use crate::metadata::record::{Endpoint, Record};
-use crate::metadata::testkit::image_from_records;
-use crate::metadata::version::METADATA_VERSION;
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_base::{DirectoryId, LockId, NodeId, Uuid};
+use barnabas_machine::Now;
+use barnabas_machine::request::Request;
+use barnabas_machine::testkit::{ReplayableMachine, Scenario};
+use barnabas_metadata::bootstrap;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::configs::{DynamicOptions, Resource, ResourceType};
+use barnabas_metadata::image::topics::Partition;
+use barnabas_metadata::record::{Endpoint, Record};
+use barnabas_metadata::testkit::image_from_records;
+use barnabas_metadata::version::METADATA_VERSION;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 use super::config_rules::ConfigRules;
 use super::requests::{
@@ -37,15 +39,15 @@ impl ConfigRules for TestConfigRules {
         _: &Resource,
         all: &DynamicOptions,
         _: &DynamicOptions,
-        _: crate::config::release::Release,
+        _: barnabas_config::release::Release,
     ) -> Result<(), Refusal> {
         let known = |name: &str| {
             matches!(
                 name,
                 "cleanup.policy" | "min.insync.replicas" | "retention.ms"
             ) || name == "unclean.leader.election.enable"
-                || name == crate::config::share::DEAD_LETTER_TOPIC
-                || name == crate::config::cordoned::CORDONED_LOG_DIRS
+                || name == barnabas_config::share::DEAD_LETTER_TOPIC
+                || name == barnabas_config::cordoned::CORDONED_LOG_DIRS
         };
         let Some(name) = all.keys().find(|name| !known(name)) else {
             return Ok(());
@@ -63,7 +65,7 @@ impl ConfigRules for TestConfigRules {
     }
 }
 
-pub(crate) fn test_settings() -> Arc<ControllerSettings> {
+pub fn test_settings() -> Arc<ControllerSettings> {
     let next = AtomicU64::new(1000);
     Arc::new(ControllerSettings {
         incarnation_id: Uuid::ONE,
@@ -336,7 +338,7 @@ impl TestCluster {
 
     pub(super) fn check_reload(mut self) {
         self.story.reloads();
-        crate::metadata::testkit::assert_rebuild_is_equal(self.story.machine.image());
+        barnabas_metadata::testkit::assert_rebuild_is_equal(self.story.machine.image());
     }
 }
 

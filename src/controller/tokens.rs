@@ -4,14 +4,14 @@
 //! A token is valid up to its expiry time, which its owner and its renewers can move up to its
 //! maximum time. All sums of times saturate.
 
-use crate::base::logging::info;
-use crate::machine::Now;
-use crate::metadata::record::{DelegationTokenRecord, Record, RemoveDelegationTokenRecord};
-use crate::metadata::version::MetadataVersion;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::text::STRING_BYTES_MAX;
-use crate::security::principal::Principal;
-use crate::security::token::HmacIndex;
+use barnabas_base::logging::info;
+use barnabas_machine::Now;
+use barnabas_metadata::record::{DelegationTokenRecord, Record, RemoveDelegationTokenRecord};
+use barnabas_metadata::version::MetadataVersion;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::text::STRING_BYTES_MAX;
+use barnabas_security::principal::Principal;
+use barnabas_security::token::HmacIndex;
 
 use super::decision::{ControllerResult, Decision};
 use super::requests::{AgeTokens, CreateToken, CreatedToken, ExpireToken, RenewToken};

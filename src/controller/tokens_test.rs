@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
-use crate::metadata::record::{DelegationTokenRecord, Record};
-use crate::protocol::error::ErrorCode::{
+use barnabas_metadata::record::{DelegationTokenRecord, Record};
+use barnabas_protocol::error::ErrorCode::{
     self, DelegationTokenAuthDisabled, DelegationTokenExpired, DelegationTokenNotFound,
     DelegationTokenOwnerMismatch, InvalidPrincipalType, InvalidRequest, UnsupportedVersion,
 };
-use crate::security::principal::Principal;
-use crate::security::token::hmac;
+use barnabas_security::principal::Principal;
+use barnabas_security::token::hmac;
 
 use super::requests::{AgeTokens, CreateToken, CreatedToken, ExpireToken, RenewToken};
 use super::sessions::Deadline;

@@ -3,15 +3,15 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use crate::base::{LeaderEpoch, NodeId, PartitionEpoch, TopicId};
-use crate::config::release::Release;
-use crate::machine::Now;
-use crate::metadata::image::configs::{DynamicOptions, Resource};
-use crate::metadata::image::topics::{LeaderRecovery, Partition};
-use crate::metadata::names;
-use crate::metadata::placement::{UsableBroker, check_broker_count, place_replicas};
-use crate::metadata::record::{Record, RemoveTopicRecord, TopicRecord};
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_base::{LeaderEpoch, NodeId, PartitionEpoch, TopicId};
+use barnabas_config::release::Release;
+use barnabas_machine::Now;
+use barnabas_metadata::image::configs::{DynamicOptions, Resource};
+use barnabas_metadata::image::topics::{LeaderRecovery, Partition};
+use barnabas_metadata::names;
+use barnabas_metadata::placement::{UsableBroker, check_broker_count, place_replicas};
+use barnabas_metadata::record::{Record, RemoveTopicRecord, TopicRecord};
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 use super::decision::{ControllerResult, Decision, MAX_RECORDS, too_many_records};
 use super::requests::{

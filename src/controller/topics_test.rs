@@ -1,12 +1,12 @@
 //! Tests of creating and deleting topics, and of adding partitions.
 
-use crate::base::{NodeId, TopicId};
-use crate::metadata::record::Record;
-use crate::protocol::error::ErrorCode::{
+use barnabas_base::{NodeId, TopicId};
+use barnabas_metadata::record::Record;
+use barnabas_protocol::error::ErrorCode::{
     InvalidConfig, InvalidPartitions, InvalidReplicaAssignment, InvalidReplicationFactor,
     InvalidRequest, InvalidTopicException, PolicyViolation, TopicAlreadyExists,
 };
-use crate::protocol::error::Refusal;
+use barnabas_protocol::error::Refusal;
 
 use super::requests::{
     CreatePartitions, CreateTopics, DeleteTopics, NewPartitions, NewTopic, ReplicaAssignment,

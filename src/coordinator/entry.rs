@@ -1,22 +1,22 @@
 //! The entries in the log of a coordinator: its records, and the ends of transactions that contain
 //! such records.
 
-use crate::base::ProducerId;
-use crate::protocol::codec::Malformed;
-use crate::replica::TransactionVerification;
+use barnabas_base::ProducerId;
+use barnabas_protocol::codec::Malformed;
+use barnabas_replica::TransactionVerification;
 
 /// The id and epoch of a transactional producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Producer {
-    pub(crate) id: ProducerId,
-    pub(crate) epoch: i16,
+pub struct Producer {
+    pub id: ProducerId,
+    pub epoch: i16,
     /// What the log checks before it appends the entry.
-    pub(crate) verification: TransactionVerification,
+    pub verification: TransactionVerification,
 }
 
 /// An entry in the log of a coordinator with records of type `R`.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum JournalEntry<R> {
+pub enum JournalEntry<R> {
     /// A record that takes effect immediately.
     Record(R),
     /// A record that takes effect when the transaction of its producer commits.
@@ -30,7 +30,7 @@ pub(crate) enum JournalEntry<R> {
 }
 
 /// A record type with Kafka's encoding.
-pub(crate) trait StoredRecord: Sized {
+pub trait StoredRecord: Sized {
     /// The encoded key.
     fn key(&self) -> Vec<u8>;
 

@@ -22,33 +22,33 @@ use super::journal;
 use super::shards::{ShardOptions, Shards};
 use super::share_changes;
 use super::share_state::Persister;
-use crate::base::logging::error;
-use crate::base::{NodeId, TopicId};
-use crate::config::BrokerConfig;
-use crate::config::options::Options;
-use crate::machine::Now;
-use crate::machine::handle::WeakHandle;
-use crate::machine::request::Request;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::changes::Changes;
-use crate::metadata::names::GROUP_METADATA_TOPIC;
-use crate::os::tasks::{self, Tasks};
-use crate::os::{clock, random};
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::records::compress::{Codec, Compression};
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::Partition;
+use barnabas_base::logging::error;
+use barnabas_base::{NodeId, TopicId};
+use barnabas_config::BrokerConfig;
+use barnabas_config::options::Options;
+use barnabas_machine::Now;
+use barnabas_machine::handle::WeakHandle;
+use barnabas_machine::request::Request;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::changes::Changes;
+use barnabas_metadata::names::GROUP_METADATA_TOPIC;
+use barnabas_os::tasks::{self, Tasks};
+use barnabas_os::{clock, random};
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::records::compress::{Codec, Compression};
+use barnabas_replica::manager::ReplicaManager;
+use barnabas_replica::partition::Partition;
 
 const LOGGER: &str = "barnabas::coordinator::group_coordinator";
 
 /// Sends requests to the groups whose partitions this node leads.
-pub(crate) struct GroupCoordinator {
+pub struct GroupCoordinator {
     shards: Shards<GroupMachine>,
 }
 
 impl GroupCoordinator {
     /// Creates a coordinator without state machines. `view` returns the current cluster metadata.
-    pub(crate) fn new(
+    pub fn new(
         node: NodeId,
         options: Arc<Options>,
         replicas: Arc<ReplicaManager>,
@@ -85,7 +85,7 @@ impl GroupCoordinator {
     }
 
     /// Sends a request to the state machine of a group and waits for the response.
-    pub(crate) async fn send<A: Request<GroupMachine>>(
+    pub async fn send<A: Request<GroupMachine>>(
         &self,
         group: &str,
         request: A,
@@ -98,7 +98,7 @@ impl GroupCoordinator {
     }
 
     /// Sends a request to the state machine of a partition of `__consumer_offsets`.
-    pub(crate) async fn send_to_partition<A: Request<GroupMachine>>(
+    pub async fn send_to_partition<A: Request<GroupMachine>>(
         &self,
         partition: i32,
         request: A,
@@ -108,7 +108,7 @@ impl GroupCoordinator {
 
     /// Handles a heartbeat of a classic member. While groups are loading every heartbeat succeeds,
     /// as in Kafka, because some clients end their session on any error.
-    pub(crate) async fn heartbeat(&self, request: Heartbeat) -> Result<(), ErrorCode> {
+    pub async fn heartbeat(&self, request: Heartbeat) -> Result<(), ErrorCode> {
         if request.group.is_empty() {
             return Err(ErrorCode::InvalidGroupId);
         }
@@ -122,7 +122,7 @@ impl GroupCoordinator {
 
     /// Handles a heartbeat of a share group member. The response waits a short time for partitions
     /// that are being initialized, so that the member gets them without a further heartbeat.
-    pub(crate) async fn share_heartbeat(
+    pub async fn share_heartbeat(
         &self,
         mut request: ShareHeartbeat,
     ) -> Result<ShareHeartbeatResult, Refusal> {
@@ -142,13 +142,13 @@ impl GroupCoordinator {
     }
 
     /// Returns the indexes of `groups`, grouped by their partition of `__consumer_offsets`.
-    pub(crate) fn group_by_partition(&self, groups: &[Arc<str>]) -> Vec<Vec<usize>> {
+    pub fn group_by_partition(&self, groups: &[Arc<str>]) -> Vec<Vec<usize>> {
         self.shards.group_by_partition(groups)
     }
 
     /// Sends a request to all active state machines of this node, one after the other. Partitions
     /// that cannot be loaded or move to another node are left out.
-    pub(crate) async fn send_to_all<A: Request<GroupMachine> + Clone>(
+    pub async fn send_to_all<A: Request<GroupMachine> + Clone>(
         &self,
         request: &A,
     ) -> Result<Vec<A::Response>, ErrorCode> {
@@ -156,13 +156,13 @@ impl GroupCoordinator {
     }
 
     /// The groups of all loaded partitions, and the number of partitions whose groups are missing.
-    pub(crate) async fn summaries(&self) -> (Vec<GroupSummary>, usize) {
+    pub async fn summaries(&self) -> (Vec<GroupSummary>, usize) {
         let (by_partition, missing) = self.shards.send_to_running(&SummarizeGroups).await;
         (by_partition.into_iter().flatten().collect(), missing)
     }
 
     /// Whether a group of this node has members, or is still being loaded.
-    pub(crate) async fn may_have_members(&self) -> bool {
+    pub async fn may_have_members(&self) -> bool {
         let all = ListGroups {
             states: Vec::new(),
             types: Vec::new(),
@@ -172,24 +172,24 @@ impl GroupCoordinator {
     }
 
     /// Whether some groups of this node cannot be served yet, since their partition is loading.
-    pub(crate) fn is_loading(&self) -> bool {
+    pub fn is_loading(&self) -> bool {
         self.shards.is_loading()
     }
 
     /// Starts the state machines of all partitions that this node leads at startup.
-    pub(crate) fn start(&self, image: &MetadataImage) {
+    pub fn start(&self, image: &MetadataImage) {
         self.shards.start(image);
     }
 
     /// Starts and stops state machines after a metadata change that the replicas have already
     /// applied.
-    pub(crate) fn apply_metadata_change(&self, image: &MetadataImage, changes: &Changes) {
+    pub fn apply_metadata_change(&self, image: &MetadataImage, changes: &Changes) {
         self.shards.apply_metadata_change(image, changes);
     }
 
     /// Removes the offsets of deleted topics. Later commits belong to new topics and are kept. The
     /// removal may take as long as an offset commit.
-    pub(crate) async fn remove_offsets_of_topics(&self, removed: &BTreeMap<TopicId, Arc<str>>) {
+    pub async fn remove_offsets_of_topics(&self, removed: &BTreeMap<TopicId, Arc<str>>) {
         let mut topics = Vec::with_capacity(removed.len());
         for (id, name) in removed {
             if &**name == GROUP_METADATA_TOPIC {

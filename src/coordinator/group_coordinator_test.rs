@@ -4,9 +4,9 @@ use super::super::group::records::{OffsetCommitKey, OffsetCommitValue};
 use super::super::shards::{Shard, ShardState};
 use super::super::testkit::{OFFSETS_TOPIC_ID, TestGroupNode, topic_id};
 use super::*;
-use crate::base::LeaderEpoch;
-use crate::log::config::LogConfig;
-use crate::os::clock;
+use barnabas_base::LeaderEpoch;
+use barnabas_log::config::LogConfig;
+use barnabas_os::clock;
 
 fn removed_topic(name: &str) -> BTreeMap<TopicId, Arc<str>> {
     BTreeMap::from([(topic_id(1), Arc::from(name))])

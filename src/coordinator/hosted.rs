@@ -1,9 +1,9 @@
 //! What a state machine must provide to run in the runtime of coordinators.
 
 use super::entry::{JournalEntry, StoredRecord};
-use crate::base::logging::error;
-use crate::machine::handle::WeakHandle;
-use crate::machine::{Machine, Now};
+use barnabas_base::logging::error;
+use barnabas_machine::handle::WeakHandle;
+use barnabas_machine::{Machine, Now};
 
 const LOGGER: &str = "barnabas::coordinator::hosted";
 

@@ -7,18 +7,18 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::entry::{JournalEntry, Producer, StoredRecord};
-use crate::base::LeaderEpoch;
-use crate::base::logging::error;
-use crate::machine::journal::{CommitFuture, Journal, LeadershipLost, NotAppended};
-use crate::os::clock;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::records::batch::HEADER_LEN;
-use crate::protocol::records::build::BatchBuilder;
-use crate::protocol::records::compress::Compression;
-use crate::protocol::records::control::ControlRecord;
-use crate::replica::fault::PartitionFault;
-use crate::replica::partition::{LeaderAppendError, Partition, commit};
-use crate::replica::{ProducerFault, RejectionReason, TransactionVerification};
+use barnabas_base::LeaderEpoch;
+use barnabas_base::logging::error;
+use barnabas_machine::journal::{CommitFuture, Journal, LeadershipLost, NotAppended};
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::records::batch::HEADER_LEN;
+use barnabas_protocol::records::build::BatchBuilder;
+use barnabas_protocol::records::compress::Compression;
+use barnabas_protocol::records::control::ControlRecord;
+use barnabas_replica::fault::PartitionFault;
+use barnabas_replica::partition::{LeaderAppendError, Partition, commit};
+use barnabas_replica::{ProducerFault, RejectionReason, TransactionVerification};
 
 const LOGGER: &str = "barnabas::coordinator::journal";
 
@@ -299,10 +299,10 @@ fn finish(batch: BatchBuilder) -> Bytes {
 mod tests {
     use super::super::group::records::{GroupRecord, OffsetCommitKey, OffsetCommitValue};
     use super::*;
-    use crate::base::ProducerId;
-    use crate::protocol::records::batch::Batch;
-    use crate::protocol::records::compress::Codec;
-    use crate::protocol::records::record::Records;
+    use barnabas_base::ProducerId;
+    use barnabas_protocol::records::batch::Batch;
+    use barnabas_protocol::records::compress::Codec;
+    use barnabas_protocol::records::record::Records;
 
     const PRODUCER: Producer = Producer {
         verification: TransactionVerification::NotRequired,
@@ -328,7 +328,7 @@ mod tests {
         let batch = Batch::parse(bytes).unwrap();
         batch.check_crc().unwrap();
         let records = Records::decompress(&batch, 1 << 20).unwrap();
-        let record = |it: crate::protocol::records::record::Record<'_>| {
+        let record = |it: barnabas_protocol::records::record::Record<'_>| {
             GroupRecord::decode(it.key.unwrap(), it.value)
                 .unwrap()
                 .unwrap()

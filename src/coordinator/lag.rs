@@ -12,14 +12,14 @@ use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 
 use super::leaders::{ImageSource, LeaderConnections};
-use crate::base::logging::warn;
-use crate::base::{FastMap, NodeId, TopicPartition};
-use crate::client::{ConnectionPool, NodeConnector};
-use crate::os::clock;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::tags::{self, RECORD_TIMESTAMPS};
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::Partition;
+use barnabas_base::logging::warn;
+use barnabas_base::{FastMap, NodeId, TopicPartition};
+use barnabas_client::{ConnectionPool, NodeConnector};
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::tags::{self, RECORD_TIMESTAMPS};
+use barnabas_replica::manager::ReplicaManager;
+use barnabas_replica::partition::Partition;
 
 const LOGGER: &str = "barnabas::coordinator::lag";
 
@@ -27,7 +27,7 @@ const LOGGER: &str = "barnabas::coordinator::lag";
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Looks up offsets and timestamps at the leaders of partitions.
-pub(crate) struct LagLookup {
+pub struct LagLookup {
     node: NodeId,
     replicas: Arc<ReplicaManager>,
     leaders: LeaderConnections,
@@ -40,7 +40,7 @@ type Questions = BTreeMap<TopicPartition, Vec<i64>>;
 type LocalQuestions = Vec<(Arc<Partition>, Vec<i64>)>;
 
 impl LagLookup {
-    pub(crate) fn new(
+    pub fn new(
         node: NodeId,
         replicas: Arc<ReplicaManager>,
         connector: NodeConnector,
@@ -61,7 +61,7 @@ impl LagLookup {
     }
 
     /// The high watermarks of those partitions whose leaders respond.
-    pub(crate) async fn high_watermarks(
+    pub async fn high_watermarks(
         &self,
         partitions: Vec<TopicPartition>,
     ) -> FastMap<TopicPartition, i64> {
@@ -77,7 +77,7 @@ impl LagLookup {
 
     /// For offsets of partitions, the timestamps of the next records as far as they are found in time;
     /// `None` where there is no record. A leader that runs Apache Kafka returns no timestamps.
-    pub(crate) async fn next_timestamps(
+    pub async fn next_timestamps(
         &self,
         wanted: Vec<(TopicPartition, i64)>,
     ) -> Vec<((TopicPartition, i64), Option<i64>)> {

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 use kafka_protocol::protocol::Request;
 use parking_lot::Mutex;
 
-use crate::base::NodeId;
-use crate::base::logging::debug;
-use crate::client::{ConnectionPool, HostAndPort};
-use crate::metadata::image::MetadataImage;
-use crate::os::clock;
-use crate::os::node_denial::NodeDenialLog;
+use barnabas_base::NodeId;
+use barnabas_base::logging::debug;
+use barnabas_client::{ConnectionPool, HostAndPort};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_os::clock;
+use barnabas_os::node_denial::NodeDenialLog;
 
 const LOGGER: &str = "barnabas::coordinator::leaders";
 

@@ -7,16 +7,16 @@ use bytes::Bytes;
 
 use super::entry::{JournalEntry, Producer, StoredRecord};
 use super::hosted::Hosted;
-use crate::base::ProducerId;
-use crate::base::logging::warn;
-use crate::os::clock;
-use crate::protocol::records::any_batch::{AnyBatch, AnyBatches};
-use crate::protocol::records::batch::{BadBatch, Batch};
-use crate::protocol::records::control::ControlRecord;
-use crate::protocol::records::legacy::LegacyBatch;
-use crate::protocol::records::record::{BadRecord, Records};
-use crate::replica::partition::Partition;
-use crate::replica::{Fault, TransactionVerification};
+use barnabas_base::ProducerId;
+use barnabas_base::logging::warn;
+use barnabas_os::clock;
+use barnabas_protocol::records::any_batch::{AnyBatch, AnyBatches};
+use barnabas_protocol::records::batch::{BadBatch, Batch};
+use barnabas_protocol::records::control::ControlRecord;
+use barnabas_protocol::records::legacy::LegacyBatch;
+use barnabas_protocol::records::record::{BadRecord, Records};
+use barnabas_replica::partition::Partition;
+use barnabas_replica::{Fault, TransactionVerification};
 
 const LOGGER: &str = "barnabas::coordinator::load";
 
@@ -164,14 +164,14 @@ fn replay_record<M: Hosted>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::TopicPartition;
-    use crate::coordinator::group::GroupMachine;
-    use crate::coordinator::group::scenario::empty_machine;
-    use crate::log::config::LogConfig;
-    use crate::log::testkit::batch;
-    use crate::os::disk::{Disk, OpenMode};
-    use crate::os::testkit::TempDir;
-    use crate::replica::testkit::leader;
+    use crate::group::GroupMachine;
+    use crate::group::scenario::empty_machine;
+    use barnabas_base::TopicPartition;
+    use barnabas_log::config::LogConfig;
+    use barnabas_log::testkit::batch;
+    use barnabas_os::disk::{Disk, OpenMode};
+    use barnabas_os::testkit::TempDir;
+    use barnabas_replica::testkit::leader;
 
     #[tokio::test]
     async fn loading_fails_at_a_damaged_batch() {

@@ -15,20 +15,20 @@ use super::leaders::LeaderConnections;
 use super::txn::TxnMachine;
 use super::txn::records::by_topic;
 use super::txn::requests::{Event, Marker, MarkersMissing, MarkersWritten, WriteMarkers};
-use crate::base::logging::warn;
-use crate::base::{Backoff, NodeId, TopicPartition};
-use crate::machine::handle::{SendError, WeakHandle};
-use crate::metadata::names::GROUP_METADATA_TOPIC;
-use crate::os::clock;
-use crate::os::tasks::Tasks;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::newer::txn_markers::{
+use barnabas_base::logging::warn;
+use barnabas_base::{Backoff, NodeId, TopicPartition};
+use barnabas_machine::handle::{SendError, WeakHandle};
+use barnabas_metadata::names::GROUP_METADATA_TOPIC;
+use barnabas_os::clock;
+use barnabas_os::tasks::Tasks;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::newer::txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
-use crate::replica::TransactionVerification;
-use crate::replica::fault::PartitionFault;
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::{LeaderAppendError, commit};
+use barnabas_replica::TransactionVerification;
+use barnabas_replica::fault::PartitionFault;
+use barnabas_replica::manager::ReplicaManager;
+use barnabas_replica::partition::{LeaderAppendError, commit};
 
 const LOGGER: &str = "barnabas::coordinator::markers";
 
@@ -38,7 +38,7 @@ const RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
 /// A transaction is logged as delayed when its first attempt and this many more have failed.
 const RETRIES_BEFORE_WARNING: u32 = 99;
 
-pub(crate) struct MarkerWriter {
+pub struct MarkerWriter {
     pub(super) node: NodeId,
     pub(super) replicas: Arc<ReplicaManager>,
     pub(super) groups: Arc<GroupCoordinator>,
@@ -152,11 +152,7 @@ impl MarkerWriter {
     /// Appends a marker to a partition that this broker leads, and waits until it is committed.
     /// The errors are those that Kafka's coordinator expects; after others it never completes the
     /// transaction.
-    pub(crate) async fn write(
-        &self,
-        name: &TopicPartition,
-        marker: Marker,
-    ) -> Result<(), ErrorCode> {
+    pub async fn write(&self, name: &TopicPartition, marker: Marker) -> Result<(), ErrorCode> {
         let topic = (self.leaders.image)().topics.topic_id(&name.topic);
         let partition = topic.and_then(|topic| self.replicas.partition(topic, name.partition));
         let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;

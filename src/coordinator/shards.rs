@@ -17,23 +17,23 @@ use tokio::sync::watch;
 use super::hosted::Hosted;
 use super::journal::{self, PartitionJournal};
 use super::load;
-use crate::base::logging::{error, info};
-use crate::base::{LeaderEpoch, NodeId, TopicId};
-use crate::machine::Machine;
-use crate::machine::driver::{self, Limits};
-use crate::machine::handle::{Handle, SendError};
-use crate::machine::journal::Journal;
-use crate::machine::request::Request;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::changes::Changes;
-use crate::metadata::image::topics::Topic;
-use crate::os::clock;
-use crate::os::tasks::{self, Tasks};
-use crate::protocol::error::ErrorCode;
-use crate::protocol::records::compress::Compression;
-use crate::replica::fault::PartitionFault;
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::Partition;
+use barnabas_base::logging::{error, info};
+use barnabas_base::{LeaderEpoch, NodeId, TopicId};
+use barnabas_machine::Machine;
+use barnabas_machine::driver::{self, Limits};
+use barnabas_machine::handle::{Handle, SendError};
+use barnabas_machine::journal::Journal;
+use barnabas_machine::request::Request;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::changes::Changes;
+use barnabas_metadata::image::topics::Topic;
+use barnabas_os::clock;
+use barnabas_os::tasks::{self, Tasks};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::records::compress::Compression;
+use barnabas_replica::fault::PartitionFault;
+use barnabas_replica::manager::ReplicaManager;
+use barnabas_replica::partition::Partition;
 
 const LOGGER: &str = "barnabas::coordinator::shards";
 
@@ -180,7 +180,7 @@ impl<M: Hosted> Shard<M> {
 }
 
 /// The partition of a key among `count` partitions (Kafka's `Utils.abs(key.hashCode())`).
-pub(crate) fn partition_of(key: &str, count: i32) -> i32 {
+pub fn partition_of(key: &str, count: i32) -> i32 {
     let hash = key.encode_utf16().fold(0_i32, |hash, unit| {
         hash.wrapping_mul(31).wrapping_add(i32::from(unit))
     });
@@ -188,7 +188,7 @@ pub(crate) fn partition_of(key: &str, count: i32) -> i32 {
 }
 
 /// The partition of a key in an internal topic, if that exists.
-pub(crate) fn partition_in(image: &MetadataImage, topic: &str, key: &str) -> Option<i32> {
+pub fn partition_in(image: &MetadataImage, topic: &str, key: &str) -> Option<i32> {
     Some(partition_of(
         key,
         partition_count(image.topics.topic_by_name(topic)?),
@@ -196,7 +196,7 @@ pub(crate) fn partition_in(image: &MetadataImage, topic: &str, key: &str) -> Opt
 }
 
 /// The broker that coordinates a key, if there is one.
-pub(crate) fn leader_of(image: &MetadataImage, topic: &str, key: &str) -> Option<NodeId> {
+pub fn leader_of(image: &MetadataImage, topic: &str, key: &str) -> Option<NodeId> {
     let partition = image.partition(topic, partition_in(image, topic, key)?)?;
     partition.has_leader().then_some(partition.leader)
 }

@@ -1,13 +1,15 @@
+#![expect(unreachable_pub, reason = "`define_requests!` needs public requests")]
+
 use std::time::Instant;
 
 use super::super::testkit::{NODE_ID, TestGroupNode, new_topic_records, topic_id};
 use super::*;
-use crate::coordinator::entry::{JournalEntry, StoredRecord};
-use crate::machine::Now;
-use crate::machine::handle::WeakHandle;
-use crate::machine::request::define_requests;
-use crate::machine::{Outcome, RequestId};
-use crate::protocol::codec::Malformed;
+use crate::entry::{JournalEntry, StoredRecord};
+use barnabas_machine::Now;
+use barnabas_machine::handle::WeakHandle;
+use barnabas_machine::request::define_requests;
+use barnabas_machine::{Outcome, RequestId};
+use barnabas_protocol::codec::Malformed;
 
 /// Counts how often each name was used: the smallest state machine that needs its own topic.
 #[derive(Default)]
@@ -23,13 +25,13 @@ const COUNTS_TOPIC: &str = "counts";
 struct Counted(Vec<u8>, u8);
 
 #[derive(Clone, Debug)]
-pub(crate) struct Count {
+pub struct Count {
     name: &'static str,
 }
 
 /// Sets a count to 0.
 #[derive(Clone, Debug)]
-pub(crate) struct Reset {
+pub struct Reset {
     name: &'static str,
 }
 

@@ -7,9 +7,9 @@ use std::time::Duration;
 use super::group::requests::{Event, FinishShareChange, PartitionFailures};
 use super::group::{GroupMachine, StateChange};
 use super::share_state::Persister;
-use crate::machine::handle::WeakHandle;
-use crate::os::clock;
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_machine::handle::WeakHandle;
+use barnabas_os::clock;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// The interval at which a waiting change checks whether its group has moved.
 const MOVE_CHECK_INTERVAL: Duration = Duration::from_millis(100);

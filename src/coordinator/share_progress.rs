@@ -8,29 +8,29 @@ use super::group::modern::assignment::Assignment;
 use super::lag::LagLookup;
 use super::share_state::requests::{NO_COUNT, NO_START_OFFSET};
 use super::share_state::{Persister, SharePartitionKey, StateSummary};
-use crate::base::TopicPartition;
-use crate::metadata::image::MetadataImage;
-use crate::protocol::error::Refusal;
+use barnabas_base::TopicPartition;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_protocol::error::Refusal;
 
 /// The progress of a share group in one partition.
 #[derive(Clone, Debug)]
-pub(crate) struct Progress {
-    pub(crate) key: SharePartitionKey,
-    pub(crate) partition: TopicPartition,
-    pub(crate) summary: Result<StateSummary, Refusal>,
+pub struct Progress {
+    pub key: SharePartitionKey,
+    pub partition: TopicPartition,
+    pub summary: Result<StateSummary, Refusal>,
     /// The number of offsets that are not finished; set by [`add_lags`] where it is known.
-    pub(crate) lag: Option<i64>,
+    pub lag: Option<i64>,
 }
 
 impl Progress {
     /// The offset below which all records are finished, once the group has one.
-    pub(crate) fn start_offset(&self) -> Option<i64> {
+    pub fn start_offset(&self) -> Option<i64> {
         let offset = self.summary.as_ref().ok()?.start_offset;
         (offset != NO_START_OFFSET).then_some(offset)
     }
 
     /// The number of finished records above the start offset.
-    pub(crate) fn finished(&self) -> Option<i64> {
+    pub fn finished(&self) -> Option<i64> {
         let count = self.summary.as_ref().ok()?.delivery_complete_count;
         (count != NO_COUNT).then_some(count.into())
     }
@@ -38,7 +38,7 @@ impl Progress {
 
 /// Asks the share coordinators about partitions of groups. The result has the order of the input,
 /// without the partitions that do not exist.
-pub(crate) async fn read(
+pub async fn read(
     persister: &Arc<Persister>,
     image: &MetadataImage,
     groups: &[(&Arc<str>, &Assignment)],
@@ -72,7 +72,7 @@ pub(crate) async fn read(
 }
 
 /// Asks the leaders for their high watermarks, which are thus not older than the start offsets.
-pub(crate) async fn add_lags(all: &mut [Progress], lookup: &LagLookup) {
+pub async fn add_lags(all: &mut [Progress], lookup: &LagLookup) {
     let started = all.iter().filter(|it| it.start_offset().is_some());
     let partitions: BTreeSet<_> = started.map(|it| it.partition.clone()).collect();
     let ends = lookup.high_watermarks(Vec::from_iter(partitions)).await;

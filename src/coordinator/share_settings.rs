@@ -3,16 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::group_limits::{self, LimitedOption};
-use crate::config::share::{DEAD_LETTER_TOPIC, is_true};
-use crate::config::validator::parse_duration_ms;
-use crate::config::{BrokerConfig, OptionValues};
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::configs::{Resource, ResourceType};
-use crate::metadata::image::features::{DEAD_LETTERS_LEVEL, SHARE_VERSION};
+use barnabas_config::group_limits::{self, LimitedOption};
+use barnabas_config::share::{DEAD_LETTER_TOPIC, is_true};
+use barnabas_config::validator::parse_duration_ms;
+use barnabas_config::{BrokerConfig, OptionValues};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_metadata::image::features::{DEAD_LETTERS_LEVEL, SHARE_VERSION};
 
 /// Whether the level of the cluster or the option of this broker enables share groups.
-pub(crate) fn serves_share_groups(image: &MetadataImage, config: &BrokerConfig) -> bool {
+pub fn serves_share_groups(image: &MetadataImage, config: &BrokerConfig) -> bool {
     config.group_share_enable || image.features.feature_level(SHARE_VERSION) > 0
 }
 
@@ -23,24 +23,24 @@ pub(crate) fn serves_dead_letters(image: &MetadataImage) -> bool {
 
 /// The effective options of a share group.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ShareSettings {
+pub struct ShareSettings {
     pub(crate) heartbeat_interval: Duration,
     pub(crate) session_timeout: Duration,
     pub(crate) assignment_interval: Duration,
-    pub(crate) lock_duration: Duration,
-    pub(crate) delivery_count_limit: i16,
-    pub(crate) record_locks_max: i32,
-    pub(crate) allows_renewal: bool,
-    pub(crate) is_read_committed: bool,
-    pub(crate) offset_reset: OffsetReset,
-    pub(crate) dead_letter_topic: Option<Arc<str>>,
+    pub lock_duration: Duration,
+    pub delivery_count_limit: i16,
+    pub record_locks_max: i32,
+    pub allows_renewal: bool,
+    pub is_read_committed: bool,
+    pub offset_reset: OffsetReset,
+    pub dead_letter_topic: Option<Arc<str>>,
     /// Whether dead letters contain the key and the value of their records.
     pub(crate) copies_dead_records: bool,
 }
 
 /// Where a share partition without a start offset begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OffsetReset {
+pub enum OffsetReset {
     Latest,
     Earliest,
     /// At the first record that is at most this old.
@@ -49,7 +49,7 @@ pub(crate) enum OffsetReset {
 
 impl ShareSettings {
     /// The settings of a group. It has no dead-letter topic while the cluster does not serve these.
-    pub(crate) fn of(image: &MetadataImage, config: &BrokerConfig, group: &str) -> Self {
+    pub fn of(image: &MetadataImage, config: &BrokerConfig, group: &str) -> Self {
         let (resource, none) = (
             Resource::new(ResourceType::Group, group),
             OptionValues::new(),
@@ -103,8 +103,8 @@ impl OffsetReset {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::release::Release;
-    use crate::config::{alter, properties};
+    use barnabas_config::release::Release;
+    use barnabas_config::{alter, properties};
 
     fn broker(options: &str) -> Result<BrokerConfig, String> {
         let parsed = BrokerConfig::from_properties(&properties::parse_pairs(options));

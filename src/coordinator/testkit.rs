@@ -1,5 +1,6 @@
 //! A node with a group coordinator for tests. It has one log directory, a metadata image made by
 //! the test, and no network.
+#![allow(clippy::unwrap_used, reason = "only tests run this code")]
 
 use std::sync::Arc;
 
@@ -8,36 +9,36 @@ use super::group::requests::{CommitOffsets, CommittedPartition, CommittedTopic, 
 use super::group_coordinator::GroupCoordinator;
 use super::share_state::{Persister, ShareCoordinator};
 use super::txn_coordinator::TxnCoordinator;
-use crate::base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, TopicId, Uuid};
-use crate::client::NodeConnector;
-use crate::config::BrokerConfig;
-use crate::config::options::Options;
-use crate::log::dirs::LogDirs;
-use crate::log::dirs::log_dir::NodeIdentity;
-use crate::log::file_cache::FileLimits;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::changes::Changes;
-use crate::metadata::names::GROUP_METADATA_TOPIC;
-use crate::metadata::record::{PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
-use crate::os::disk::Disk;
-use crate::os::tasks::Tasks;
-use crate::os::testkit::TempDir;
-use crate::protocol::error::ErrorCode;
-use crate::replica::manager::ReplicaManager;
+use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, TopicId, Uuid};
+use barnabas_client::NodeConnector;
+use barnabas_config::BrokerConfig;
+use barnabas_config::options::Options;
+use barnabas_log::dirs::LogDirs;
+use barnabas_log::dirs::log_dir::NodeIdentity;
+use barnabas_log::file_cache::FileLimits;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::changes::Changes;
+use barnabas_metadata::names::GROUP_METADATA_TOPIC;
+use barnabas_metadata::record::{PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
+use barnabas_os::disk::Disk;
+use barnabas_os::tasks::Tasks;
+use barnabas_os::testkit::TempDir;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_replica::manager::ReplicaManager;
 
-pub(crate) const NODE_ID: NodeId = NodeId(1);
+pub const NODE_ID: NodeId = NodeId(1);
 
 /// The topic id of `__consumer_offsets`.
-pub(crate) const OFFSETS_TOPIC_ID: TopicId = TopicId(Uuid([9; 16]));
+pub const OFFSETS_TOPIC_ID: TopicId = TopicId(Uuid([9; 16]));
 
 /// A node whose only group is `g`.
-pub(crate) struct TestGroupNode {
+pub struct TestGroupNode {
     /// The current metadata image, changed by [`Self::apply_metadata`].
-    pub(crate) image: MetadataImage,
-    pub(crate) options: Arc<Options>,
-    pub(crate) replicas: Arc<ReplicaManager>,
-    pub(crate) groups: Arc<GroupCoordinator>,
-    pub(crate) tasks: Tasks,
+    pub image: MetadataImage,
+    pub options: Arc<Options>,
+    pub replicas: Arc<ReplicaManager>,
+    pub groups: Arc<GroupCoordinator>,
+    pub tasks: Tasks,
     _dir: TempDir,
 }
 
@@ -103,12 +104,12 @@ fn new_persister(options: &Options, local: Arc<ShareCoordinator>) -> Arc<Persist
 }
 
 /// The id of the `n`th topic of a test.
-pub(crate) fn topic_id(n: u8) -> TopicId {
+pub fn topic_id(n: u8) -> TopicId {
     TopicId(Uuid([n; 16]))
 }
 
 /// The metadata records that create a topic led by this node.
-pub(crate) fn new_topic_records(name: &str, id: TopicId, partitions: i32) -> Vec<Record> {
+pub fn new_topic_records(name: &str, id: TopicId, partitions: i32) -> Vec<Record> {
     let topic = TopicRecord {
         name: name.into(),
         topic_id: id,
@@ -128,13 +129,13 @@ pub(crate) fn new_topic_records(name: &str, id: TopicId, partitions: i32) -> Vec
     std::iter::once(topic.into()).chain(partitions).collect()
 }
 
-pub(crate) fn remove_topic_record(id: TopicId) -> Record {
+pub fn remove_topic_record(id: TopicId) -> Record {
     RemoveTopicRecord { topic_id: id }.into()
 }
 
 impl TestGroupNode {
     /// Creates a transaction coordinator that sees only the current metadata image.
-    pub(crate) fn new_txn_coordinator(&self) -> Arc<TxnCoordinator> {
+    pub fn new_txn_coordinator(&self) -> Arc<TxnCoordinator> {
         let (image, connector) = (
             Arc::new(self.image.clone()),
             NodeConnector::new("PLAINTEXT", None),
@@ -150,17 +151,17 @@ impl TestGroupNode {
     }
 
     /// Creates a share coordinator that sees only the current metadata image.
-    pub(crate) fn new_share_coordinator(&self) -> Arc<ShareCoordinator> {
+    pub fn new_share_coordinator(&self) -> Arc<ShareCoordinator> {
         new_share_coordinator(&self.image, &self.options, &self.replicas, &self.tasks)
     }
 
     /// Creates a persister with such a coordinator.
-    pub(crate) fn new_persister(&self) -> Arc<Persister> {
+    pub fn new_persister(&self) -> Arc<Persister> {
         new_persister(&self.options, self.new_share_coordinator())
     }
 
     /// Starts a node with these options. `__consumer_offsets` has one partition.
-    pub(crate) fn start(options: &[(&str, &str)]) -> Self {
+    pub fn start(options: &[(&str, &str)]) -> Self {
         let dir = TempDir::new();
         let identity = NodeIdentity {
             cluster_id: "QmFybmFiYXNGaXh0dXJlMQ".into(),
@@ -193,14 +194,14 @@ impl TestGroupNode {
     }
 
     /// Starts loading all groups again, as after a restart of the node.
-    pub(crate) fn reload_groups(&mut self) {
+    pub fn reload_groups(&mut self) {
         let groups = new_coordinator(&self.image, &self.options, &self.replicas, &self.tasks);
         groups.start(&self.image);
         self.groups = Arc::new(groups);
     }
 
     /// Applies metadata records and returns the new image with the changes.
-    pub(crate) fn apply_metadata(&mut self, records: &[Record]) -> (Arc<MetadataImage>, Changes) {
+    pub fn apply_metadata(&mut self, records: &[Record]) -> (Arc<MetadataImage>, Changes) {
         let mut changes = Changes::default();
         for record in records {
             self.image.replay_and_track(record, &mut changes).unwrap();
@@ -209,7 +210,7 @@ impl TestGroupNode {
     }
 
     /// Commits an offset for partition 0 of a topic.
-    pub(crate) async fn commit(&self, topic: &str, offset: i64) -> Result<(), ErrorCode> {
+    pub async fn commit(&self, topic: &str, offset: i64) -> Result<(), ErrorCode> {
         let partition = CommittedPartition {
             partition: 0,
             offset,
@@ -234,7 +235,7 @@ impl TestGroupNode {
     }
 
     /// All committed offsets with their topic names.
-    pub(crate) async fn committed_offsets(&self) -> Vec<(String, i64)> {
+    pub async fn committed_offsets(&self) -> Vec<(String, i64)> {
         let request = FetchOffsets {
             group: "g".into(),
             member: None,

@@ -22,20 +22,20 @@ use super::txn::requests::{
     ListedTransaction, WriteMarkers,
 };
 use super::txn::{TxnMachine, TxnSettings};
-use crate::base::{NodeId, TopicId};
-use crate::client::{ConnectionPool, NodeConnector};
-use crate::config::BrokerConfig;
-use crate::machine::Now;
-use crate::machine::handle::WeakHandle;
-use crate::machine::request::Request;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::changes::Changes;
-use crate::metadata::image::features::TRANSACTION_VERSION;
-use crate::metadata::names::TRANSACTION_STATE_TOPIC;
-use crate::os::clock;
-use crate::os::tasks::Tasks;
-use crate::protocol::error::ErrorCode;
-use crate::replica::manager::ReplicaManager;
+use barnabas_base::{NodeId, TopicId};
+use barnabas_client::{ConnectionPool, NodeConnector};
+use barnabas_config::BrokerConfig;
+use barnabas_machine::Now;
+use barnabas_machine::handle::WeakHandle;
+use barnabas_machine::request::Request;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::changes::Changes;
+use barnabas_metadata::image::features::TRANSACTION_VERSION;
+use barnabas_metadata::names::TRANSACTION_STATE_TOPIC;
+use barnabas_os::clock;
+use barnabas_os::tasks::Tasks;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_replica::manager::ReplicaManager;
 
 /// How long a request waits for the followers of its partition before the client must retry.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -44,7 +44,7 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// that all transactions of its broker share.
 const WAITING_BROKER_REQUESTS_MAX: usize = ConnectionPool::CONNECTIONS_MAX / 2;
 
-pub(crate) struct TxnCoordinator {
+pub struct TxnCoordinator {
     shards: Shards<TxnMachine>,
     /// Markers have other connections, because these requests may wait for them.
     coordinators: LeaderConnections,
@@ -56,7 +56,7 @@ pub(crate) struct TxnCoordinator {
 impl TxnCoordinator {
     /// Creates a coordinator without state machines. `image` must not be older than the metadata of
     /// `replicas`, because a topic that it lacks gets no markers.
-    pub(crate) fn new(
+    pub fn new(
         config: &BrokerConfig,
         replicas: Arc<ReplicaManager>,
         groups: Arc<GroupCoordinator>,
@@ -124,12 +124,12 @@ impl TxnCoordinator {
         }
     }
 
-    pub(crate) fn markers(&self) -> &MarkerWriter {
+    pub fn markers(&self) -> &MarkerWriter {
         &self.shards.effect_context
     }
 
     /// Sends a request to the state machine of a transactional id and waits for the response.
-    pub(crate) async fn send<A: Request<TxnMachine>>(
+    pub async fn send<A: Request<TxnMachine>>(
         &self,
         transactional_id: &str,
         request: A,
@@ -140,12 +140,12 @@ impl TxnCoordinator {
         self.shards.send(transactional_id, request).await
     }
 
-    pub(crate) async fn list(&self) -> Result<Vec<ListedTransaction>, ErrorCode> {
+    pub async fn list(&self) -> Result<Vec<ListedTransaction>, ErrorCode> {
         Ok(self.shards.send_to_all(&ListTransactions).await?.concat())
     }
 
     /// Sends a request to the state machine of a partition of `__transaction_state`.
-    pub(crate) async fn send_to_partition<A: Request<TxnMachine>>(
+    pub async fn send_to_partition<A: Request<TxnMachine>>(
         &self,
         partition: i32,
         request: A,
@@ -154,7 +154,7 @@ impl TxnCoordinator {
     }
 
     /// The number of transactional ids in each state, in all loaded partitions.
-    pub(crate) async fn count_by_state(&self) -> BTreeMap<&'static str, u64> {
+    pub async fn count_by_state(&self) -> BTreeMap<&'static str, u64> {
         let mut all = BTreeMap::from([(TxnState::Ongoing.name(), 0)]);
         let (by_partition, _) = self.shards.send_to_running(&CountTransactions).await;
         for (state, count) in by_partition.into_iter().flatten() {
@@ -165,16 +165,13 @@ impl TxnCoordinator {
 
     /// Adds or verifies partitions at this coordinator, and returns a code for each. A producer's
     /// next transaction waits here for the markers of its last one, which is shorter than a retry.
-    pub(crate) async fn add_partitions(&self, request: &AddPartitions) -> Vec<ErrorCode> {
+    pub async fn add_partitions(&self, request: &AddPartitions) -> Vec<ErrorCode> {
         self.add_partitions_or_wait(request, || Some(())).await
     }
 
     /// The same for a request of another broker, which waits only while few others do. Its sender
     /// repeats it otherwise.
-    pub(crate) async fn add_partitions_for_broker(
-        &self,
-        request: &AddPartitions,
-    ) -> Vec<ErrorCode> {
+    pub async fn add_partitions_for_broker(&self, request: &AddPartitions) -> Vec<ErrorCode> {
         let permit = || self.waiting_broker_requests.try_acquire().ok();
         self.add_partitions_or_wait(request, permit).await
     }
@@ -197,7 +194,7 @@ impl TxnCoordinator {
 
     /// The same at whichever broker coordinates the transactional id (AddPartitionsToTxnManager).
     /// The partitions of a topic must be adjacent.
-    pub(crate) async fn add_partitions_anywhere(&self, request: &AddPartitions) -> Vec<ErrorCode> {
+    pub async fn add_partitions_anywhere(&self, request: &AddPartitions) -> Vec<ErrorCode> {
         let leader = shards::leader_of(
             &(self.shards.image)(),
             TRANSACTION_STATE_TOPIC,
@@ -273,22 +270,22 @@ impl TxnCoordinator {
     }
 
     /// Whether some transactions of this node cannot be served yet, since their partition is loading.
-    pub(crate) fn is_loading(&self) -> bool {
+    pub fn is_loading(&self) -> bool {
         self.shards.is_loading()
     }
 
     /// Starts the state machines of all partitions that this node leads at startup.
-    pub(crate) fn start(&self, image: &MetadataImage) {
+    pub fn start(&self, image: &MetadataImage) {
         self.shards.start(image);
     }
 
     /// Starts and stops state machines after a metadata change that the replicas have applied.
-    pub(crate) fn apply_metadata_change(&self, image: &MetadataImage, changes: &Changes) {
+    pub fn apply_metadata_change(&self, image: &MetadataImage, changes: &Changes) {
         self.shards.apply_metadata_change(image, changes);
     }
 
     /// Stops all state machines if their topic is among the deleted ones.
-    pub(crate) fn remove_topics(&self, removed: &BTreeMap<TopicId, Arc<str>>) {
+    pub fn remove_topics(&self, removed: &BTreeMap<TopicId, Arc<str>>) {
         removed.keys().for_each(|id| self.shards.remove_topic(*id));
     }
 }

@@ -9,21 +9,21 @@ use std::sync::Arc;
 use super::mistakes::printable;
 use super::resources::{DEFAULT_ENTITY, Quota, Resources, Topic, User, normalize_option};
 use super::state::{ClusterState, ExistingTopic};
-use crate::metadata::image::quotas::QuotaEntity;
-use crate::metadata::record::UserScramCredentialRecord;
-use crate::security::acl::{Acl, PatternType, WILDCARD};
-use crate::security::scram::Mechanism;
+use barnabas_metadata::image::quotas::QuotaEntity;
+use barnabas_metadata::record::UserScramCredentialRecord;
+use barnabas_security::acl::{Acl, PatternType, WILDCARD};
+use barnabas_security::scram::Mechanism;
 
 #[derive(Debug, Default)]
-pub(crate) struct Plan {
-    pub(crate) changes: Vec<Change>,
+pub struct Plan {
+    pub changes: Vec<Change>,
     /// One sentence for each difference that stays.
-    pub(crate) kept: Vec<String>,
+    pub kept: Vec<String>,
 }
 
 /// One entry of a request.
 #[derive(Clone, Debug)]
-pub(crate) enum Change {
+pub enum Change {
     CreateTopic(Arc<Topic>),
     AddPartitions {
         topic: Arc<Topic>,
@@ -42,7 +42,7 @@ pub(crate) enum Change {
 
 /// A change of one option or limit.
 #[derive(Clone, Debug)]
-pub(crate) struct NewValue<T> {
+pub struct NewValue<T> {
     pub(super) name: String,
     old: Option<T>,
     pub(super) new: T,
@@ -50,7 +50,7 @@ pub(crate) struct NewValue<T> {
 
 /// Why a password is set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StoredPassword {
+pub enum StoredPassword {
     Missing,
     Different,
     /// No response contains what a comparison needs.
@@ -59,7 +59,7 @@ pub(crate) enum StoredPassword {
 
 impl Plan {
     /// Compares resources with a cluster. Each stored password costs milliseconds of CPU time.
-    pub(crate) fn new(resources: &Resources, state: &ClusterState) -> Self {
+    pub fn new(resources: &Resources, state: &ClusterState) -> Self {
         let mut plan = Self::default();
         for topic in &resources.topics {
             match state.topics.get(&topic.name) {
@@ -204,13 +204,13 @@ impl Change {
         }
     }
 
-    pub(crate) fn concerns_topic(&self) -> bool {
+    pub fn concerns_topic(&self) -> bool {
         self.placement().is_some() || matches!(self, Self::SetOptions(..))
     }
 
     /// The topic for which the change places partitions on brokers, with their replication factor
     /// unless that is the default.
-    pub(crate) fn placement(&self) -> Option<(&Arc<Topic>, Option<usize>)> {
+    pub fn placement(&self) -> Option<(&Arc<Topic>, Option<usize>)> {
         match self {
             Self::CreateTopic(topic) => Some((topic, topic.replicas)),
             Self::AddPartitions {

@@ -5,9 +5,9 @@ use std::num::NonZeroU32;
 use super::file::file_test::parse;
 use super::plan::Plan;
 use super::state::{ClusterState, ExistingTopic};
-use crate::metadata::record::UserScramCredentialRecord;
-use crate::security::acl::Acl;
-use crate::security::scram::Mechanism;
+use barnabas_metadata::record::UserScramCredentialRecord;
+use barnabas_security::acl::Acl;
+use barnabas_security::scram::Mechanism;
 
 /// The changes, and the differences that stay.
 fn plan(file: &str, state: &ClusterState) -> (Vec<String>, Vec<String>) {

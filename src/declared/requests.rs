@@ -18,11 +18,11 @@ use kafka_protocol::protocol::{Request, StrBytes};
 use super::mistakes::printable;
 use super::plan::Change;
 use super::resources::Resources;
-use crate::metadata::image::configs::ResourceType;
-use crate::metadata::image::quotas::QuotaEntity;
-use crate::os::tasks;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::scram::{self, DEFAULT_ITERATIONS, Mechanism};
+use barnabas_metadata::image::configs::ResourceType;
+use barnabas_metadata::image::quotas::QuotaEntity;
+use barnabas_os::tasks;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::scram::{self, DEFAULT_ITERATIONS, Mechanism};
 
 /// The most changes in a request. A request with more records than a controller writes at once is
 /// refused as a whole, and is then sent in halves.
@@ -30,7 +30,8 @@ const CHANGES_MAX: usize = 2_000;
 const TIMEOUT_MS: i32 = 30_000;
 
 /// The way to the active controller.
-pub(crate) trait Sender {
+#[expect(async_fn_in_trait, reason = "every caller knows the implementing type")]
+pub trait Sender {
     /// Sends a request once, in a version that Kafka 3.0 has.
     async fn send<R: Request>(&mut self, request: &R, version: i16)
     -> Result<R::Response, Refusal>;
@@ -38,7 +39,7 @@ pub(crate) trait Sender {
 
 /// Whether requests take effect.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Mode {
+pub enum Mode {
     Execute,
     /// The controller only checks topics, options and quotas. The other APIs have no such mode.
     Validate,
@@ -46,14 +47,14 @@ pub(crate) enum Mode {
 
 /// A change that the cluster has not made.
 #[derive(Debug)]
-pub(crate) struct Failure {
-    pub(crate) change: Change,
-    pub(crate) refusal: Refusal,
+pub struct Failure {
+    pub change: Change,
+    pub refusal: Refusal,
 }
 
 impl Failure {
     /// Whether another client has been quicker, so that the plan is outdated.
-    pub(crate) fn is_conflict(&self) -> bool {
+    pub fn is_conflict(&self) -> bool {
         let codes = [
             ErrorCode::TopicAlreadyExists,
             ErrorCode::InvalidPartitions,
@@ -63,7 +64,7 @@ impl Failure {
     }
 
     /// Whether no active controller has responded.
-    pub(crate) fn lacks_controller(&self) -> bool {
+    pub fn lacks_controller(&self) -> bool {
         let codes = [
             ErrorCode::RequestTimedOut,
             ErrorCode::NotController,
@@ -73,14 +74,14 @@ impl Failure {
     }
 
     /// Whether a new plan may succeed without an action of the operator.
-    pub(crate) fn is_transient(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         // A new controller returns this until it has loaded the ACLs.
         let may_be_loading = self.refusal.code == ErrorCode::UnknownServerError;
         self.is_conflict() || self.lacks_controller() || may_be_loading
     }
 
     /// Names the line, the change and the cause.
-    pub(crate) fn describe(&self, resources: &Resources) -> String {
+    pub fn describe(&self, resources: &Resources) -> String {
         let (place, cause) = (resources.place(self.change.line()), &self.refusal);
         let message = printable(cause.message_or_default());
         format!("{place}: cannot {}: {}: {message}", self.change, cause.code)
@@ -88,7 +89,7 @@ impl Failure {
 }
 
 /// Sends all changes, and returns those that have failed.
-pub(crate) async fn send_changes(
+pub async fn send_changes(
     sender: &mut impl Sender,
     changes: &[Change],
     mode: Mode,
@@ -324,7 +325,7 @@ async fn alter_quotas(
 }
 
 /// An entity from the types and names in a response.
-pub(crate) fn quota_entity<'a>(
+pub fn quota_entity<'a>(
     parts: impl Iterator<Item = (&'a StrBytes, &'a Option<StrBytes>)>,
 ) -> QuotaEntity {
     let parts = parts.map(|(kind, name)| (kind.to_string(), name.as_deref().map(str::to_owned)));
@@ -352,7 +353,7 @@ async fn create_acls(sender: &mut impl Sender, batch: &[&Change]) -> Outcomes {
 }
 
 /// The error in a response, if there is one.
-pub(crate) fn outcome(code: i16, message: Option<StrBytes>) -> Result<(), Refusal> {
+pub fn outcome(code: i16, message: Option<StrBytes>) -> Result<(), Refusal> {
     let message = message
         .filter(|it| !it.is_empty())
         .map(|it| it.to_string().into());
@@ -382,9 +383,9 @@ mod tests {
     use kafka_protocol::protocol::{Decodable, Encodable};
 
     use super::*;
-    use crate::declared::file::file_test::parse;
-    use crate::declared::plan::Plan;
-    use crate::declared::state::ClusterState;
+    use crate::file::file_test::parse;
+    use crate::plan::Plan;
+    use crate::state::ClusterState;
 
     /// Refuses the ACLs of the first request, and accepts all later ones.
     struct LoadingController(Option<ErrorCode>);

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 
-use crate::config::value::Password;
-use crate::config::{BrokerConfig, OptionValues, key, topic};
-use crate::metadata::image::quotas::QuotaEntity;
-use crate::metadata::names;
-use crate::protocol::text::STRING_BYTES_MAX;
-use crate::security::acl::Acl;
-use crate::security::scram::Mechanism;
+use barnabas_config::value::Password;
+use barnabas_config::{BrokerConfig, OptionValues, key, topic};
+use barnabas_metadata::image::quotas::QuotaEntity;
+use barnabas_metadata::names;
+use barnabas_protocol::text::STRING_BYTES_MAX;
+use barnabas_security::acl::Acl;
+use barnabas_security::scram::Mechanism;
 
 /// A controller writes at most 10,000 records for a new topic, including those of its options.
 pub(super) const PARTITIONS_MAX: usize = 9_900;
@@ -23,22 +23,22 @@ pub(super) const DEFAULT_ENTITY: &str = "<default>";
 
 /// All resources of one source.
 #[derive(Debug, Default)]
-pub(crate) struct Resources {
+pub struct Resources {
     /// The name of the file or the variable.
-    pub(crate) source: String,
+    pub source: String,
     /// Whether the source is the variable, which leaves existing topics as they are.
-    pub(crate) is_variable: bool,
-    pub(crate) topics: Vec<Arc<Topic>>,
-    pub(crate) users: Vec<Arc<User>>,
-    pub(crate) quotas: Vec<Arc<Quota>>,
+    pub is_variable: bool,
+    pub topics: Vec<Arc<Topic>>,
+    pub users: Vec<Arc<User>>,
+    pub quotas: Vec<Arc<Quota>>,
 }
 
 /// A topic. `None` stands for the default of the cluster.
 #[derive(Debug, Default)]
-pub(crate) struct Topic {
+pub struct Topic {
     pub(crate) line: usize,
-    pub(crate) name: String,
-    pub(crate) partitions: Option<usize>,
+    pub name: String,
+    pub partitions: Option<usize>,
     pub(crate) replicas: Option<usize>,
     /// The values are in the form of DescribeConfigs.
     pub(crate) options: OptionValues,
@@ -46,19 +46,19 @@ pub(crate) struct Topic {
 
 /// A user with the ACLs of its principal.
 #[derive(Debug)]
-pub(crate) struct User {
+pub struct User {
     pub(crate) line: usize,
     pub(crate) name: String,
     pub(crate) password: Option<Password>,
     /// The mechanisms that get the password; empty without one.
     pub(crate) mechanisms: Vec<Mechanism>,
     /// Each ACL with its line.
-    pub(crate) acls: BTreeMap<Acl, usize>,
+    pub acls: BTreeMap<Acl, usize>,
 }
 
 /// The quotas of a user, a client id, a pair of both, or an address.
 #[derive(Debug)]
-pub(crate) struct Quota {
+pub struct Quota {
     pub(crate) line: usize,
     pub(crate) entity: QuotaEntity,
     pub(crate) values: BTreeMap<String, f64>,
@@ -66,7 +66,7 @@ pub(crate) struct Quota {
 
 impl Resources {
     /// Some topics of this source, without its other resources.
-    pub(crate) fn with_only(&self, topics: Vec<Arc<Topic>>) -> Self {
+    pub fn with_only(&self, topics: Vec<Arc<Topic>>) -> Self {
         Self {
             source: self.source.clone(),
             is_variable: self.is_variable,
@@ -76,7 +76,7 @@ impl Resources {
     }
 
     /// Names a line in messages. A variable has only the line 0.
-    pub(crate) fn place(&self, line: usize) -> String {
+    pub fn place(&self, line: usize) -> String {
         match line {
             0 => self.source.clone(),
             _ => format!("line {line} of {}", self.source),
@@ -86,7 +86,7 @@ impl Resources {
 
 impl Topic {
     /// The topic as part of a CreateTopics request.
-    pub(crate) fn to_creatable(&self) -> CreatableTopic {
+    pub fn to_creatable(&self) -> CreatableTopic {
         let options = self.options.iter().map(|(name, value)| {
             CreatableTopicConfig::default()
                 .with_name(name.clone().into())

@@ -3,35 +3,35 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use super::resources::Resources;
-use crate::config::OptionValues;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::configs::Resource;
-use crate::metadata::image::quotas::QuotaEntity;
-use crate::metadata::record::UserScramCredentialRecord;
-use crate::security::acl::Acl;
-use crate::security::scram::Mechanism;
+use barnabas_config::OptionValues;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::configs::Resource;
+use barnabas_metadata::image::quotas::QuotaEntity;
+use barnabas_metadata::record::UserScramCredentialRecord;
+use barnabas_security::acl::Acl;
+use barnabas_security::scram::Mechanism;
 
 /// The part of a cluster that a plan depends on. It may also contain undeclared resources.
 #[derive(Default)]
-pub(crate) struct ClusterState {
-    pub(crate) topics: HashMap<String, ExistingTopic>,
+pub struct ClusterState {
+    pub topics: HashMap<String, ExistingTopic>,
     /// The credentials by user and number of the mechanism. Only nodes can read their records.
-    pub(crate) credentials: HashMap<(String, i8), Option<UserScramCredentialRecord>>,
-    pub(crate) acls: BTreeSet<Acl>,
-    pub(crate) quotas: BTreeMap<QuotaEntity, BTreeMap<String, f64>>,
+    pub credentials: HashMap<(String, i8), Option<UserScramCredentialRecord>>,
+    pub acls: BTreeSet<Acl>,
+    pub quotas: BTreeMap<QuotaEntity, BTreeMap<String, f64>>,
 }
 
-pub(crate) struct ExistingTopic {
-    pub(crate) partitions: usize,
+pub struct ExistingTopic {
+    pub partitions: usize,
     /// Those of the first partition, which new partitions get too.
-    pub(crate) replicas: usize,
+    pub replicas: usize,
     /// The options that are set for the topic itself.
-    pub(crate) options: OptionValues,
+    pub options: OptionValues,
 }
 
 impl ClusterState {
     /// Reads the state from the metadata of a node.
-    pub(crate) fn of_image(image: &MetadataImage, resources: &Resources) -> Self {
+    pub fn of_image(image: &MetadataImage, resources: &Resources) -> Self {
         let mut state = Self::default();
         for declared in &resources.topics {
             let Some(topic) = image.topics.topic_by_name(&declared.name) else {

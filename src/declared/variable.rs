@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use super::mistakes::printable;
 use super::resources::{self, PARTITIONS_MAX, REPLICAS_MAX, Resources, Topic};
-use crate::config::BrokerConfig;
-use crate::config::properties::{CREATE_TOPICS, CREATE_TOPICS_SEPARATOR};
-use crate::metadata::names::colliding_metric_name;
+use barnabas_config::BrokerConfig;
+use barnabas_config::properties::{CREATE_TOPICS, CREATE_TOPICS_SEPARATOR};
+use barnabas_metadata::names::colliding_metric_name;
 
 /// Returns the topics of the variable if it is set, and a message for each wrong entry.
-pub(crate) fn read(node: &BrokerConfig) -> Option<(Resources, Vec<String>)> {
+pub fn read(node: &BrokerConfig) -> Option<(Resources, Vec<String>)> {
     let list = std::env::var_os(CREATE_TOPICS)?;
     let separators = std::env::var(CREATE_TOPICS_SEPARATOR).unwrap_or_default();
     Some(parse(&list.to_string_lossy(), &separators, node))
@@ -91,7 +91,7 @@ fn parse_entry(entry: &str, node: &BrokerConfig) -> Result<Topic, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::declared::file::file_test::{describe_topics, lone_node};
+    use crate::file::file_test::{describe_topics, lone_node};
 
     fn topics(list: &str, separators: &str) -> (Vec<String>, Vec<String>) {
         let (resources, mistakes) = parse(list, separators, &lone_node());

@@ -19,20 +19,20 @@ use super::data_dir::{self, DataDir, DataLocation};
 use super::node::{DevNode, NodeState, NotRunning};
 use super::options::CLIENT_LISTENER;
 use super::ports::Ports;
-use crate::api::state::advertised::{AdvertisedAddresses, HostAndPorts};
-use crate::base::logging::info;
-use crate::base::{NodeId, ProducerId};
-use crate::config::BrokerConfig;
-use crate::config::listeners::HttpAddress;
-use crate::controller::requests::BrokerExited;
-use crate::declared::file::{self, LocalNode};
-use crate::log::record_ages;
-use crate::metadata::image::MetadataImage;
-use crate::os::tasks::Tasks;
-use crate::os::{clock, clock_jumps};
-use crate::router::faults::RequestControls;
-use crate::router::new_request_controls;
-use crate::server::node::DevParts;
+use barnabas_api::state::advertised::{AdvertisedAddresses, HostAndPorts};
+use barnabas_base::logging::info;
+use barnabas_base::{NodeId, ProducerId};
+use barnabas_config::BrokerConfig;
+use barnabas_config::listeners::HttpAddress;
+use barnabas_controller::requests::BrokerExited;
+use barnabas_declared::file::{self, LocalNode};
+use barnabas_log::record_ages;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_os::tasks::Tasks;
+use barnabas_os::{clock, clock_jumps};
+use barnabas_router::faults::RequestControls;
+use barnabas_router::new_request_controls;
+use barnabas_server::node::DevParts;
 
 const LOGGER: &str = "barnabas::dev::cluster";
 
@@ -44,7 +44,7 @@ const PRODUCER_IDS_PER_RESET: i64 = 1 << 31;
 
 /// Why a change of the cluster has failed.
 #[derive(Debug, Error)]
-pub(crate) enum Fault {
+pub enum Fault {
     #[error(transparent)]
     Data(#[from] data_dir::Fault),
     #[error("node {node} cannot start: {cause}")]
@@ -70,7 +70,7 @@ pub(super) enum StopMode {
 }
 
 /// The cluster, and all that the control API changes.
-pub(crate) struct Cluster {
+pub struct Cluster {
     pub(super) ports: Ports,
     pub(super) advertised: Arc<AdvertisedAddresses>,
     pub(super) requests: Arc<RequestControls>,
@@ -87,7 +87,7 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// Opens the data, but starts no node. [`Self::close`] must follow.
-    pub(crate) fn open(
+    pub fn open(
         ports: Ports,
         location: DataLocation,
         mut configs: BTreeMap<NodeId, BrokerConfig>,
@@ -141,7 +141,7 @@ impl Cluster {
     }
 
     /// The value of `bootstrap.servers` for clients.
-    pub(crate) fn bootstrap_servers(&self) -> String {
+    pub fn bootstrap_servers(&self) -> String {
         Vec::from_iter(self.addresses().into_values()).join(",")
     }
 
@@ -198,7 +198,7 @@ impl Cluster {
     }
 
     /// Starts all nodes, and returns when each broker serves clients and has seen the others.
-    pub(crate) async fn start(&self) -> Result<(), Fault> {
+    pub async fn start(&self) -> Result<(), Fault> {
         // A broker that finds the port of the controller closed would wait before its next attempt.
         let mut ids = self.configs.keys().copied();
         try_join_all(ids.next().map(|controller| self.launch(controller))).await?;
@@ -266,7 +266,7 @@ impl Cluster {
     }
 
     /// Ends all nodes, and removes temporary data.
-    pub(crate) async fn close(&self) {
+    pub async fn close(&self) {
         self.changes.stop_and_wait().await;
         if !self.data.is_temporary() {
             self.brokers().iter().for_each(|node| node.thaw());

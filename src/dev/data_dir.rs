@@ -20,12 +20,12 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::sync::{Semaphore, oneshot};
 
-use crate::base::NodeId;
-use crate::base::logging::warn;
-use crate::log::layout::{META_PROPERTIES, PartitionDirName};
-use crate::os::disk::{self, Disk, FileLock};
-use crate::os::{random, tasks};
-use crate::quorum::{DEV_MARK, PARTITION_DIR};
+use barnabas_base::NodeId;
+use barnabas_base::logging::warn;
+use barnabas_log::layout::{META_PROPERTIES, PartitionDirName};
+use barnabas_os::disk::{self, Disk, FileLock};
+use barnabas_os::{random, tasks};
+use barnabas_quorum::{DEV_MARK, PARTITION_DIR};
 
 const LOGGER: &str = "barnabas::dev::data_dir";
 
@@ -39,7 +39,7 @@ const DELETIONS_MAX: u32 = 2;
 
 /// Why the data cannot be opened or reset.
 #[derive(Debug, Error)]
-pub(crate) enum Fault {
+pub enum Fault {
     #[error(
         "{} was not written by `barnabas dev` alone, so it is neither opened nor reset; choose an \
          empty directory",
@@ -62,7 +62,7 @@ pub(crate) enum Fault {
 
 /// Where the data is, before anything is written.
 #[derive(Clone)]
-pub(crate) struct DataLocation {
+pub struct DataLocation {
     root: PathBuf,
     is_temporary: bool,
 }
@@ -86,7 +86,7 @@ struct Stored {
 
 impl DataLocation {
     /// The given directory, or else a new name in the directory for temporary files.
-    pub(crate) fn new(given: Option<&Path>) -> Result<Self, String> {
+    pub fn new(given: Option<&Path>) -> Result<Self, String> {
         let temporary = || {
             let name = format!("barnabas-dev-{}", random::random_uuid());
             std::env::temp_dir().join(name)

@@ -10,14 +10,14 @@ use tokio::sync::oneshot;
 use super::cluster::Cluster;
 use super::pending::{Pending, retry};
 use super::settle::RunningBroker;
-use crate::api::context::BrokerServices;
-use crate::base::logging::warn;
-use crate::controller::requests::AgeTokens;
-use crate::coordinator::group::requests::ExpireOffsets;
-use crate::coordinator::txn::requests::{AbortTimedOut, RemoveExpiredIds};
-use crate::log::record_ages;
-use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, is_internal_topic};
-use crate::os::{clock_jumps, tasks};
+use barnabas_api::context::BrokerServices;
+use barnabas_base::logging::warn;
+use barnabas_controller::requests::AgeTokens;
+use barnabas_coordinator::group::requests::ExpireOffsets;
+use barnabas_coordinator::txn::requests::{AbortTimedOut, RemoveExpiredIds};
+use barnabas_log::record_ages;
+use barnabas_metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, is_internal_topic};
+use barnabas_os::{clock_jumps, tasks};
 
 const LOGGER: &str = "barnabas::dev::expiry";
 

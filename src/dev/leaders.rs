@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use super::cluster::Cluster;
 use super::pending::{Pending, retry};
-use crate::api::auto_creation::create_internal_topic;
-use crate::base::{NodeId, TopicPartition};
-use crate::controller::requests::{AlterReassignments, ElectLeaders, Election, Reassignment};
-use crate::metadata::image::topics::Partition;
+use barnabas_api::auto_creation::create_internal_topic;
+use barnabas_base::{NodeId, TopicPartition};
+use barnabas_controller::requests::{AlterReassignments, ElectLeaders, Election, Reassignment};
+use barnabas_metadata::image::topics::Partition;
 
 /// The time for a move, which may have to copy a log or outlast the session of a frozen node.
 const TIME_MAX: Duration = Duration::from_secs(30);

@@ -11,13 +11,13 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::base::NodeId;
-use crate::config::BrokerConfig;
-use crate::http::NodeView;
-use crate::os::node_threads::NodeThreads;
-use crate::os::tasks::{self, Tasks};
-use crate::quorum::PublishedImage;
-use crate::server::node::{DevParts, Node};
+use barnabas_base::NodeId;
+use barnabas_config::BrokerConfig;
+use barnabas_http::NodeView;
+use barnabas_os::node_threads::NodeThreads;
+use barnabas_os::tasks::{self, Tasks};
+use barnabas_quorum::PublishedImage;
+use barnabas_server::node::{DevParts, Node};
 
 /// | state | next |
 /// |---|---|
@@ -47,7 +47,7 @@ impl NodeState {
 /// A node was stopped or frozen before it had done some work.
 #[derive(Debug, Error)]
 #[error("node {0} is not running")]
-pub(crate) struct NotRunning(pub(super) NodeId);
+pub struct NotRunning(pub(super) NodeId);
 
 /// One start of a node. The next start is another value.
 pub(super) struct DevNode {

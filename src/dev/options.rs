@@ -9,12 +9,12 @@ use std::path::Path;
 
 use super::data_dir::DataLocation;
 use super::ports::Ports;
-use crate::base::NodeId;
-use crate::config::BrokerConfig;
-use crate::config::listeners::HttpAddress;
-use crate::config::origin::{Origin, Setting};
-use crate::declared::file;
-use crate::server::STANDARD_AUTHORIZER;
+use barnabas_base::NodeId;
+use barnabas_config::BrokerConfig;
+use barnabas_config::listeners::HttpAddress;
+use barnabas_config::origin::{Origin, Setting};
+use barnabas_declared::file;
+use barnabas_server::STANDARD_AUTHORIZER;
 
 /// The listener for clients. The nodes use others among each other.
 pub(super) const CLIENT_LISTENER: &str = "CLIENT";
@@ -51,14 +51,14 @@ const FIXED_OPTIONS: [(&[&str], &str); 4] = [
 ];
 
 /// Derives the options of the nodes from their ports and directories.
-pub(crate) struct NodeOptions<'a> {
-    pub(crate) ports: &'a Ports,
-    pub(crate) location: &'a DataLocation,
+pub struct NodeOptions<'a> {
+    pub ports: &'a Ports,
+    pub location: &'a DataLocation,
 }
 
 impl NodeOptions<'_> {
     /// Turns the settings of the user into those of the first broker.
-    pub(crate) fn complete(&self, settings: &mut Vec<Setting>) -> Result<(), String> {
+    pub fn complete(&self, settings: &mut Vec<Setting>) -> Result<(), String> {
         refuse_fixed_options(settings)?;
         let setting = |(name, value): (&str, String)| Setting {
             name: name.to_owned(),
@@ -94,10 +94,7 @@ impl NodeOptions<'_> {
     }
 
     /// The configuration of each node, from that of the first broker.
-    pub(crate) fn configs(
-        &self,
-        first: &BrokerConfig,
-    ) -> Result<BTreeMap<NodeId, BrokerConfig>, String> {
+    pub fn configs(&self, first: &BrokerConfig) -> Result<BTreeMap<NodeId, BrokerConfig>, String> {
         let mut configs = BTreeMap::from([(FIRST_BROKER, first.clone())]);
         for id in self
             .ports
@@ -223,7 +220,7 @@ fn refuse_fixed_options(settings: &[Setting]) -> Result<(), String> {
 }
 
 /// Refuses metrics on the port of the control API. Both usually have the port 9404.
-pub(crate) fn check_metrics_ports(
+pub fn check_metrics_ports(
     configs: &BTreeMap<NodeId, BrokerConfig>,
     control: &HttpAddress,
 ) -> Result<(), String> {

@@ -6,10 +6,10 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 
 use super::node::NotRunning;
-use crate::base::Backoff;
-use crate::os::clock;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::replica::fault::PartitionFault;
+use barnabas_base::Backoff;
+use barnabas_os::clock;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_replica::fault::PartitionFault;
 
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(10);

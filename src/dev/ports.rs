@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use crate::base::NodeId;
-use crate::os::net::{self, ReservedPort};
+use barnabas_base::NodeId;
+use barnabas_os::net::{self, ReservedPort};
 
 /// The ports of all listeners. Those between the nodes are free ports on the loopback interface.
-pub(crate) struct Ports {
+pub struct Ports {
     /// The host of the listeners for clients, as the user has written it.
     pub(super) host: String,
     pub(super) brokers: BTreeMap<NodeId, BrokerPorts>,
@@ -22,7 +22,7 @@ pub(super) struct BrokerPorts {
 
 impl Ports {
     /// Reserves consecutive ports for clients from `first` on, or free ones if that is 0.
-    pub(crate) async fn reserve(nodes: u16, host: &str, first: u16) -> Result<Self, String> {
+    pub async fn reserve(nodes: u16, host: &str, first: u16) -> Result<Self, String> {
         let resolved = net::resolve(host, first).await;
         let resolved = resolved.map_err(|why| format!("--host {host} has no address: {why}"))?;
         let loopback = IpAddr::from(Ipv4Addr::LOCALHOST);

@@ -12,13 +12,13 @@ use super::cluster::Cluster;
 use super::pending::Pending;
 use super::services::LedPartition;
 use super::share_progress;
-use crate::base::{TopicId, TopicPartition};
-use crate::coordinator::group::requests::{
+use barnabas_base::{TopicId, TopicPartition};
+use barnabas_coordinator::group::requests::{
     DescribeConsumerGroups, DescribeGroups, DescribeShareGroups, DescribeStreamsGroups,
     FetchOffsets, RequestedTopic,
 };
-use crate::metadata::image::MetadataImage;
-use crate::replica::partition::Partition;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_replica::partition::Partition;
 
 /// A value for each partition, which a new topic of the same name does not inherit.
 type ByPartition<T> = Mutex<BTreeMap<(TopicId, i32), T>>;

@@ -6,17 +6,17 @@ use std::sync::Arc;
 use super::cluster::Cluster;
 use super::node::{DevNode, NotRunning};
 use super::pending::Pending;
-use crate::api::context::BrokerServices;
-use crate::base::{NodeId, TopicId, TopicPartition};
-use crate::controller::Controller;
-use crate::coordinator::group::GroupMachine;
-use crate::coordinator::shards;
-use crate::machine::request::Request;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::topics::Topic;
-use crate::metadata::names::GROUP_METADATA_TOPIC;
-use crate::protocol::error::Refusal;
-use crate::replica::partition::Partition;
+use barnabas_api::context::BrokerServices;
+use barnabas_base::{NodeId, TopicId, TopicPartition};
+use barnabas_controller::Controller;
+use barnabas_coordinator::group::GroupMachine;
+use barnabas_coordinator::shards;
+use barnabas_machine::request::Request;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::topics::Topic;
+use barnabas_metadata::names::GROUP_METADATA_TOPIC;
+use barnabas_protocol::error::Refusal;
+use barnabas_replica::partition::Partition;
 
 /// A partition with its leader at one moment.
 #[derive(Clone, Debug)]

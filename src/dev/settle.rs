@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use super::cluster::Cluster;
 use super::pending::Pending;
-use crate::api::context::BrokerServices;
-use crate::base::{FastMap, NodeId, TopicPartition};
-use crate::coordinator::txn::records::{Transaction, TxnState};
-use crate::coordinator::txn::requests::{DescribeTransaction, ListTransactions};
-use crate::metadata::names::TRANSACTION_STATE_TOPIC;
-use crate::os::clock;
-use crate::replica::partition::Partition;
+use barnabas_api::context::BrokerServices;
+use barnabas_base::{FastMap, NodeId, TopicPartition};
+use barnabas_coordinator::txn::records::{Transaction, TxnState};
+use barnabas_coordinator::txn::requests::{DescribeTransaction, ListTransactions};
+use barnabas_metadata::names::TRANSACTION_STATE_TOPIC;
+use barnabas_os::clock;
+use barnabas_replica::partition::Partition;
 
 const PAUSE: Duration = Duration::from_millis(1);
 

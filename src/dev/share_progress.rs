@@ -6,12 +6,12 @@ use std::sync::Arc;
 use super::cluster::Cluster;
 use super::pending::Pending;
 use super::services::LedPartition;
-use crate::base::TopicPartition;
-use crate::coordinator::group::modern::assignment::Assignment;
-use crate::coordinator::group::requests::{DescribeShareGroups, ListSharePartitions};
-use crate::coordinator::shards;
-use crate::coordinator::share_progress::{self, Progress};
-use crate::metadata::names::GROUP_METADATA_TOPIC;
+use barnabas_base::TopicPartition;
+use barnabas_coordinator::group::modern::assignment::Assignment;
+use barnabas_coordinator::group::requests::{DescribeShareGroups, ListSharePartitions};
+use barnabas_coordinator::shards;
+use barnabas_coordinator::share_progress::{self, Progress};
+use barnabas_metadata::names::GROUP_METADATA_TOPIC;
 
 /// Fails while an assigned partition of a share group has no start offset. The first fetch sets it,
 /// and with `latest` the records before that fetch are never delivered.

@@ -9,7 +9,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::os::clock;
+use barnabas_os::clock;
 
 /// How long a client may take to send a request, and again to read the response.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);

@@ -15,7 +15,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::health::{ACCEPT_UNAVOIDABLE, Answer, Question, ReadinessCheck, StopCheck};
 use super::metrics::Scraper;
 use super::view::NodeView;
-use crate::base::logging::warn;
+use barnabas_base::logging::warn;
 
 const LOGGER: &str = "barnabas::http::routes";
 

@@ -26,12 +26,12 @@ use super::client_connection::ClientConnection;
 use super::deadline::DeadlineStream;
 use super::routes;
 use super::view::NodeView;
-use crate::base::logging::{debug, error, info, warn};
-use crate::config::listeners::HttpAddress;
-use crate::os::clock;
-use crate::os::log_limit::LogLimit;
-use crate::os::net::{self, BoundSocket, SocketOptions, TcpListener, TcpStream};
-use crate::os::tasks::Tasks;
+use barnabas_base::logging::{debug, error, info, warn};
+use barnabas_config::listeners::HttpAddress;
+use barnabas_os::clock;
+use barnabas_os::log_limit::LogLimit;
+use barnabas_os::net::{self, BoundSocket, SocketOptions, TcpListener, TcpStream};
+use barnabas_os::tasks::Tasks;
 
 const LOGGER: &str = "barnabas::http::server";
 
@@ -48,13 +48,13 @@ const SOCKET_OPTIONS: SocketOptions = SocketOptions {
 };
 
 /// A running HTTP server. Dropping it stops the server without waiting.
-pub(crate) struct HttpServer {
+pub struct HttpServer {
     tasks: Tasks,
 }
 
 impl HttpServer {
     /// Listens on the address, and serves what `node` has at the time of each request.
-    pub(crate) async fn start(address: &HttpAddress, node: Arc<NodeView>) -> io::Result<Self> {
+    pub async fn start(address: &HttpAddress, node: Arc<NodeView>) -> io::Result<Self> {
         let socket = Self::bind(address).await?;
         let address = socket.local_addr()?;
         let server = Self::listen(socket, routes::router(node), false)?;
@@ -63,13 +63,13 @@ impl HttpServer {
     }
 
     /// Takes a port, but leaves it closed.
-    pub(crate) async fn bind(address: &HttpAddress) -> io::Result<BoundSocket> {
+    pub async fn bind(address: &HttpAddress) -> io::Result<BoundSocket> {
         let address = net::resolve(&address.host, address.port).await?;
         net::bind(address, SOCKET_OPTIONS)
     }
 
     /// Opens the port, and serves these routes. Each request has its [`ClientConnection`].
-    pub(crate) fn serve(socket: BoundSocket, router: Router) -> io::Result<Self> {
+    pub fn serve(socket: BoundSocket, router: Router) -> io::Result<Self> {
         Self::listen(socket, router, true)
     }
 
@@ -87,7 +87,7 @@ impl HttpServer {
     }
 
     /// Closes the port and all connections, which releases the view of the node.
-    pub(crate) async fn stop(self) {
+    pub async fn stop(self) {
         self.tasks.stop_and_wait().await;
     }
 }

@@ -1,7 +1,7 @@
 //! The state of a log's active segment that its files do not contain.
 
 use super::config::LogConfig;
-use crate::os::random;
+use barnabas_os::random;
 
 /// What decides about the next segment and the next index entry.
 #[derive(Clone, Copy, Debug)]

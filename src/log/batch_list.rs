@@ -8,49 +8,49 @@ use super::fault::Fault;
 use super::read::{LogReader, floor_segment};
 use super::segment::Segment;
 use super::segment::scan::SEARCH_CHUNK_BYTES;
-use crate::os::disk::File;
-use crate::protocol::chunk::FileSlice;
-use crate::protocol::records::batch::HEADER_LEN;
+use barnabas_os::disk::File;
+use barnabas_protocol::chunk::FileSlice;
+use barnabas_protocol::records::batch::HEADER_LEN;
 
 /// After a batch of this size, reading only the next header is cheaper than reading ahead.
 const LARGE_BATCH_BYTES: u64 = 2 << 10;
 
 /// The limits of a list. It has at least one batch, whatever `span` and `max_bytes` are.
 #[derive(Clone, Debug)]
-pub(crate) struct BatchRange {
+pub struct BatchRange {
     /// The first offset that is wanted, and the one below which all batches must end.
-    pub(crate) offsets: Range<i64>,
+    pub offsets: Range<i64>,
     /// The list ends once it covers this many offsets, from the first one that exists.
-    pub(crate) span: i64,
-    pub(crate) max_bytes: u64,
+    pub span: i64,
+    pub max_bytes: u64,
     /// Whether batches of aborted transactions are marked. `offsets` must then end at the last
     /// stable offset.
-    pub(crate) marks_aborted: bool,
+    pub marks_aborted: bool,
 }
 
 /// A batch and its place in a segment file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ListedBatch {
-    pub(crate) offsets: Range<i64>,
-    pub(crate) bytes: Range<u64>,
-    pub(crate) is_aborted: bool,
+pub struct ListedBatch {
+    pub offsets: Range<i64>,
+    pub bytes: Range<u64>,
+    pub is_aborted: bool,
 }
 
 /// At least one batch, and the following ones of the same segment.
 #[derive(Debug)]
-pub(crate) struct BatchList {
+pub struct BatchList {
     file: Arc<File>,
-    pub(crate) batches: Vec<ListedBatch>,
+    pub batches: Vec<ListedBatch>,
 }
 
 impl BatchList {
     /// The size of all batches.
-    pub(crate) fn bytes(&self) -> u64 {
+    pub fn bytes(&self) -> u64 {
         size_of_all(&self.batches)
     }
 
     /// The batches that have some of these offsets. If none has, the slice is the next batch.
-    pub(crate) fn slice(&self, offsets: Range<i64>) -> FileSlice {
+    pub fn slice(&self, offsets: Range<i64>) -> FileSlice {
         let first = (self.batches).partition_point(|it| it.offsets.end <= offsets.start);
         let first = first.min(self.batches.len() - 1);
         let end = (self.batches).partition_point(|it| it.offsets.start < offsets.end);
@@ -85,7 +85,7 @@ impl BatchRange {
 impl LogReader {
     /// Lists the batches from the first one that reaches the start of `range`. Returns `None` if
     /// there is none, or if that offset is deleted. May block on the disk.
-    pub(crate) fn list_batches(&self, range: &BatchRange) -> Result<Option<BatchList>, Fault> {
+    pub fn list_batches(&self, range: &BatchRange) -> Result<Option<BatchList>, Fault> {
         let offset = range.offsets.start;
         let listed = self.with_current_segments(|segments| {
             if offset < self.log_start_offset() {
@@ -228,9 +228,9 @@ fn mark_aborted(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::config::LogConfig;
-    use crate::log::testkit::{append, append_marker, batch, open_crashed, producer_batch};
-    use crate::os::testkit::TempDir;
+    use crate::config::LogConfig;
+    use crate::testkit::{append, append_marker, batch, open_crashed, producer_batch};
+    use barnabas_os::testkit::TempDir;
 
     fn range(offsets: Range<i64>, span: i64, max_bytes: u64) -> BatchRange {
         BatchRange {

@@ -7,9 +7,9 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use crate::base::TopicPartition;
-use crate::log::fault::{Fault, WithPath};
-use crate::os::disk::Disk;
+use crate::fault::{Fault, WithPath};
+use barnabas_base::TopicPartition;
+use barnabas_os::disk::Disk;
 
 /// The file with the recovery points: the offsets up to which logs are synced to disk.
 pub(crate) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
@@ -116,7 +116,7 @@ fn parse_epoch(line: &str) -> Option<(i32, i64)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::testkit::TempDir;
+    use barnabas_os::testkit::TempDir;
 
     #[test]
     fn offsets_survive_the_round_trip() {

@@ -1,49 +1,49 @@
 //! The options of one log, from the configuration of its topic. They can be replaced while the log
 //! is open.
 
-use crate::protocol::records::batch::TimestampType;
-use crate::protocol::records::compress::Compression;
-use crate::protocol::records::record::RECORD_BYTES_MAX;
+use barnabas_protocol::records::batch::TimestampType;
+use barnabas_protocol::records::compress::Compression;
+use barnabas_protocol::records::record::RECORD_BYTES_MAX;
 
 /// The options of a log. Fields without a comment are named after their topic option.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct LogConfig {
-    pub(crate) segment_bytes: u64,
-    pub(crate) segment_ms: i64,
-    pub(crate) segment_jitter_ms: i64,
-    pub(crate) segment_index_bytes: usize,
-    pub(crate) index_interval_bytes: u64,
-    pub(crate) max_message_bytes: usize,
+pub struct LogConfig {
+    pub segment_bytes: u64,
+    pub segment_ms: i64,
+    pub segment_jitter_ms: i64,
+    pub segment_index_bytes: usize,
+    pub index_interval_bytes: u64,
+    pub max_message_bytes: usize,
     /// The size limit of a batch after decompression.
-    pub(crate) inflated_bytes_max: u64,
+    pub inflated_bytes_max: u64,
     /// `max.decompressed.message.bytes`: the size limit of one record of a compressed batch.
-    pub(crate) record_bytes_max: u64,
-    pub(crate) timestamp_type: TimestampType,
-    pub(crate) timestamp_before_max_ms: i64,
-    pub(crate) timestamp_after_max_ms: i64,
+    pub record_bytes_max: u64,
+    pub timestamp_type: TimestampType,
+    pub timestamp_before_max_ms: i64,
+    pub timestamp_after_max_ms: i64,
     /// `compression.type` and its level; `None` keeps the codec of the producer.
-    pub(crate) compression: Option<Compression>,
+    pub compression: Option<Compression>,
     /// Whether `cleanup.policy` contains `compact`; every record then needs a key.
-    pub(crate) compact: bool,
+    pub compact: bool,
     /// Whether `cleanup.policy` contains `delete`; old segments are then deleted by age and size.
-    pub(crate) delete: bool,
+    pub delete: bool,
     /// `retention.ms`; negative: unlimited.
-    pub(crate) retention_ms: i64,
+    pub retention_ms: i64,
     /// `retention.bytes`; negative: unlimited.
-    pub(crate) retention_bytes: i64,
-    pub(crate) file_delete_delay_ms: i64,
+    pub retention_bytes: i64,
+    pub file_delete_delay_ms: i64,
     /// `delete.retention.ms`: how long a compacted log keeps tombstones and transaction markers.
-    pub(crate) delete_retention_ms: i64,
-    pub(crate) min_cleanable_ratio: f64,
-    pub(crate) min_compaction_lag_ms: i64,
-    pub(crate) max_compaction_lag_ms: i64,
-    pub(crate) flush_messages: i64,
-    pub(crate) flush_ms: i64,
+    pub delete_retention_ms: i64,
+    pub min_cleanable_ratio: f64,
+    pub min_compaction_lag_ms: i64,
+    pub max_compaction_lag_ms: i64,
+    pub flush_messages: i64,
+    pub flush_ms: i64,
     /// `preallocate`: whether a new segment file gets its full size at once.
-    pub(crate) preallocate: bool,
-    pub(crate) producer_id_expiration_ms: i64,
+    pub preallocate: bool,
+    pub producer_id_expiration_ms: i64,
     /// The maximum number of batch positions that a log keeps in memory, 16 bytes each.
-    pub(crate) recent_batches_max: usize,
+    pub recent_batches_max: usize,
 }
 
 impl Default for LogConfig {

@@ -6,14 +6,14 @@ use bytes::Bytes;
 
 use super::fault::Fault;
 use super::log::{Log, LogAppendInfo, parse_marker};
-use crate::base::LeaderEpoch;
-use crate::os::clock_jumps;
-use crate::protocol::records::any_batch::{AnyBatch, AnyBatches};
-use crate::protocol::records::batch::{BadBatch, Batch, BatchHeader};
+use barnabas_base::LeaderEpoch;
+use barnabas_os::clock_jumps;
+use barnabas_protocol::records::any_batch::{AnyBatch, AnyBatches};
+use barnabas_protocol::records::batch::{BadBatch, Batch, BatchHeader};
 
 /// Why a follower did not append the batches of its leader.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum FollowerAppendError {
+pub enum FollowerAppendError {
     #[error("a batch at offset {base_offset} does not continue the log, which ends at {log_end}")]
     UnexpectedOffset { base_offset: i64, log_end: i64 },
     #[error(transparent)]
@@ -25,7 +25,7 @@ pub(crate) enum FollowerAppendError {
 impl Log {
     /// Appends the batches that a follower fetched from its leader. An incomplete batch at the end
     /// is ignored. Returns `None` when there was no complete batch.
-    pub(crate) fn append_as_follower(
+    pub fn append_as_follower(
         &mut self,
         records: &Bytes,
         now_ms: i64,
@@ -141,13 +141,13 @@ impl Log {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::config::LogConfig;
-    use crate::log::testkit::{
+    use crate::config::LogConfig;
+    use crate::testkit::{
         append, batch, client_append, coordinator_append, files_of, marker_batch, open_crashed,
         producer_batch, segment_bytes, small_segments,
     };
-    use crate::os::sim_disk;
-    use crate::os::testkit::TempDir;
+    use barnabas_os::sim_disk;
+    use barnabas_os::testkit::TempDir;
 
     #[test]
     fn the_files_of_a_follower_equal_those_of_its_leader() {

@@ -12,9 +12,9 @@ use super::log::Log;
 use super::read::{LogSlice, ReadRange};
 use super::segment::Segment;
 use super::testkit::*;
-use crate::base::TopicPartition;
-use crate::os::disk::Disk;
-use crate::os::testkit::TempDir;
+use barnabas_base::TopicPartition;
+use barnabas_os::disk::Disk;
+use barnabas_os::testkit::TempDir;
 
 /// The deleted files below a directory that this process still has open.
 fn deleted_and_open(dir: &Path) -> Vec<String> {

@@ -21,8 +21,8 @@ use super::checkpoint::{self, LEADER_EPOCHS, WriteFile};
 use super::fault::{Fault, WithPath};
 use super::leader_epochs::LeaderEpochs;
 use super::log::{DirDurability, EpochFile, Log};
-use crate::base::LeaderEpoch;
-use crate::os::disk::{Disk, with_suffix};
+use barnabas_base::LeaderEpoch;
+use barnabas_os::disk::{Disk, with_suffix};
 
 /// A segment is about to be closed if it has no more room than this, in bytes and in index entries.
 const NEARLY_FULL_BYTES: u64 = 1 << 20;
@@ -30,7 +30,7 @@ const NEARLY_FULL_ENTRIES: usize = 64;
 
 impl Log {
     /// Sets the start offset of a new leader epoch.
-    pub(crate) fn start_leader_epoch(
+    pub fn start_leader_epoch(
         &mut self,
         epoch: LeaderEpoch,
         start_offset: i64,

@@ -6,12 +6,12 @@ use super::checkpoint::{self, LEADER_EPOCHS};
 use super::config::LogConfig;
 use super::log::Log;
 use super::testkit::*;
-use crate::base::LeaderEpoch;
-use crate::os::disk::Disk;
-use crate::os::random::TestRng;
-use crate::os::sim_disk;
-use crate::os::testkit::TempDir;
-use crate::protocol::records::batch::Batches;
+use barnabas_base::LeaderEpoch;
+use barnabas_os::disk::Disk;
+use barnabas_os::random::TestRng;
+use barnabas_os::sim_disk;
+use barnabas_os::testkit::TempDir;
+use barnabas_protocol::records::batch::Batches;
 
 fn stored(dir: &Path) -> Vec<(i32, i64)> {
     checkpoint::read_epochs(Disk, &dir.join(LEADER_EPOCHS)).unwrap()

@@ -3,11 +3,11 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::protocol::records::batch::BadBatch;
-use crate::protocol::records::record::BadRecord;
+use barnabas_protocol::records::batch::BadBatch;
+use barnabas_protocol::records::record::BadRecord;
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Fault {
+pub enum Fault {
     #[error("{path}: {source}")]
     Disk { path: PathBuf, source: io::Error },
     /// A batch in a segment is corrupt.
@@ -41,7 +41,7 @@ pub(crate) enum Fault {
 
 impl Fault {
     /// The file or directory that the error is about.
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         match self {
             Self::Disk { path, .. }
             | Self::Batch { path, .. }
@@ -54,7 +54,7 @@ impl Fault {
 
     /// Whether the disk is full. Records written before are safe: writes are refused until there is
     /// space again. (Apache Kafka takes the log directory offline.)
-    pub(crate) fn is_disk_full(&self) -> bool {
+    pub fn is_disk_full(&self) -> bool {
         let Self::Disk { source, .. } = self else {
             return false;
         };
@@ -78,14 +78,14 @@ impl Fault {
 
     /// Whether the error is temporary and the log is intact: the disk is full, or the process ran
     /// out of file descriptors or memory.
-    pub(crate) fn is_transient(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         self.is_resource_exhaustion() || self.is_disk_full()
     }
 
     /// Whether the log directory stays online although a log could not be created in it: the disk
     /// is full, or another file has the name of the log. No acknowledged record is in danger.
     /// (Apache Kafka takes the directory offline, and stops when it was the last one.)
-    pub(crate) fn keeps_directory_online(&self) -> bool {
+    pub fn keeps_directory_online(&self) -> bool {
         match self {
             Self::Disk { source, .. } => {
                 self.is_transient()
@@ -105,14 +105,14 @@ impl Fault {
     /// Whether the error is a corrupt file. Other logs are not affected, and the disk itself works.
     /// (Apache Kafka answers CORRUPT_MESSAGE to the reader of a corrupt batch, and takes the log
     /// directory offline for a corrupt small file.)
-    pub(crate) fn is_corruption(&self) -> bool {
+    pub fn is_corruption(&self) -> bool {
         matches!(
             self,
             Self::Batch { .. } | Self::Records { .. } | Self::Malformed { .. }
         )
     }
 
-    pub(crate) fn is_not_found(&self) -> bool {
+    pub fn is_not_found(&self) -> bool {
         matches!(self, Self::Disk { source, .. } if source.kind() == io::ErrorKind::NotFound)
     }
 }
@@ -126,7 +126,7 @@ pub(crate) fn ignore_missing(removed: io::Result<()>) -> io::Result<()> {
 }
 
 /// Adds the path of a file to an I/O error.
-pub(crate) trait WithPath<T> {
+pub trait WithPath<T> {
     /// Turns an I/O error into a [`Fault`] with this path.
     fn with_path(self, path: &Path) -> Result<T, Fault>;
 }

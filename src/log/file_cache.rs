@@ -15,9 +15,9 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 
 use super::fault::{Fault, WithPath, ignore_missing};
-use crate::base::logging::warn;
-use crate::os::disk::{Disk, File, OpenMode};
-use crate::os::limits;
+use barnabas_base::logging::warn;
+use barnabas_os::disk::{Disk, File, OpenMode};
+use barnabas_os::limits;
 
 const LOGGER: &str = "barnabas::log::file_cache";
 
@@ -30,7 +30,7 @@ const FILES_PER_PARTITION: usize = 3;
 
 /// How many files the logs may have open.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct FileLimits {
+pub struct FileLimits {
     /// Files that stay open while they are written to.
     pinned: usize,
     slots: usize,
@@ -40,7 +40,7 @@ pub(crate) struct FileLimits {
 
 impl FileLimits {
     /// The share of the logs in the limit of this process. Warns if that is low.
-    pub(crate) fn of_process() -> Self {
+    pub fn of_process() -> Self {
         let limit = limits::open_file_limit();
         let shares = Self::within(limits::open_file_limit_of_node());
         if limit < LOW_PROCESS_LIMIT {
@@ -66,8 +66,8 @@ impl FileLimits {
     }
 
     /// Limits only the number of slots.
-    #[cfg(test)]
-    pub(crate) fn with_slots(slots: usize) -> Self {
+    #[cfg(any(test, feature = "sim"))]
+    pub fn with_slots(slots: usize) -> Self {
         Self {
             slots,
             ..Self::within(usize::MAX)
@@ -360,7 +360,7 @@ impl Drop for LazyFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::testkit::TempDir;
+    use barnabas_os::testkit::TempDir;
 
     /// Creates `count` files named `0`, `1` and so on, whose content is their number.
     fn files(cache: &Arc<FileCache>, dir: &TempDir, count: u8) -> Vec<LazyFile> {

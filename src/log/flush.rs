@@ -26,14 +26,14 @@ impl Log {
     }
 
     /// Starts a flush. The caller then calls `sync` without locking the log.
-    pub(crate) fn begin_flush(&self) -> Result<Flush, Fault> {
+    pub fn begin_flush(&self) -> Result<Flush, Fault> {
         let active = self.active_segment();
         self.flush
             .begin(active, self.log_end_offset(), &self.dir, &self.cache)
     }
 
     /// Finishes a successful flush: raises the recovery point.
-    pub(crate) fn finish_flush(&mut self, flush: &Flush) -> Result<(), Fault> {
+    pub fn finish_flush(&mut self, flush: &Flush) -> Result<(), Fault> {
         self.complete_epoch_file()?;
         if !self.flush.record_success(flush) {
             return Ok(());
@@ -47,7 +47,7 @@ impl Log {
 
     /// Whether the log was neither truncated nor moved to another directory since the flush
     /// started.
-    pub(crate) fn is_flush_valid(&self, flush: &Flush) -> bool {
+    pub fn is_flush_valid(&self, flush: &Flush) -> bool {
         flush.generation == self.flush.generation
     }
 
@@ -59,7 +59,7 @@ impl Log {
     }
 
     /// Flushes the log and blocks until all records are durable.
-    pub(crate) fn flush_now(&mut self) -> Result<(), Fault> {
+    pub fn flush_now(&mut self) -> Result<(), Fault> {
         let flush = self.begin_flush()?;
         flush.sync()?;
         self.finish_flush(&flush)
@@ -113,12 +113,12 @@ impl Log {
 
     /// Whether a recovery would read at least `bytes` of durable records, so that a new resume
     /// point is useful.
-    pub(crate) fn is_resume_point_due(&self, bytes: u64) -> bool {
+    pub fn is_resume_point_due(&self, bytes: u64) -> bool {
         self.flush.bytes_after_resume_point() >= bytes
     }
 
     /// Starts a flush that creates a resume point at the log end.
-    pub(crate) fn begin_flush_with_resume_point(&self) -> Result<Flush, Fault> {
+    pub fn begin_flush_with_resume_point(&self) -> Result<Flush, Fault> {
         let active = self.active_segment();
         active.write_pending_index_entries()?;
         let flush = self.begin_flush()?;

@@ -9,11 +9,11 @@ use super::fault::{Fault, WithPath};
 use super::file_cache::FileCache;
 use super::resume_points::{LogPosition, ResumePoints};
 use super::segment::Segment;
-use crate::os::disk::{File, OpenMode};
+use barnabas_os::disk::{File, OpenMode};
 
 /// When appended records must be durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FlushDeadline {
+pub enum FlushDeadline {
     /// Records must be durable before the append is acknowledged.
     Immediate,
     /// Records must be durable within this number of milliseconds.
@@ -55,7 +55,7 @@ pub(super) struct FlushState {
 }
 
 #[derive(Debug)]
-pub(crate) struct Flush {
+pub struct Flush {
     active_files: Vec<(PathBuf, Arc<File>)>,
     /// The log end when the flush started.
     pub(super) log_end: LogPosition,
@@ -72,7 +72,7 @@ pub(crate) struct Flush {
 impl Flush {
     /// Blocks until all records written before the flush started are durable, including file names.
     /// An error is final: the records may be lost, and a second `fsync` would not report it.
-    pub(crate) fn sync(&self) -> Result<(), Fault> {
+    pub fn sync(&self) -> Result<(), Fault> {
         let disk = self.cache.disk();
         for (path, file) in &self.active_files {
             file.sync_data().with_path(path)?;

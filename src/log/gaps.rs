@@ -13,7 +13,7 @@ use super::read::floor_segment;
 
 impl Log {
     /// Takes the log as complete.
-    pub(crate) fn accept_gap(&self) {
+    pub fn accept_gap(&self) {
         *self.shared.unverified_gap.lock() = None;
     }
 

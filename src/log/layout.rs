@@ -4,9 +4,9 @@
 use std::path::{Path, PathBuf};
 
 use super::checkpoint::WriteFile;
-use crate::base::{DirectoryId, TopicId, TopicPartition, Uuid};
-use crate::log::fault::{Fault, WithPath};
-use crate::os::disk::Disk;
+use crate::fault::{Fault, WithPath};
+use barnabas_base::{DirectoryId, TopicId, TopicPartition, Uuid};
+use barnabas_os::disk::Disk;
 
 /// The suffix of files scheduled for deletion. They are removed at the latest at the next start.
 pub(crate) const DELETED: &str = ".deleted";
@@ -20,9 +20,9 @@ const TMP: &str = ".tmp";
 /// The file with the topic id of a partition directory.
 pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 /// The file with cluster id, node id and directory id of a log directory.
-pub(crate) const META_PROPERTIES: &str = "meta.properties";
+pub const META_PROPERTIES: &str = "meta.properties";
 /// The lock file of the process that uses a log directory.
-pub(crate) const LOCK: &str = ".lock";
+pub const LOCK: &str = ".lock";
 /// The file that exists only after a clean shutdown.
 pub(crate) const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 
@@ -114,7 +114,7 @@ fn parse_live(name: &str) -> Option<(i64, SegmentFile)> {
 
 /// The parsed name of a directory in a log directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum PartitionDirName {
+pub enum PartitionDirName {
     Live(TopicPartition),
     /// A deleted partition whose files still have to be removed.
     Delete,
@@ -127,7 +127,7 @@ pub(crate) enum PartitionDirName {
 }
 
 impl PartitionDirName {
-    pub(crate) fn parse(name: &str) -> Self {
+    pub fn parse(name: &str) -> Self {
         for (suffix, is) in [("-delete", Self::Delete), ("-stray", Self::Stray)] {
             if name.ends_with(suffix) && is_marked(name, suffix) {
                 return is;
@@ -170,7 +170,7 @@ pub(crate) fn marked_dir_name(partition: &TopicPartition, id: Uuid, suffix: &str
 
 /// Whether the directory name of the partition's future log is short enough. Unlike others, it
 /// cannot be truncated.
-pub(crate) fn fits_future_dir_name(partition: &TopicPartition) -> bool {
+pub fn fits_future_dir_name(partition: &TopicPartition) -> bool {
     future_dir_name(partition, Uuid::ZERO).len() <= NAME_MAX
 }
 
@@ -259,15 +259,15 @@ pub(crate) fn create_partition_dir(
 
 /// The contents of `meta.properties`: the cluster and node that own a log directory, and its id.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub(crate) struct MetaProperties {
-    pub(crate) cluster_id: Option<String>,
-    pub(crate) node_id: Option<i32>,
-    pub(crate) directory_id: Option<DirectoryId>,
+pub struct MetaProperties {
+    pub cluster_id: Option<String>,
+    pub node_id: Option<i32>,
+    pub directory_id: Option<DirectoryId>,
 }
 
 impl MetaProperties {
     /// Reads `meta.properties` from a log directory, or returns `None` if it is not formatted.
-    pub(crate) fn read(disk: Disk, dir: &Path) -> Result<Option<Self>, Fault> {
+    pub fn read(disk: Disk, dir: &Path) -> Result<Option<Self>, Fault> {
         let path = dir.join(META_PROPERTIES);
         if !disk.exists(&path) {
             return Ok(None);
@@ -305,7 +305,7 @@ impl MetaProperties {
     }
 
     /// Writes `meta.properties` in version 1.
-    pub(crate) fn write(&self, disk: Disk, dir: &Path) -> Result<(), Fault> {
+    pub fn write(&self, disk: Disk, dir: &Path) -> Result<(), Fault> {
         let path = dir.join(META_PROPERTIES);
         let mut text = String::from("#\n");
         if let Some(node) = self.node_id {
@@ -331,7 +331,7 @@ pub(crate) fn segment_file_path(dir: &Path, offset: i64, kind: SegmentFile) -> P
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::testkit::TempDir;
+    use barnabas_os::testkit::TempDir;
 
     #[test]
     fn file_names_are_read_as_they_are_written() {

@@ -5,11 +5,11 @@
 //! Epochs and start offsets both increase strictly. The caller writes them to the leader epoch
 //! checkpoint file.
 
-use crate::base::LeaderEpoch;
+use barnabas_base::LeaderEpoch;
 
 /// The leader epochs of one log, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct LeaderEpochs {
+pub struct LeaderEpochs {
     entries: Vec<EpochEntry>,
 }
 
@@ -22,14 +22,14 @@ struct EpochEntry {
 /// The end offset of a leader epoch. If the log lacks the requested epoch, `epoch` is the next
 /// lower one that it has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct EpochEnd {
-    pub(crate) epoch: LeaderEpoch,
-    pub(crate) end_offset: i64,
+pub struct EpochEnd {
+    pub epoch: LeaderEpoch,
+    pub end_offset: i64,
 }
 
 impl EpochEnd {
     /// The response for an unknown epoch.
-    pub(crate) const UNKNOWN: Self = Self {
+    pub const UNKNOWN: Self = Self {
         epoch: LeaderEpoch(-1),
         end_offset: -1,
     };
@@ -37,7 +37,7 @@ impl EpochEnd {
 
 impl LeaderEpochs {
     /// Restores epochs from the checkpoint file, and drops entries that do not increase.
-    pub(crate) fn load(entries: impl IntoIterator<Item = (i32, i64)>) -> Self {
+    pub fn load(entries: impl IntoIterator<Item = (i32, i64)>) -> Self {
         let mut epochs = Self::default();
         for (epoch, start) in entries {
             epochs.assign(LeaderEpoch(epoch), start);
@@ -76,7 +76,7 @@ impl LeaderEpochs {
     }
 
     /// The end offset of `epoch` in a log that ends at `log_end` (OffsetForLeaderEpoch).
-    pub(crate) fn end_offset_of(&self, epoch: LeaderEpoch, log_end: i64) -> EpochEnd {
+    pub fn end_offset_of(&self, epoch: LeaderEpoch, log_end: i64) -> EpochEnd {
         let Some(latest) = self.entries.last() else {
             return EpochEnd::UNKNOWN;
         };
@@ -99,7 +99,7 @@ impl LeaderEpochs {
         }
     }
 
-    pub(crate) fn epoch_at(&self, offset: i64) -> Option<LeaderEpoch> {
+    pub fn epoch_at(&self, offset: i64) -> Option<LeaderEpoch> {
         let above = self.entries.partition_point(|entry| entry.start <= offset);
         let entry = self.entries.get(above.checked_sub(1)?)?;
         Some(LeaderEpoch(entry.epoch))

@@ -24,18 +24,18 @@ use super::record_ages::{self, RecordAges};
 use super::rejection::{Rejection, RejectionReason};
 use super::segment::{AppendedBatch, Segment};
 use super::validator::ValidatedBatch;
-use crate::base::{LeaderEpoch, TopicId, TopicPartition};
-use crate::os::clock_jumps;
-use crate::os::disk::with_suffix;
-use crate::protocol::records::batch::{Batch, BatchHeader};
-use crate::protocol::records::control::ControlRecord;
-use crate::protocol::records::record::Records;
+use barnabas_base::{LeaderEpoch, TopicId, TopicPartition};
+use barnabas_os::clock_jumps;
+use barnabas_os::disk::with_suffix;
+use barnabas_protocol::records::batch::{Batch, BatchHeader};
+use barnabas_protocol::records::control::ControlRecord;
+use barnabas_protocol::records::record::Records;
 
 /// The largest size of a control batch that is parsed as a transaction marker.
 const MARKER_BYTES_MAX: u64 = 1 << 16;
 
 #[derive(Debug)]
-pub(crate) struct Log {
+pub struct Log {
     pub(super) partition: TopicPartition,
     pub(super) dir: PathBuf,
     pub(super) cache: Arc<FileCache>,
@@ -88,13 +88,13 @@ pub(super) struct PendingCreation {
 
 /// The arguments of a leader's append, besides the records.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct AppendContext {
-    pub(crate) origin: AppendOrigin,
-    pub(crate) leader_epoch: LeaderEpoch,
+pub struct AppendContext {
+    pub origin: AppendOrigin,
+    pub leader_epoch: LeaderEpoch,
     /// The current time, read while the log is locked. Records get it as their timestamp when the
     /// topic uses `LogAppendTime`.
-    pub(crate) now_ms: i64,
-    pub(crate) verification: TransactionVerification,
+    pub now_ms: i64,
+    pub verification: TransactionVerification,
 }
 
 impl AppendContext {
@@ -117,25 +117,25 @@ impl AppendContext {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LogAppendInfo {
-    pub(crate) first_offset: i64,
-    pub(crate) last_offset: i64,
+pub struct LogAppendInfo {
+    pub first_offset: i64,
+    pub last_offset: i64,
     /// The timestamp that the broker gave to the records; -1 if they keep the producer's
     /// timestamps.
-    pub(crate) log_append_time_ms: i64,
-    pub(crate) log_start_offset: i64,
+    pub log_append_time_ms: i64,
+    pub log_start_offset: i64,
     /// Whether the batch was already in the log, so that nothing was written.
-    pub(crate) is_duplicate: bool,
+    pub is_duplicate: bool,
     /// Whether the append closed a segment and began a new one; the caller then starts a flush.
-    pub(crate) rolled: bool,
+    pub rolled: bool,
     /// When the appended records must be durable.
-    pub(crate) flush_deadline: flush_state::FlushDeadline,
-    pub(crate) size: usize,
+    pub flush_deadline: flush_state::FlushDeadline,
+    pub size: usize,
 }
 
 /// Why a leader did not append a batch.
 #[derive(Debug)]
-pub(crate) enum AppendError {
+pub enum AppendError {
     /// The batch is invalid or not allowed here; the client gets an error response.
     Rejected(Box<Rejection>),
     Fault(Fault),
@@ -155,20 +155,20 @@ impl From<Rejection> for AppendError {
 
 /// Files with the suffix `.deleted` that are still to be removed from the disk.
 #[derive(Debug)]
-pub(crate) struct DeletedFiles {
+pub struct DeletedFiles {
     segments: Vec<Arc<Segment>>,
     others: Vec<PathBuf>,
     cache: Arc<FileCache>,
 }
 
 impl DeletedFiles {
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.segments.is_empty() && self.others.is_empty()
     }
 
     /// Removes all files. Missing files are ignored, and a file that cannot be removed does not
     /// stop the removal of the others.
-    pub(crate) fn remove(self) -> Result<(), Fault> {
+    pub fn remove(self) -> Result<(), Fault> {
         let segments = self.segments.iter().flat_map(|one| one.all_files());
         let others = self.others.into_iter();
         let others: Vec<_> = others
@@ -187,7 +187,7 @@ impl Log {
         LogReader::new(Arc::clone(&self.shared))
     }
 
-    pub(crate) fn partition(&self) -> &TopicPartition {
+    pub fn partition(&self) -> &TopicPartition {
         &self.partition
     }
 
@@ -195,36 +195,36 @@ impl Log {
         &self.dir
     }
 
-    pub(crate) fn log_end_offset(&self) -> i64 {
+    pub fn log_end_offset(&self) -> i64 {
         self.shared.log_end()
     }
 
-    pub(crate) fn log_start_offset(&self) -> i64 {
+    pub fn log_start_offset(&self) -> i64 {
         self.shared.log_start()
     }
 
     /// The offset below which all records are durable and none is missing.
-    pub(crate) fn recovery_point(&self) -> i64 {
+    pub fn recovery_point(&self) -> i64 {
         let gap = self.shared.unverified_gap.lock().unwrap_or(i64::MAX);
         self.flush.recovery_point().min(gap)
     }
 
     /// The producers that have records in this log, for DescribeProducers.
-    pub(crate) fn active_producers(&self) -> Vec<ActiveProducer> {
+    pub fn active_producers(&self) -> Vec<ActiveProducer> {
         self.producers.active_producers()
     }
 
-    pub(crate) fn oldest_open_txn(&self) -> Option<OpenTransaction> {
+    pub fn oldest_open_txn(&self) -> Option<OpenTransaction> {
         self.producers.oldest_open_txn()
     }
 
-    pub(crate) fn has_producers(&self) -> bool {
+    pub fn has_producers(&self) -> bool {
         !self.producers.is_empty()
     }
 
     /// Removes the state of producers that were idle for `producer.id.expiration.ms`. Returns the
     /// time at which the next producer expires.
-    pub(crate) fn expire_producers(&mut self, now_ms: i64) -> Option<i64> {
+    pub fn expire_producers(&mut self, now_ms: i64) -> Option<i64> {
         let after_ms = self.config().producer_id_expiration_ms;
         let ages = RecordAges::of(&self.partition, &self.reader());
         let aged = |timestamp_ms: i64, offset| match offset {
@@ -239,7 +239,7 @@ impl Log {
 
     /// Starts to verify that the transaction of a batch includes this partition. Returns `None`
     /// when no verification is needed.
-    pub(crate) fn begin_verification(
+    pub fn begin_verification(
         &mut self,
         write: TransactionalWrite,
         bumps_epoch: bool,
@@ -249,12 +249,12 @@ impl Log {
             .begin_verification(write, bumps_epoch, now_ms)
     }
 
-    pub(crate) fn config(&self) -> LogConfig {
+    pub fn config(&self) -> LogConfig {
         self.shared.config()
     }
 
     /// Replaces the options of this log.
-    pub(crate) fn set_config(&self, config: Arc<LogConfig>) {
+    pub fn set_config(&self, config: Arc<LogConfig>) {
         let active = self.active_segment();
         let bytes = config.segment_index_bytes;
         active.offset_index.set_max_bytes(bytes);
@@ -267,7 +267,7 @@ impl Log {
     }
 
     /// Appends one batch as the leader. The batch was validated before, without locking the log.
-    pub(crate) fn append_validated(
+    pub fn append_validated(
         &mut self,
         batch: ValidatedBatch<&[u8]>,
         context: AppendContext,
@@ -421,7 +421,7 @@ impl Log {
 
     /// Raises the log start offset, for DeleteRecords and retention. Segments below it stay until
     /// they are deleted separately. Returns whether the offset rose.
-    pub(crate) fn advance_log_start_offset(&mut self, offset: i64) -> Result<bool, Fault> {
+    pub fn advance_log_start_offset(&mut self, offset: i64) -> Result<bool, Fault> {
         if offset <= self.log_start_offset() || offset > self.log_end_offset() {
             return Ok(false);
         }
@@ -441,7 +441,7 @@ impl Log {
 
     /// Removes the closed segments that lie completely below `offset` from the log and renames
     /// their files. The log start offset rises to the first remaining segment.
-    pub(crate) fn delete_segments_below(&mut self, offset: i64) -> Result<DeletedFiles, Fault> {
+    pub fn delete_segments_below(&mut self, offset: i64) -> Result<DeletedFiles, Fault> {
         let bases = self.segments.iter().skip(1);
         let count = bases.take_while(|next| next.base_offset <= offset).count();
         let segments: Vec<_> = self.segments.drain(..count).collect();

@@ -12,15 +12,15 @@ use super::read::{LookupResult, ReadRange, ReadableBytes, SegmentInfo};
 use super::recovery::{self, RecoveryProgress};
 use super::testkit::*;
 use super::validator::{self, ValidationContext};
-use crate::base::LeaderEpoch;
-use crate::log::refusal::rejected_batch;
-use crate::os::disk::Disk;
-use crate::os::sim_disk::{self, Failure};
-use crate::os::testkit::TempDir;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::records::batch::{Batch, Batches, TimestampType};
-use crate::protocol::records::build::BatchBuilder;
-use crate::protocol::records::compress::{Codec, Compression};
+use crate::refusal::rejected_batch;
+use barnabas_base::LeaderEpoch;
+use barnabas_os::disk::Disk;
+use barnabas_os::sim_disk::{self, Failure};
+use barnabas_os::testkit::TempDir;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::records::batch::{Batch, Batches, TimestampType};
+use barnabas_protocol::records::build::BatchBuilder;
+use barnabas_protocol::records::compress::{Codec, Compression};
 
 fn refused(log: &mut Log, records: &Bytes) -> ErrorCode {
     match log.append(records, client_append(0)) {
@@ -727,7 +727,7 @@ fn records_without_a_time_are_as_old_as_their_file() {
         ..small_segments()
     };
     let mut log = open_crashed(dir.path(), config);
-    let written_ms = crate::os::clock::wall_ms();
+    let written_ms = barnabas_os::clock::wall_ms();
     let timeless = single(BatchBuilder::new(0), -1, Some(b"k"), Some(&[7; 900]));
     for _ in 0..5 {
         append(&mut log, &timeless);

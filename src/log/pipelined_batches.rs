@@ -6,14 +6,14 @@ use super::log::{AppendContext, AppendError, Log, LogAppendInfo};
 use super::producers::AppendDecision;
 use super::record_ages;
 use super::validator::ValidatedBatch;
-use crate::protocol::records::batch::BatchHeader;
+use barnabas_protocol::records::batch::BatchHeader;
 
 type BorrowedBatch<'a> = ValidatedBatch<&'a [u8]>;
 
 impl Log {
     /// Appends batches in their order. The results end with a fault that takes the log offline, or
     /// with the first error if `stops_at_error`. The batches after it are not appended.
-    pub(crate) fn append_all(
+    pub fn append_all(
         &mut self,
         batches: &[BorrowedBatch<'_>],
         context: AppendContext,

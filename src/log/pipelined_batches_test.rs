@@ -1,15 +1,15 @@
 use bytes::Bytes;
 
 use super::*;
-use crate::log::config::LogConfig;
-use crate::log::testkit::{
+use crate::config::LogConfig;
+use crate::testkit::{
     append, batch, client_append, files_of, open_crashed, producer_batch, small_segments,
 };
-use crate::log::validator::{ValidationContext, validate_in_place};
-use crate::os::random::TestRng;
-use crate::os::sim_disk::{self, Failure};
-use crate::os::testkit::TempDir;
-use crate::protocol::records::batch::TimestampType;
+use crate::validator::{ValidationContext, validate_in_place};
+use barnabas_os::random::TestRng;
+use barnabas_os::sim_disk::{self, Failure};
+use barnabas_os::testkit::TempDir;
+use barnabas_protocol::records::batch::TimestampType;
 
 fn append_all(
     log: &mut Log,

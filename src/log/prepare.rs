@@ -5,9 +5,9 @@ use super::checkpoint::LEADER_EPOCHS;
 use super::fault::{Fault, WithPath};
 use super::layout;
 use super::log::{DirDurability, Log, PendingCreation};
-use crate::base::LeaderEpoch;
-use crate::os::disk::OpenMode;
-use crate::os::file_system::FileSystem;
+use barnabas_base::LeaderEpoch;
+use barnabas_os::disk::OpenMode;
+use barnabas_os::file_system::FileSystem;
 
 impl Log {
     /// Stores everything that must be durable before a batch with this leader epoch is written.
@@ -24,7 +24,7 @@ impl Log {
     }
 
     /// Whether the log exists only in memory because nothing was appended to it yet.
-    pub(crate) fn is_creation_pending(&self) -> bool {
+    pub fn is_creation_pending(&self) -> bool {
         self.pending_creation.is_some()
     }
 
@@ -48,7 +48,7 @@ impl Log {
 
     /// Whether an append in the latest leader epoch needs no sync, even if it starts a segment. The
     /// clock is seldom read.
-    pub(crate) fn appends_without_sync(&mut self, now_ms: impl FnOnce() -> i64) -> bool {
+    pub fn appends_without_sync(&mut self, now_ms: impl FnOnce() -> i64) -> bool {
         self.is_dir_durable() && !self.is_epoch_file_due(now_ms)
     }
 

@@ -23,15 +23,15 @@ use super::leader_epochs::{EpochEnd, LeaderEpochs};
 use super::segment::Segment;
 use super::segment::recent_batches::BatchLocation;
 use super::segment::scan::{SEARCH_CHUNK_BYTES, ScannedBatch};
-use crate::base::LeaderEpoch;
-use crate::os::disk::File;
-use crate::protocol::records::batch::Batch;
-use crate::protocol::records::legacy::LegacyBatch;
-use crate::protocol::records::record::{BadRecord, validate_records};
+use barnabas_base::LeaderEpoch;
+use barnabas_os::disk::File;
+use barnabas_protocol::records::batch::Batch;
+use barnabas_protocol::records::legacy::LegacyBatch;
+use barnabas_protocol::records::record::{BadRecord, validate_records};
 
 /// A handle for reading one log; clones share the same log.
 #[derive(Clone, Debug)]
-pub(crate) struct LogReader {
+pub struct LogReader {
     shared: Arc<SharedState>,
 }
 
@@ -66,21 +66,21 @@ pub(super) struct SharedState {
 
 /// The offsets and sizes that a read is limited to.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ReadRange {
+pub struct ReadRange {
     /// The first offset wanted. The result starts with the batch that contains it, so it may start
     /// earlier.
-    pub(crate) offset: i64,
+    pub offset: i64,
     /// The offset before which the read ends: the high watermark, the last stable offset or the log
     /// end offset.
-    pub(crate) end_offset: i64,
-    pub(crate) max_bytes: usize,
+    pub end_offset: i64,
+    pub max_bytes: usize,
     /// Whether to return the first batch completely even if it is larger than `max_bytes`.
-    pub(crate) min_one_batch: bool,
+    pub min_one_batch: bool,
 }
 
 impl ReadRange {
     /// A read that returns at least one batch.
-    pub(crate) fn new(offsets: Range<i64>, max_bytes: usize) -> Self {
+    pub fn new(offsets: Range<i64>, max_bytes: usize) -> Self {
         Self {
             offset: offsets.start,
             end_offset: offsets.end,
@@ -91,7 +91,7 @@ impl ReadRange {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum LookupResult {
+pub enum LookupResult {
     Slice(LogSlice),
     /// The first batch is larger than `max_bytes`.
     TooLarge(ReadableBytes),
@@ -104,20 +104,20 @@ pub(crate) enum LookupResult {
 /// A range of bytes in a segment file. It starts with a complete batch; the last batch may be
 /// incomplete.
 #[derive(Clone, Debug)]
-pub(crate) struct LogSlice {
-    pub(crate) file: Arc<File>,
-    pub(crate) position: u64,
-    pub(crate) len: usize,
-    pub(crate) segment_base_offset: i64,
+pub struct LogSlice {
+    pub file: Arc<File>,
+    pub position: u64,
+    pub len: usize,
+    pub segment_base_offset: i64,
     segment_id: u64,
     /// The offset that the read was limited to.
     end_offset: i64,
-    pub(crate) readable: ReadableBytes,
+    pub readable: ReadableBytes,
 }
 
 impl LogSlice {
     /// Reads the bytes. Blocks on disk I/O.
-    pub(crate) fn read(&self) -> io::Result<Vec<u8>> {
+    pub fn read(&self) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; self.len];
         self.file.read_exact_at(&mut bytes, self.position)?;
         Ok(bytes)
@@ -126,18 +126,18 @@ impl LogSlice {
 
 /// The number of bytes that could be read from one segment without the limit `max_bytes`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ReadableBytes {
-    pub(crate) bytes: u64,
+pub struct ReadableBytes {
+    pub bytes: u64,
     /// Whether the end offset of the read lies in a newer segment.
-    pub(crate) on_older_segment: bool,
+    pub on_older_segment: bool,
 }
 
 /// A record found by its timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct TimestampAndOffset {
-    pub(crate) timestamp: i64,
-    pub(crate) offset: i64,
-    pub(crate) leader_epoch: LeaderEpoch,
+pub struct TimestampAndOffset {
+    pub timestamp: i64,
+    pub offset: i64,
+    pub leader_epoch: LeaderEpoch,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -246,43 +246,43 @@ impl LogReader {
 
     /// Closes all files of the log. A file stays open only while somebody reads it. This may block
     /// for a while if the disk frees much space.
-    pub(crate) fn close_files(&self) {
+    pub fn close_files(&self) {
         for segment in self.segment_files().iter() {
             segment.all_files().into_iter().for_each(LazyFile::close);
         }
     }
 
-    pub(crate) fn log_start_offset(&self) -> i64 {
+    pub fn log_start_offset(&self) -> i64 {
         self.shared.log_start()
     }
 
-    pub(crate) fn log_end_offset(&self) -> i64 {
+    pub fn log_end_offset(&self) -> i64 {
         self.shared.log_end()
     }
 
     /// The offset below which all records are durable.
-    pub(crate) fn durable_offset(&self) -> i64 {
+    pub fn durable_offset(&self) -> i64 {
         self.shared.durable.load(Ordering::Acquire)
     }
 
     /// The first offset that a power loss may have removed from the middle of the log.
-    pub(crate) fn unverified_gap(&self) -> Option<i64> {
+    pub fn unverified_gap(&self) -> Option<i64> {
         *self.shared.unverified_gap.lock()
     }
 
-    pub(crate) fn config(&self) -> LogConfig {
+    pub fn config(&self) -> LogConfig {
         self.shared.config()
     }
 
     /// The first offset of the oldest transaction that has no marker in this log.
-    pub(crate) fn first_open_txn_offset(&self) -> Option<i64> {
+    pub fn first_open_txn_offset(&self) -> Option<i64> {
         let offset = self.shared.first_open_txn_offset.load(Ordering::Acquire);
         (offset != i64::MAX).then_some(offset)
     }
 
     /// The last stable offset: all transactions below it are completed, and their markers
     /// replicated. The `high_watermark` must never decrease between calls.
-    pub(crate) fn last_stable_offset(&self, high_watermark: i64) -> i64 {
+    pub fn last_stable_offset(&self, high_watermark: i64) -> i64 {
         // The open transactions are read first: a completed transaction is added to the
         // unreplicated ones before it is removed from the open ones.
         let first_open = self.shared.first_open_txn_offset.load(Ordering::Acquire);
@@ -304,19 +304,19 @@ impl LogReader {
     }
 
     /// Frees the completed transactions whose markers are replicated, also if no consumer reads.
-    pub(crate) fn forget_replicated_txns(&self, high_watermark: i64) {
+    pub fn forget_replicated_txns(&self, high_watermark: i64) {
         self.last_stable_offset(high_watermark);
     }
 
     /// The end offset of a leader epoch, as OffsetForLeaderEpoch returns it.
-    pub(crate) fn end_offset_of_epoch(&self, epoch: LeaderEpoch) -> EpochEnd {
+    pub fn end_offset_of_epoch(&self, epoch: LeaderEpoch) -> EpochEnd {
         self.shared
             .epochs()
             .end_offset_of(epoch, self.log_end_offset())
     }
 
     /// The newest leader epoch that has records in this log.
-    pub(crate) fn latest_epoch(&self) -> Option<LeaderEpoch> {
+    pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
         self.shared.epochs().latest()
     }
 
@@ -324,7 +324,7 @@ impl LogReader {
         self.shared.epochs()
     }
 
-    pub(crate) fn epoch_at(&self, offset: i64) -> Option<LeaderEpoch> {
+    pub fn epoch_at(&self, offset: i64) -> Option<LeaderEpoch> {
         self.shared.epochs().epoch_at(offset)
     }
 
@@ -341,7 +341,7 @@ impl LogReader {
         segments.iter().zip(ends).map(info).collect()
     }
 
-    pub(crate) fn segment_count(&self) -> usize {
+    pub fn segment_count(&self) -> usize {
         self.shared.segments.read().len()
     }
 
@@ -390,14 +390,14 @@ impl LogReader {
     }
 
     /// The size of all segments in bytes.
-    pub(crate) fn size(&self) -> u64 {
+    pub fn size(&self) -> u64 {
         let segments = self.shared.segments();
         segments.iter().map(|segment| segment.size()).sum()
     }
 
     /// The approximate number of bytes between two offsets, computed without reading a file. A
     /// fetch that waits for `fetch.min.bytes` uses it.
-    pub(crate) fn bytes_between(&self, start_offset: i64, end_offset: i64) -> u64 {
+    pub fn bytes_between(&self, start_offset: i64, end_offset: i64) -> u64 {
         let segments = self.shared.segments();
         let mut bytes = 0;
         for (at, segment) in segments.iter().enumerate() {
@@ -424,7 +424,7 @@ impl LogReader {
 
     /// Looks up records without blocking on the disk. Returns `None` when the positions in memory
     /// do not suffice; the caller then uses [`LogReader::locate`] on a thread that may block.
-    pub(crate) fn locate_in_memory(&self, range: &ReadRange) -> Option<LookupResult> {
+    pub fn locate_in_memory(&self, range: &ReadRange) -> Option<LookupResult> {
         let segments = match self.check_range(range) {
             Ok(segments) => segments,
             Err(answer) => return Some(answer),
@@ -450,7 +450,7 @@ impl LogReader {
 
     /// Looks up records, reading the offset index and batch headers if needed. May block on the
     /// disk.
-    pub(crate) fn locate(&self, range: &ReadRange) -> Result<LookupResult, Fault> {
+    pub fn locate(&self, range: &ReadRange) -> Result<LookupResult, Fault> {
         if let Err(answer) = self.check_range(range) {
             return Ok(answer);
         }
@@ -502,20 +502,20 @@ impl LogReader {
 
     /// Whether no transaction index has to be read for the records from `offset` on. The answer
     /// holds for all records below a last stable offset that was read before this call.
-    pub(crate) fn has_no_aborted_transactions_from(&self, offset: i64) -> bool {
+    pub fn has_no_aborted_transactions_from(&self, offset: i64) -> bool {
         let segments = self.shared.segments();
         floor_segment(&segments, offset)
             .is_some_and(|from| segments[from..].iter().all(|it| it.txn_index.is_empty()))
     }
 
     /// Whether the segment with `offset` was deleted, and with it the list of its aborted transactions.
-    pub(crate) fn has_deleted_segment_of(&self, offset: i64) -> bool {
+    pub fn has_deleted_segment_of(&self, offset: i64) -> bool {
         floor_segment(&self.shared.segments(), offset).is_none()
     }
 
     /// The aborted transactions that overlap with the records of `slice` from `offset` on, ordered
     /// by the offsets of their markers.
-    pub(crate) fn aborted_transactions(
+    pub fn aborted_transactions(
         &self,
         offset: i64,
         slice: &LogSlice,
@@ -525,7 +525,7 @@ impl LogReader {
     }
 
     /// An offset at or shortly after the end of the records in `slice`. May block on the disk.
-    pub(crate) fn offset_after(&self, slice: &LogSlice) -> Result<i64, Fault> {
+    pub fn offset_after(&self, slice: &LogSlice) -> Result<i64, Fault> {
         self.with_current_segments(|segments| self.end_offset_of(segments, slice))
     }
 
@@ -546,7 +546,7 @@ impl LogReader {
     }
 
     /// The first record with this `timestamp` or a later one, if its offset is below `end_offset`.
-    pub(crate) fn offset_by_time(
+    pub fn offset_by_time(
         &self,
         timestamp: i64,
         end_offset: i64,
@@ -589,7 +589,7 @@ impl LogReader {
     }
 
     /// The first record with the largest timestamp in the log, if its offset is below `end_offset`.
-    pub(crate) fn offset_of_max_timestamp(
+    pub fn offset_of_max_timestamp(
         &self,
         end_offset: i64,
     ) -> Result<Option<TimestampAndOffset>, Fault> {

@@ -15,8 +15,8 @@ use super::producers::{CompletedTxn, Producers};
 use super::read;
 use super::segment::Segment;
 use super::segment::scan::{BatchScanner, HEADERS_CHUNK_BYTES, ScannedBatch};
-use crate::os::disk::Disk;
-use crate::protocol::records::batch::HEADER_LEN;
+use barnabas_os::disk::Disk;
+use barnabas_protocol::records::batch::HEADER_LEN;
 
 /// Updates the producer state with a batch of the log. Returns the transaction that the batch
 /// completes, if any.

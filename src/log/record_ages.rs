@@ -12,15 +12,15 @@ use parking_lot::Mutex;
 
 use super::leader_epochs::LeaderEpochs;
 use super::read::LogReader;
-use crate::base::{LeaderEpoch, TopicPartition};
-use crate::os::clock_jumps;
+use barnabas_base::{LeaderEpoch, TopicPartition};
+use barnabas_os::clock_jumps;
 
 /// The partitions that were appended to after a jump.
 static PARTITIONS: Mutex<BTreeMap<TopicPartition, Runs>> = Mutex::new(BTreeMap::new());
 
 /// The added ages of the records that one log had at one moment.
 #[derive(Debug, Default)]
-pub(crate) struct RecordAges(Option<Snapshot>);
+pub struct RecordAges(Option<Snapshot>);
 
 #[derive(Debug)]
 struct Snapshot {
@@ -46,7 +46,7 @@ struct Run {
 }
 
 impl RecordAges {
-    pub(crate) fn of(partition: &TopicPartition, log: &LogReader) -> Self {
+    pub fn of(partition: &TopicPartition, log: &LogReader) -> Self {
         // In this order, each value covers all that the values before it contain.
         Self((clock_jumps::total_ms() != 0).then(|| Snapshot {
             end_offset: log.log_end_offset(),
@@ -117,7 +117,7 @@ fn note_append_after_jump(partition: &TopicPartition, epoch: LeaderEpoch, first_
 }
 
 /// Removes the notes of all topics that `is_kept` does not accept.
-pub(crate) fn retain_topics(is_kept: impl Fn(&str) -> bool) {
+pub fn retain_topics(is_kept: impl Fn(&str) -> bool) {
     PARTITIONS.lock().retain(|name, _| is_kept(&name.topic));
 }
 

@@ -6,15 +6,15 @@ use super::fault::Fault;
 use super::index::txn_index::AbortedTxn;
 use super::read::{LogReader, floor_segment};
 use super::segment::scan::{BatchScanner, HEADERS_CHUNK_BYTES, ScannedBatch};
-use crate::base::FastMap;
-use crate::protocol::records::batch::Batch;
-use crate::protocol::records::record::Records;
+use barnabas_base::FastMap;
+use barnabas_protocol::records::batch::Batch;
+use barnabas_protocol::records::record::Records;
 
 impl LogReader {
     /// The number of records within `offsets`, without markers and aborted records. The count ends
     /// with the batch that reaches `enough`. The range must not contain an open transaction. May block
     /// on the disk.
-    pub(crate) fn count_records(&self, offsets: Range<i64>, enough: u64) -> Result<u64, Fault> {
+    pub fn count_records(&self, offsets: Range<i64>, enough: u64) -> Result<u64, Fault> {
         let offsets = offsets.start.max(self.log_start_offset())..offsets.end;
         if offsets.is_empty() {
             return Ok(0);
@@ -89,11 +89,11 @@ fn is_hidden(batch: &ScannedBatch, aborted: &FastMap<i64, Vec<AbortedTxn>>) -> b
 mod tests {
     use parking_lot::Mutex;
 
-    use crate::log::config::LogConfig;
-    use crate::log::testkit::{
+    use crate::config::LogConfig;
+    use crate::testkit::{
         NOW, append, append_marker, batch, keyed, open_crashed, producer_batch, try_clean,
     };
-    use crate::os::testkit::TempDir;
+    use barnabas_os::testkit::TempDir;
 
     #[test]
     fn markers_and_aborted_records_do_not_count() {

@@ -15,7 +15,7 @@ const MARKERS_MAX: usize = 100;
 impl LogReader {
     /// The timestamp of the first record within `offsets`; `None` if there are at most transaction
     /// markers. May block on the disk.
-    pub(crate) fn first_timestamp_in(&self, offsets: Range<i64>) -> Result<Option<i64>, Fault> {
+    pub fn first_timestamp_in(&self, offsets: Range<i64>) -> Result<Option<i64>, Fault> {
         self.with_current_segments(|segments| {
             let start = offsets.start.max(self.log_start_offset());
             let mut markers = 0;

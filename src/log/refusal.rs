@@ -3,16 +3,16 @@
 //! The validator writes the messages of invalid records, since they have the details of each record.
 
 use super::rejection::{ProducerFault, RecordError, Rejection, RejectionReason};
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::records::batch::BadBatch;
-use crate::protocol::records::compress;
-use crate::protocol::records::record::BadRecord;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::records::batch::BadBatch;
+use barnabas_protocol::records::compress;
+use barnabas_protocol::records::record::BadRecord;
 
 /// The size of a batch in the oldest format without key and value (LegacyRecord.RECORD_OVERHEAD_V0).
 const RECORD_OVERHEAD_MIN: i32 = 14;
 
 /// The answer to a producer whose batch is not appended.
-pub(crate) fn rejected_batch(rejection: &Rejection) -> Refusal {
+pub fn rejected_batch(rejection: &Rejection) -> Refusal {
     match &rejection.reason {
         RejectionReason::NoBatch
         | RejectionReason::SeveralBatches

@@ -1,28 +1,28 @@
 //! Why a leader does not append a batch. `refusal` maps each reason to the error code and the
 //! message that its producer gets.
 
-use crate::protocol::records::batch::BadBatch;
-use crate::protocol::records::record::BadRecord;
+use barnabas_protocol::records::batch::BadBatch;
+use barnabas_protocol::records::record::BadRecord;
 
 /// A batch that is not appended, for the response to its producer.
 #[derive(Debug)]
-pub(crate) struct Rejection {
-    pub(crate) reason: RejectionReason,
+pub struct Rejection {
+    pub reason: RejectionReason,
     /// The invalid records, if the reason is about single records.
-    pub(crate) record_errors: Vec<RecordError>,
+    pub record_errors: Vec<RecordError>,
     /// The log start offset, if the response includes it; `None` is sent as -1.
-    pub(crate) log_start_offset: Option<i64>,
+    pub log_start_offset: Option<i64>,
 }
 
 /// An invalid record. The message is part of the response, so it has Kafka's words.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct RecordError {
-    pub(crate) batch_index: i32,
-    pub(crate) message: String,
+pub struct RecordError {
+    pub batch_index: i32,
+    pub message: String,
 }
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum RejectionReason {
+pub enum RejectionReason {
     #[error("there is no complete batch")]
     NoBatch,
     #[error("there are several batches")]
@@ -52,7 +52,7 @@ pub(crate) enum RejectionReason {
 
 /// Why the state of a producer does not allow a batch or a transaction marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum ProducerFault {
+pub enum ProducerFault {
     #[error("a newer epoch of the producer has written")]
     StaleEpoch,
     #[error("the sequence numbers do not follow those of the last batch")]

@@ -13,7 +13,7 @@ use super::log::{DeletedFiles, Log};
 use super::read::LogReader;
 use super::record_ages::RecordAges;
 use super::segment::Segment;
-use crate::base::logging::warn;
+use barnabas_base::logging::warn;
 
 const LOGGER: &str = "barnabas::log::retention";
 
@@ -60,7 +60,7 @@ pub(crate) struct LogStatus {
 
 /// Why a segment is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum DeletionReason {
+pub enum DeletionReason {
     /// All its records are below the log start offset.
     BelowLogStart,
     /// The log exceeds `retention.bytes`.
@@ -71,15 +71,15 @@ pub(crate) enum DeletionReason {
 
 /// The segments to delete now, and the time of the next check.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct RetentionPlan {
+pub struct RetentionPlan {
     /// The base offsets of the segments to delete, oldest first, and the reason for each.
-    pub(crate) segments_to_delete: Vec<(i64, DeletionReason)>,
+    pub segments_to_delete: Vec<(i64, DeletionReason)>,
     /// When the oldest remaining segment exceeds `retention.ms`; `None` if it cannot be deleted by
     /// age.
-    pub(crate) next_check_ms: Option<i64>,
+    pub next_check_ms: Option<i64>,
     /// Whether the oldest remaining segment has a timestamp in the future, which delays its
     /// deletion.
-    pub(crate) is_dated_in_future: bool,
+    pub is_dated_in_future: bool,
 }
 
 /// Decides which segments are deleted. `segments` are ordered by offset; the last one is active.
@@ -167,18 +167,18 @@ impl Planner<'_> {
 
 /// The result of applying retention to a log.
 #[derive(Debug)]
-pub(crate) struct RetentionResult {
-    pub(crate) deleted_files: DeletedFiles,
-    pub(crate) plan: RetentionPlan,
+pub struct RetentionResult {
+    pub deleted_files: DeletedFiles,
+    pub plan: RetentionPlan,
     /// Whether more segments must be deleted right away.
-    pub(crate) has_more: bool,
+    pub has_more: bool,
 }
 
 impl LogReader {
     /// Verifies the timestamps of old segments against their batches, because a damaged time index
     /// could cause a deletion too early. Must run before [`Log::delete_old_segments`], without
     /// locking the log.
-    pub(crate) fn verify_segment_ages(&self, now_ms: i64, ages: &RecordAges) -> Result<(), Fault> {
+    pub fn verify_segment_ages(&self, now_ms: i64, ages: &RecordAges) -> Result<(), Fault> {
         let Some(age_ms) = RetentionLimits::from_config(&self.config()).age_ms else {
             return Ok(());
         };
@@ -215,7 +215,7 @@ impl LogReader {
 impl Log {
     /// Removes the segments that exceed a retention limit from the log, renames their files, and
     /// raises the log start offset.
-    pub(crate) fn delete_old_segments(
+    pub fn delete_old_segments(
         &mut self,
         high_watermark: i64,
         now_ms: i64,

@@ -10,9 +10,9 @@ use super::layout::{self, SegmentFile};
 use super::log::Log;
 use super::record_ages;
 use super::segment::Segment;
-use crate::base::LeaderEpoch;
-use crate::os::clock_jumps;
-use crate::protocol::records::batch::BatchHeader;
+use barnabas_base::LeaderEpoch;
+use barnabas_os::clock_jumps;
+use barnabas_protocol::records::batch::BatchHeader;
 
 /// The maximum size of a segment: an index entry stores positions as signed 32-bit integers.
 const SEGMENT_BYTES_MAX: u64 = i32::MAX as u64;
@@ -74,7 +74,7 @@ impl Log {
 
     /// Closes the active segment if jumps of the clock have made it exceed `segment.ms`, and returns
     /// whether they have. The timestamp of the next batch would not show these jumps.
-    pub(crate) fn roll_if_aged(&mut self, now_ms: i64) -> Result<bool, Fault> {
+    pub fn roll_if_aged(&mut self, now_ms: i64) -> Result<bool, Fault> {
         match clock_jumps::total_ms() {
             0 => Ok(false),
             jumps_ms => self.roll_after_jumps(jumps_ms, now_ms, now_ms),
@@ -113,7 +113,7 @@ impl Log {
         Ok(is_aged)
     }
 
-    pub(crate) fn roll(&mut self, base_offset: i64, now_ms: i64) -> Result<(), Fault> {
+    pub fn roll(&mut self, base_offset: i64, now_ms: i64) -> Result<(), Fault> {
         let config = self.config();
         self.is_modified = true;
         let old = Arc::clone(self.active_segment());
@@ -174,7 +174,7 @@ impl Log {
     }
 
     /// Closes the files of the active segment if nothing was appended since the last call.
-    pub(crate) fn close_idle_files(&mut self) {
+    pub fn close_idle_files(&mut self) {
         if !std::mem::take(&mut self.active_state.had_appends) {
             self.active_segment().release_files();
         }

@@ -1,4 +1,6 @@
 //! Log directories written by Kafka, and small batches, for the tests of the log.
+#![allow(clippy::unwrap_used, reason = "only tests run this code")]
+#![cfg_attr(not(test), expect(dead_code, reason = "other crates use a part"))]
 
 use std::collections::BTreeMap;
 use std::io::Read as _;
@@ -20,10 +22,10 @@ use super::producers::{AppendOrigin, TransactionVerification};
 use super::read::{LogReader, LogSlice, LookupResult, ReadRange};
 use super::recovery::{self, LogOpenOptions};
 use super::validator::{self, ValidationContext};
-use crate::base::{LeaderEpoch, TopicId, TopicPartition};
-use crate::os::disk::{DirEntry, Disk, OpenMode};
-use crate::protocol::records::batch::Batches;
-use crate::protocol::records::build::BatchBuilder;
+use barnabas_base::{LeaderEpoch, TopicId, TopicPartition};
+use barnabas_os::disk::{DirEntry, Disk, OpenMode};
+use barnabas_protocol::records::batch::Batches;
+use barnabas_protocol::records::build::BatchBuilder;
 
 pub(crate) const CLEAN: &[u8] = include_bytes!("testdata/clean.tar.gz");
 pub(crate) const CLEAN_JSON: &[u8] = include_bytes!("testdata/clean.json.gz");
@@ -105,7 +107,7 @@ pub(crate) fn reopen(
 }
 
 /// Opens log directories of node 1.
-pub(crate) fn open_log_dirs(paths: &[PathBuf]) -> LogDirs {
+pub fn open_log_dirs(paths: &[PathBuf]) -> LogDirs {
     let identity = NodeIdentity {
         cluster_id: "QmFybmFiYXNGaXh0dXJlMQ".into(),
         node_id: 1,
@@ -114,7 +116,7 @@ pub(crate) fn open_log_dirs(paths: &[PathBuf]) -> LogDirs {
 }
 
 /// A log with the default config.
-pub(crate) fn new_log(partition: &TopicPartition, topic_id: Option<TopicId>) -> NewLog<'_> {
+pub fn new_log(partition: &TopicPartition, topic_id: Option<TopicId>) -> NewLog<'_> {
     static CONFIG: LazyLock<Arc<LogConfig>> = LazyLock::new(Arc::default);
     NewLog {
         partition,
@@ -136,7 +138,7 @@ pub(crate) fn append_marker(log: &mut Log, producer_id: i64, committed: bool) ->
 }
 
 /// The records that a lookup found.
-pub(crate) fn found_slice(found: LookupResult) -> LogSlice {
+pub fn found_slice(found: LookupResult) -> LogSlice {
     let LookupResult::Slice(slice) = found else {
         panic!("{found:?}");
     };
@@ -144,7 +146,7 @@ pub(crate) fn found_slice(found: LookupResult) -> LogSlice {
 }
 
 /// Reads all batches in order, like a consumer, and returns their bytes by base offset.
-pub(crate) fn read_batches(reader: &LogReader) -> BTreeMap<i64, Vec<u8>> {
+pub fn read_batches(reader: &LogReader) -> BTreeMap<i64, Vec<u8>> {
     let mut batches = BTreeMap::new();
     let mut offset = reader.log_start_offset();
     loop {
@@ -164,7 +166,7 @@ pub(crate) fn read_batches(reader: &LogReader) -> BTreeMap<i64, Vec<u8>> {
 }
 
 /// Adds one record to a batch and builds it.
-pub(crate) fn single(
+pub fn single(
     mut builder: BatchBuilder,
     at_ms: i64,
     key: Option<&[u8]>,
@@ -191,12 +193,12 @@ pub(crate) fn keyed(pairs: &[(&str, Option<&str>)]) -> Bytes {
     filled(BatchBuilder::new(0), pairs.iter().copied())
 }
 
-pub(crate) fn batch(count: usize, value_len: usize) -> Bytes {
+pub fn batch(count: usize, value_len: usize) -> Bytes {
     repeated(BatchBuilder::new(0), count, &vec![b'v'; value_len])
 }
 
 /// Creates a batch of an idempotent or transactional producer.
-pub(crate) fn producer_batch(id: i64, sequence: i32, count: usize, transactional: bool) -> Bytes {
+pub fn producer_batch(id: i64, sequence: i32, count: usize, transactional: bool) -> Bytes {
     let builder = match transactional {
         true => transaction(id, sequence),
         false => BatchBuilder::new(0).producer(id, 0, sequence),
@@ -219,8 +221,8 @@ fn repeated(mut builder: BatchBuilder, count: usize, value: &[u8]) -> Bytes {
 }
 
 /// Creates a transaction marker.
-pub(crate) fn marker_batch(id: i64, committed: bool) -> Bytes {
-    let record = crate::protocol::records::control::ControlRecord::EndTransaction {
+pub fn marker_batch(id: i64, committed: bool) -> Bytes {
+    let record = barnabas_protocol::records::control::ControlRecord::EndTransaction {
         committed,
         coordinator_epoch: 1,
     };
@@ -228,7 +230,7 @@ pub(crate) fn marker_batch(id: i64, committed: bool) -> Bytes {
     single(builder, 2000, Some(&record.key()), Some(&record.value()))
 }
 
-pub(crate) fn client_append(epoch: i32) -> AppendContext {
+pub fn client_append(epoch: i32) -> AppendContext {
     AppendContext {
         origin: AppendOrigin::Client,
         leader_epoch: LeaderEpoch(epoch),
@@ -237,7 +239,7 @@ pub(crate) fn client_append(epoch: i32) -> AppendContext {
     }
 }
 
-pub(crate) fn coordinator_append(epoch: i32) -> AppendContext {
+pub fn coordinator_append(epoch: i32) -> AppendContext {
     AppendContext {
         origin: AppendOrigin::Coordinator,
         ..client_append(epoch)
@@ -299,7 +301,7 @@ pub(crate) fn clean_with_callbacks(
 }
 
 /// Creates a file or replaces its content.
-pub(crate) fn write_file(path: &Path, content: &[u8]) {
+pub fn write_file(path: &Path, content: &[u8]) {
     let file = Disk.open(path, OpenMode::Write).unwrap();
     file.set_len(0).unwrap();
     file.write_all_at(content, 0).unwrap();
@@ -312,7 +314,7 @@ pub(crate) fn count_files(dir: &Path, suffix: &str) -> usize {
 }
 
 /// The concatenated bytes of all segments of a log.
-pub(crate) fn segment_bytes(dir: &Path) -> Vec<u8> {
+pub fn segment_bytes(dir: &Path) -> Vec<u8> {
     let files = files_of(dir).into_iter();
     let segments = files.filter(|(name, _)| name.ends_with(".log"));
     segments.flat_map(|(_, content)| content).collect()
@@ -329,7 +331,7 @@ pub(crate) fn files_of(dir: &Path) -> Vec<(String, Vec<u8>)> {
 
 impl Log {
     /// Appends one batch as the leader, after validating it.
-    pub(crate) fn append(
+    pub fn append(
         &mut self,
         records: &Bytes,
         context: AppendContext,

@@ -14,7 +14,7 @@ use super::segment::Segment;
 impl Log {
     /// The first offset of the batch that contains `offset`, or `offset` itself if no batch does. A
     /// truncation inside a batch would leave a gap that no fetch fills.
-    pub(crate) fn batch_start_at(&self, offset: i64) -> Result<i64, Fault> {
+    pub fn batch_start_at(&self, offset: i64) -> Result<i64, Fault> {
         let Some(at) = floor_segment(&self.segments, offset) else {
             return Ok(offset);
         };
@@ -25,7 +25,7 @@ impl Log {
     /// Removes all batches that reach `offset` or lie above it. Returns the files of removed
     /// segments. The recovery point decreases and must be checkpointed before the next append, so
     /// that a recovery does not trust records that are not durable.
-    pub(crate) fn truncate_to(&mut self, offset: i64, now_ms: i64) -> Result<DeletedFiles, Fault> {
+    pub fn truncate_to(&mut self, offset: i64, now_ms: i64) -> Result<DeletedFiles, Fault> {
         if offset >= self.log_end_offset() {
             return self.mark_deleted(Vec::new());
         }
@@ -67,7 +67,7 @@ impl Log {
     }
 
     /// Removes all records and continues with an empty log that starts at `offset`.
-    pub(crate) fn truncate_fully_and_start_at(
+    pub fn truncate_fully_and_start_at(
         &mut self,
         offset: i64,
         now_ms: i64,

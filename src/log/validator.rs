@@ -9,13 +9,13 @@ use bytes::Bytes;
 use super::config::LogConfig;
 use super::producers::AppendOrigin;
 use super::rejection::{RecordError, Rejection, RejectionReason};
-use crate::base::TopicPartition;
-use crate::protocol::records::batch::{
+use barnabas_base::TopicPartition;
+use barnabas_protocol::records::batch::{
     Batch, BatchHeader, COMMON_HEADER_LEN, CommonHeader, HEADER_LEN, TimestampType,
 };
-use crate::protocol::records::build::BatchBuilder;
-use crate::protocol::records::compress::{Codec, Compression};
-use crate::protocol::records::record::{
+use barnabas_protocol::records::build::BatchBuilder;
+use barnabas_protocol::records::compress::{Codec, Compression};
+use barnabas_protocol::records::record::{
     BadRecord, RecordSummary, Records, validate_limited_records,
 };
 
@@ -26,12 +26,12 @@ const RECORD_ERRORS_MAX: usize = 10_000;
 const READ_BYTES_MAX: u64 = i32::MAX as u64;
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ValidationContext<'a> {
-    pub(crate) config: &'a LogConfig,
-    pub(crate) origin: AppendOrigin,
-    pub(crate) partition: &'a TopicPartition,
-    pub(crate) now_ms: i64,
-    pub(crate) log_start_offset: i64,
+pub struct ValidationContext<'a> {
+    pub config: &'a LogConfig,
+    pub origin: AppendOrigin,
+    pub partition: &'a TopicPartition,
+    pub now_ms: i64,
+    pub log_start_offset: i64,
 }
 
 impl ValidationContext<'_> {
@@ -47,9 +47,9 @@ impl ValidationContext<'_> {
 
 /// A validated batch, still without its offset and leader epoch.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ValidatedBatch<R = Bytes> {
+pub struct ValidatedBatch<R = Bytes> {
     /// The header with its final checksum, which does not cover offset and leader epoch.
-    pub(crate) header: BatchHeader,
+    pub header: BatchHeader,
     /// The bytes after the batch header.
     pub(crate) records: R,
     /// The `LogAppendTime` of all records; -1 if they keep the producer's timestamps.
@@ -57,14 +57,14 @@ pub(crate) struct ValidatedBatch<R = Bytes> {
 }
 
 impl ValidatedBatch {
-    pub(crate) fn borrowed(&self) -> ValidatedBatch<&[u8]> {
+    pub fn borrowed(&self) -> ValidatedBatch<&[u8]> {
         self.with_records(&self.records[..])
     }
 }
 
 impl ValidatedBatch<&[u8]> {
     /// The same batch with a share in `source`, from which it has borrowed its records.
-    pub(crate) fn shared_with(self, source: &Bytes) -> ValidatedBatch {
+    pub fn shared_with(self, source: &Bytes) -> ValidatedBatch {
         self.with_records(source.slice_ref(self.records))
     }
 }
@@ -81,7 +81,7 @@ impl<R> ValidatedBatch<R> {
 
 /// Checks that the records of a Produce request are exactly one batch of magic 2, and returns its
 /// header (ProduceRequest.validateRecords).
-pub(crate) fn check_single_batch(records: &[u8]) -> Result<BatchHeader, Rejection> {
+pub fn check_single_batch(records: &[u8]) -> Result<BatchHeader, Rejection> {
     if records.len() < COMMON_HEADER_LEN {
         return Err(Rejection::new(RejectionReason::NoBatch));
     }
@@ -102,7 +102,7 @@ pub(crate) fn check_single_batch(records: &[u8]) -> Result<BatchHeader, Rejectio
 }
 
 /// Validates a batch, and applies the topic's timestamp type and codec. The offset is set later.
-pub(crate) fn validate_batch(
+pub fn validate_batch(
     records: &Bytes,
     context: &ValidationContext<'_>,
 ) -> Result<ValidatedBatch, Rejection> {
@@ -121,7 +121,7 @@ pub(crate) fn validate_batch(
 
 /// Like [`validate_batch`], for a valid batch whose records stay as they are and have at most
 /// `inflated_bytes` after decompression. Returns `None` for all others.
-pub(crate) fn validate_in_place<'a>(
+pub fn validate_in_place<'a>(
     records: &'a [u8],
     context: &ValidationContext<'_>,
     inflated_bytes: u64,

@@ -3,10 +3,10 @@
 use std::sync::LazyLock;
 
 use super::*;
-use crate::log::refusal::rejected_batch;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::records::control::ControlRecord;
-use crate::protocol::records::record::validate_records;
+use crate::refusal::rejected_batch;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::records::control::ControlRecord;
+use barnabas_protocol::records::record::validate_records;
 
 const NOW: i64 = 1_800_000_000_000;
 static PARTITION: LazyLock<TopicPartition> = LazyLock::new(|| TopicPartition::new("t", 0));

@@ -21,21 +21,21 @@ use parking_lot::Mutex;
 use tokio::select;
 use tokio::sync::{Notify, mpsc, oneshot};
 
-use crate::base::FastMap;
-use crate::base::logging::debug;
-use crate::os::tasks::Tasks;
-use crate::os::{clock, clock_jumps};
+use barnabas_base::FastMap;
+use barnabas_base::logging::debug;
+use barnabas_os::tasks::Tasks;
+use barnabas_os::{clock, clock_jumps};
 
 use super::handle::{Handle, InlineResult, InlineRunner, QueuedEvent, Reply, WeakHandle};
 use super::journal::{CommitFuture, Journal, LeadershipLost, NotAppended};
 use super::{AfterAppend, Machine, Now, Outcome, RequestId};
-use crate::protocol::error::ErrorCode;
+use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::machine::driver";
 
 /// Limits of the queue and the appends of one state machine.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Limits {
+pub struct Limits {
     /// The maximum number of queued events. Callers beyond it wait.
     pub(crate) queued_events: usize,
     /// The maximum number of waits for a commit at the same time.
@@ -57,7 +57,7 @@ impl Default for Limits {
 /// Spawns the task of a state machine that has already replayed its journal. No response is sent
 /// before all replayed records are committed. `perform` runs the effects and must not block; it also
 /// gets the handle of the state machine, for their results.
-pub(crate) fn spawn<M, J, F>(
+pub fn spawn<M, J, F>(
     tasks: &Tasks,
     name: &'static str,
     limits: Limits,
@@ -590,7 +590,7 @@ where
 }
 
 /// The current time, for a state machine whose log ends at `end_offset`.
-pub(crate) fn now(end_offset: i64) -> Now {
+pub fn now(end_offset: i64) -> Now {
     Now {
         instant: clock::now(),
         wall_ms: clock::wall_ms(),

@@ -9,11 +9,11 @@ use std::sync::{Arc, Weak};
 use tokio::sync::{mpsc, oneshot};
 
 use super::Machine;
-use crate::protocol::error::ErrorCode;
+use barnabas_protocol::error::ErrorCode;
 
 /// Why a request has no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum SendError {
+pub enum SendError {
     /// This node no longer leads the log of the state machine, or is shutting down. The request may
     /// or may not have taken effect.
     #[error("the state machine no longer runs on this node")]
@@ -48,7 +48,7 @@ pub(super) enum InlineResult<M: Machine> {
 }
 
 /// Sends requests to a state machine. The state machine stops when all its handles are dropped.
-pub(crate) struct Handle<M: Machine> {
+pub struct Handle<M: Machine> {
     queue: mpsc::Sender<QueuedEvent<M>>,
     inline_runner: Arc<dyn InlineRunner<M>>,
 }
@@ -74,7 +74,7 @@ impl<M: Machine> Handle<M> {
     }
 
     /// Sends an event and waits for its response. Waits for room first if the queue is full.
-    pub(crate) async fn send(&self, event: M::Event) -> Result<M::Response, SendError> {
+    pub async fn send(&self, event: M::Event) -> Result<M::Response, SendError> {
         let reply = match self.try_run_inline(event) {
             InlineResult::Replied(reply) => Ok(reply),
             InlineResult::Pending(replied) => replied.await,
@@ -110,13 +110,13 @@ impl<M: Machine> Handle<M> {
         }
     }
 
-    pub(crate) fn is_stopped(&self) -> bool {
+    pub fn is_stopped(&self) -> bool {
         self.queue.is_closed()
     }
 }
 
 /// A handle that does not keep the state machine running.
-pub(crate) struct WeakHandle<M: Machine> {
+pub struct WeakHandle<M: Machine> {
     queue: mpsc::WeakSender<QueuedEvent<M>>,
     machine: Weak<dyn InlineRunner<M>>,
 }
@@ -131,7 +131,7 @@ impl<M: Machine> Clone for WeakHandle<M> {
 }
 
 impl<M: Machine> WeakHandle<M> {
-    pub(crate) fn upgrade(&self) -> Option<Handle<M>> {
+    pub fn upgrade(&self) -> Option<Handle<M>> {
         Some(Handle {
             queue: self.queue.upgrade()?,
             inline_runner: self.machine.upgrade()?,

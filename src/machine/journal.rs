@@ -3,13 +3,13 @@
 use std::future::Future;
 use std::pin::Pin;
 
-use crate::protocol::error::ErrorCode;
+use barnabas_protocol::error::ErrorCode;
 
 /// Completes when the appended records are committed, or fails when they can no longer be.
-pub(crate) type CommitFuture = Pin<Box<dyn Future<Output = Result<(), LeadershipLost>> + Send>>;
+pub type CommitFuture = Pin<Box<dyn Future<Output = Result<(), LeadershipLost>> + Send>>;
 
 /// A log of batches that are committed in the order of their appends.
-pub(crate) trait Journal: Send {
+pub trait Journal: Send {
     /// The record type of the state machine.
     type Record: Send;
 
@@ -38,7 +38,7 @@ pub(crate) trait Journal: Send {
 
 /// Why records were not appended. The log is unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NotAppended {
+pub enum NotAppended {
     /// The log refuses these records, or all records for now. The caller gets this error.
     Refused(ErrorCode),
     /// The state machine must be dropped.
@@ -48,4 +48,4 @@ pub(crate) enum NotAppended {
 /// This node no longer leads the log. Records that were not committed may be lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this node no longer leads the log")]
-pub(crate) struct LeadershipLost;
+pub struct LeadershipLost;

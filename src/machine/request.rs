@@ -3,7 +3,7 @@
 use super::Machine;
 
 /// A request to the state machine `M`.
-pub(crate) trait Request<M: Machine> {
+pub trait Request<M: Machine> {
     type Response;
 
     /// Wraps the request in the event type of the state machine.
@@ -15,23 +15,24 @@ pub(crate) trait Request<M: Machine> {
 
 /// Declares the event and response enums of a state machine from its list of requests and
 /// responses. The requests fit the machine that has these enums, so they need not import it.
+#[macro_export]
 macro_rules! define_requests {
     ($($name:ident -> $reply:ty;)*) => {
         /// The requests that the state machine handles.
         #[derive(Clone, Debug)]
-        pub(crate) enum Event {
+        pub enum Event {
             $(#[doc = concat!("The request [`", stringify!($name), "`].")] $name($name),)*
         }
 
         /// The responses of the state machine. Each variant has the name of its request.
         #[derive(Clone, Debug, PartialEq)]
-        pub(crate) enum Answer {
+        pub enum Answer {
             $(#[doc = concat!("The response to [`", stringify!($name), "`].")] $name($reply),)*
         }
 
-        $(impl<M> crate::machine::request::Request<M> for $name
+        $(impl<M> $crate::request::Request<M> for $name
         where
-            M: crate::machine::Machine<Event = Event, Response = Answer>,
+            M: $crate::Machine<Event = Event, Response = Answer>,
         {
             type Response = $reply;
 
@@ -50,4 +51,4 @@ macro_rules! define_requests {
     };
 }
 
-pub(crate) use define_requests;
+pub use define_requests;

@@ -9,10 +9,10 @@ use std::fmt::Debug;
 use std::time::{Duration, Instant};
 
 use super::{Machine, Now, Outcome, RequestId};
-use crate::protocol::error::ErrorCode;
+use barnabas_protocol::error::ErrorCode;
 
 /// A state machine whose durable state can be compared and rebuilt from its records.
-pub(crate) trait ReplayableMachine: Machine {
+pub trait ReplayableMachine: Machine {
     /// The state that is derived from records alone.
     type DurableState: PartialEq + Debug;
 
@@ -23,8 +23,8 @@ pub(crate) trait ReplayableMachine: Machine {
 }
 
 /// A state machine under test with its clock, log, responses and effects.
-pub(crate) struct Scenario<M: Machine> {
-    pub(crate) machine: M,
+pub struct Scenario<M: Machine> {
+    pub machine: M,
     now: Now,
     next_request_id: u64,
     responses: HashMap<RequestId, M::Response>,
@@ -39,7 +39,7 @@ pub(crate) struct Scenario<M: Machine> {
 
 impl<M: Machine> Scenario<M> {
     /// Builds the state machine with `make` at the initial time of the clock.
-    pub(crate) fn new(make: impl FnOnce(Now) -> M) -> Self {
+    pub fn new(make: impl FnOnce(Now) -> M) -> Self {
         #[expect(clippy::disallowed_methods, reason = "an arbitrary origin")]
         let instant = Instant::now();
         let now = Now {
@@ -62,17 +62,17 @@ impl<M: Machine> Scenario<M> {
     }
 
     /// Makes the log refuse all appends with this error, or accept them again.
-    pub(crate) fn refuses_appends(&mut self, error: Option<ErrorCode>) {
+    pub fn refuses_appends(&mut self, error: Option<ErrorCode>) {
         self.refusal = error;
     }
 
     /// Returns the error with which the records of a request were refused.
-    pub(crate) fn refusal_of(&mut self, request_id: RequestId) -> Option<ErrorCode> {
+    pub fn refusal_of(&mut self, request_id: RequestId) -> Option<ErrorCode> {
         self.refused.remove(&request_id)
     }
 
     /// Appends records that no event led to, such as bootstrap records.
-    pub(crate) fn appends(&mut self, records: Vec<M::Record>) {
+    pub fn appends(&mut self, records: Vec<M::Record>) {
         let outcome = Outcome {
             records,
             ..Outcome::default()
@@ -81,7 +81,7 @@ impl<M: Machine> Scenario<M> {
     }
 
     /// Handles an event and returns its request id, under which the response is stored.
-    pub(crate) fn sends(&mut self, event: M::Event) -> RequestId {
+    pub fn sends(&mut self, event: M::Event) -> RequestId {
         let request_id = RequestId(self.next_request_id);
         self.next_request_id += 1;
         let outcome = self.machine.handle(self.now, request_id, event);
@@ -90,12 +90,12 @@ impl<M: Machine> Scenario<M> {
     }
 
     /// Removes and returns the response to a request.
-    pub(crate) fn take_response(&mut self, request_id: RequestId) -> Option<M::Response> {
+    pub fn take_response(&mut self, request_id: RequestId) -> Option<M::Response> {
         self.responses.remove(&request_id)
     }
 
     /// Returns the records appended since the last call.
-    pub(crate) fn take_records(&mut self) -> Vec<M::Record>
+    pub fn take_records(&mut self) -> Vec<M::Record>
     where
         M::Record: Clone,
     {
@@ -105,12 +105,12 @@ impl<M: Machine> Scenario<M> {
     }
 
     /// Returns the effects since the last call.
-    pub(crate) fn take_effects(&mut self) -> Vec<M::Effect> {
+    pub fn take_effects(&mut self) -> Vec<M::Effect> {
         std::mem::take(&mut self.effects)
     }
 
     /// Advances the clock. Timers that become due on the way expire at their exact time.
-    pub(crate) fn sleeps(&mut self, span: Duration) {
+    pub fn sleeps(&mut self, span: Duration) {
         let end = self.now.instant + span;
         while let Some(at) = self.machine.next_deadline().filter(|at| *at <= end) {
             self.advance_to(at);
@@ -121,12 +121,12 @@ impl<M: Machine> Scenario<M> {
     }
 
     /// Sets the jumps of the clock, which let no timer expire.
-    pub(crate) fn jumps(&mut self, since_ms: fn(i64) -> i64) {
+    pub fn jumps(&mut self, since_ms: fn(i64) -> i64) {
         self.now.jumps_since_ms = since_ms;
     }
 
     /// Rebuilds the state machine from its records and asserts that its durable state is unchanged.
-    pub(crate) fn reloads(&mut self)
+    pub fn reloads(&mut self)
     where
         M: ReplayableMachine,
     {
@@ -135,11 +135,11 @@ impl<M: Machine> Scenario<M> {
         self.machine = rebuilt;
     }
 
-    pub(crate) fn now(&self) -> Now {
+    pub fn now(&self) -> Now {
         self.now
     }
 
-    pub(crate) fn end_offset(&self) -> i64 {
+    pub fn end_offset(&self) -> i64 {
         self.now.end_offset
     }
 

@@ -14,7 +14,7 @@ use super::version::{METADATA_VERSION, MetadataVersion};
 
 /// The features of a cluster that formats itself: those of a new cluster of Kafka 4.1, and the
 /// highest level of share groups that this release of Kafka supports.
-pub(crate) fn default_feature_records() -> Vec<Record> {
+pub fn default_feature_records() -> Vec<Record> {
     feature_records(&[
         (METADATA_VERSION, MetadataVersion::DEFAULT.0),
         (ELIGIBLE_LEADER_REPLICAS_VERSION, 1),
@@ -25,7 +25,7 @@ pub(crate) fn default_feature_records() -> Vec<Record> {
 }
 
 /// Creates the records that finalize features: metadata.version first, then the others by name.
-pub(crate) fn feature_records(levels: &[(&str, i16)]) -> Vec<Record> {
+pub fn feature_records(levels: &[(&str, i16)]) -> Vec<Record> {
     let mut levels: Vec<_> = levels.iter().filter(|(_, level)| *level != 0).collect();
     levels.sort_by_key(|(name, _)| (*name != METADATA_VERSION, *name));
     let record = |(name, feature_level): &(&str, i16)| {
@@ -41,7 +41,7 @@ pub(crate) fn feature_records(levels: &[(&str, i16)]) -> Vec<Record> {
 /// (features and SCRAM credentials) and, with eligible leader replicas, min.insync.replicas for all
 /// brokers, because its value must not differ between brokers (KIP-966). The records form one
 /// metadata transaction if the metadata.version supports it.
-pub(crate) fn bootstrap_records(formatted: Vec<Record>, min_insync_replicas: u32) -> Vec<Record> {
+pub fn bootstrap_records(formatted: Vec<Record>, min_insync_replicas: u32) -> Vec<Record> {
     let elr = formatted.iter().any(|record| {
         matches!(record, Record::FeatureLevel(level)
             if level.name == ELIGIBLE_LEADER_REPLICAS_VERSION && level.feature_level > 0)
@@ -77,7 +77,7 @@ fn metadata_version_of(formatted: &[Record]) -> MetadataVersion {
 /// Returns the records that a controller writes when it becomes active: the abort of a metadata
 /// transaction that the previous controller left open, and the first records of a cluster without
 /// metadata.
-pub(crate) fn activation_records(
+pub fn activation_records(
     image: &MetadataImage,
     formatted: Vec<Record>,
     min_insync_replicas: u32,
@@ -98,8 +98,8 @@ pub(crate) fn activation_records(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::testkit::decode_hex;
-    use crate::metadata::testkit::{CLEAN_LOG, assert_rebuild_is_equal, image_from_records};
+    use crate::testkit::decode_hex;
+    use crate::testkit::{CLEAN_LOG, assert_rebuild_is_equal, image_from_records};
 
     #[test]
     fn the_first_records_equal_those_of_kafka() {

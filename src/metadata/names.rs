@@ -1,20 +1,20 @@
 //! Validation of topic names (org.apache.kafka.common.internals.Topic).
 
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// The internal topic with the state of consumer groups.
-pub(crate) const GROUP_METADATA_TOPIC: &str = "__consumer_offsets";
+pub const GROUP_METADATA_TOPIC: &str = "__consumer_offsets";
 /// The internal topic with the state of transactions.
-pub(crate) const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
+pub const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
 /// The internal topic with the state of share groups.
-pub(crate) const SHARE_GROUP_STATE_TOPIC: &str = "__share_group_state";
+pub const SHARE_GROUP_STATE_TOPIC: &str = "__share_group_state";
 /// The name of the metadata log, which is not an ordinary topic.
-pub(crate) const CLUSTER_METADATA_TOPIC: &str = "__cluster_metadata";
+pub const CLUSTER_METADATA_TOPIC: &str = "__cluster_metadata";
 
 const NAME_LENGTH_MAX: usize = 249;
 
 /// Returns whether the name belongs to an internal topic of Kafka.
-pub(crate) fn is_internal_topic(name: &str) -> bool {
+pub fn is_internal_topic(name: &str) -> bool {
     [
         GROUP_METADATA_TOPIC,
         TRANSACTION_STATE_TOPIC,
@@ -24,7 +24,7 @@ pub(crate) fn is_internal_topic(name: &str) -> bool {
 }
 
 /// Returns Kafka's error for an invalid topic name.
-pub(crate) fn validate_topic_name(name: &str) -> Result<(), Refusal> {
+pub fn validate_topic_name(name: &str) -> Result<(), Refusal> {
     let reason = match name {
         "" => "the empty string is not allowed".to_owned(),
         "." => "'.' is not allowed".to_owned(),
@@ -47,7 +47,7 @@ pub(crate) fn validate_topic_name(name: &str) -> Result<(), Refusal> {
 
 /// The name of a topic in metrics, in which '.' is replaced by '_'. Returns `None` for a name with
 /// neither character, which cannot collide with another one.
-pub(crate) fn colliding_metric_name(name: &str) -> Option<String> {
+pub fn colliding_metric_name(name: &str) -> Option<String> {
     name.contains(['.', '_']).then(|| name.replace('.', "_"))
 }
 

@@ -6,22 +6,22 @@
 //! brokers only if a rack has no more unfenced ones. The order of racks and brokers is shuffled
 //! after as many partitions as there are unfenced brokers.
 
-use crate::base::NodeId;
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_base::NodeId;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct UsableBroker<'a> {
-    pub(crate) id: NodeId,
-    pub(crate) rack: Option<&'a str>,
-    pub(crate) fenced: bool,
+pub struct UsableBroker<'a> {
+    pub id: NodeId,
+    pub rack: Option<&'a str>,
+    pub fenced: bool,
 }
 
 /// Returns a random number that is less than its argument.
-pub(crate) type RandomBelow<'a> = &'a dyn Fn(u64) -> u64;
+pub type RandomBelow<'a> = &'a dyn Fn(u64) -> u64;
 
 /// Returns an error if the brokers cannot hold this many replicas of a partition. With
 /// `names_cordoning`, the message has the text of Kafka 4.3.
-pub(crate) fn check_broker_count(
+pub fn check_broker_count(
     brokers: &[UsableBroker<'_>],
     replicas: usize,
     names_cordoning: bool,
@@ -49,7 +49,7 @@ pub(crate) fn check_broker_count(
 
 /// Returns the brokers of the replicas for each of `partition_count` new partitions. The first
 /// broker of each list becomes the leader.
-pub(crate) fn place_replicas(
+pub fn place_replicas(
     brokers: &[UsableBroker<'_>],
     partition_count: usize,
     replication_factor: i16,
@@ -219,7 +219,7 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use super::*;
-    use crate::os::random::TestRng;
+    use barnabas_os::random::TestRng;
 
     fn broker(id: i32, rack: Option<&str>, fenced: bool) -> UsableBroker<'_> {
         UsableBroker {

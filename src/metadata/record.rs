@@ -8,39 +8,39 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::base::{
+use barnabas_base::{
     DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, ProducerId, TopicId, Uuid, varint,
 };
-use crate::protocol::codec::{
+use barnabas_protocol::codec::{
     self, Field, Malformed, RawTaggedFields, Reader, SecretBytes, Writer, message,
 };
-use crate::protocol::inspect::{Content, Inspect};
+use barnabas_protocol::inspect::{Content, Inspect};
 
 use super::version::{METADATA_VERSION, MetadataVersion};
 
 const FRAME_VERSION: u32 = 1;
 
 /// The value of `leader` in a [`PartitionChangeRecord`] that does not change the leader.
-pub(crate) const NO_LEADER_CHANGE: NodeId = NodeId(-2);
+pub const NO_LEADER_CHANGE: NodeId = NodeId(-2);
 /// The leader id of a partition without a leader.
-pub(crate) const NO_LEADER: NodeId = NodeId(-1);
+pub const NO_LEADER: NodeId = NodeId(-1);
 
 macro_rules! records {
     ($($kind:literal $variant:ident($body:ident) 0..=$last:literal;)*) => {
         /// A record of the metadata log.
         #[derive(Clone, Debug, PartialEq)]
-        pub(crate) enum Record {
+        pub enum Record {
             $(#[doc = concat!("Kind ", $kind, ".")] $variant($body),)*
         }
 
         impl Record {
             /// The record type: the `apiKey` in Kafka's schema.
-            pub(crate) const fn kind(&self) -> u32 {
+            pub const fn kind(&self) -> u32 {
                 match self { $(Self::$variant(_) => $kind,)* }
             }
 
             /// The fields of the record.
-            pub(crate) fn body(&self) -> &dyn Inspect {
+            pub fn body(&self) -> &dyn Inspect {
                 match self { $(Self::$variant(body) => body,)* }
             }
 
@@ -60,7 +60,7 @@ macro_rules! records {
 
         impl RecordType {
             /// Whether this release can decode such a record.
-            pub(crate) fn is_known(self) -> bool {
+            pub fn is_known(self) -> bool {
                 self.frame == FRAME_VERSION && match self.kind {
                     $($kind => (0..=$last).contains(&self.version),)*
                     _ => false,
@@ -108,7 +108,7 @@ records! {
 
 /// The three numbers with which the value of a record starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RecordType {
+pub struct RecordType {
     frame: u32,
     pub(crate) kind: u32,
     pub(crate) version: u32,
@@ -116,7 +116,7 @@ pub(crate) struct RecordType {
 
 impl RecordType {
     /// The type of the record with this value; `None` if the value is malformed.
-    pub(crate) fn of(mut value: &[u8]) -> Option<Self> {
+    pub fn of(mut value: &[u8]) -> Option<Self> {
         Self::take(&mut value)
     }
 
@@ -136,12 +136,12 @@ impl RecordType {
 
 impl Record {
     /// Decodes the value of a metadata record.
-    pub(crate) fn decode(value: &[u8]) -> Result<Self, Malformed> {
+    pub fn decode(value: &[u8]) -> Result<Self, Malformed> {
         Self::decode_with_version(value).map(|(record, _)| record)
     }
 
     /// Decodes the value of a metadata record, and returns the record version with it.
-    pub(crate) fn decode_with_version(value: &[u8]) -> Result<(Self, i16), Malformed> {
+    pub fn decode_with_version(value: &[u8]) -> Result<(Self, i16), Malformed> {
         let mut input = value;
         let found = RecordType::take(&mut input).ok_or(Malformed::Varint)?;
         if found.frame != FRAME_VERSION {
@@ -152,14 +152,14 @@ impl Record {
     }
 
     /// Encodes the record in the version that belongs to this metadata.version.
-    pub(crate) fn encode(&self, at: MetadataVersion) -> Vec<u8> {
+    pub fn encode(&self, at: MetadataVersion) -> Vec<u8> {
         let mut out = Vec::new();
         self.encode_version(self.version_at(at), &mut out);
         out
     }
 
     /// The metadata.version that this record finalizes; `None` for all other records.
-    pub(crate) fn metadata_version(&self) -> Option<MetadataVersion> {
+    pub fn metadata_version(&self) -> Option<MetadataVersion> {
         let Self::FeatureLevel(level) = self else {
             return None;
         };
@@ -167,7 +167,7 @@ impl Record {
     }
 
     /// Returns the record without the fields that do not exist at this metadata.version.
-    pub(crate) fn without_newer_fields(self, at: MetadataVersion) -> Self {
+    pub fn without_newer_fields(self, at: MetadataVersion) -> Self {
         if at >= MetadataVersion::ELIGIBLE_LEADER_REPLICAS {
             // The controller sets the fields of later levels only from those levels on.
             return self;
@@ -176,7 +176,7 @@ impl Record {
     }
 
     /// The record version that a controller writes at this metadata.version.
-    pub(crate) fn version_at(&self, at: MetadataVersion) -> i16 {
+    pub fn version_at(&self, at: MetadataVersion) -> i16 {
         match self {
             Self::RegisterBroker(_) if at < MetadataVersion::MIGRATION => 1,
             Self::RegisterBroker(_) if at < MetadataVersion::DIRECTORIES => 2,
@@ -233,7 +233,7 @@ impl Record {
 
 message! {
     /// A listener of a broker or controller.
-    pub(crate) struct Endpoint {
+    pub struct Endpoint {
         name: String,
         host: String,
         port: u16,
@@ -241,14 +241,14 @@ message! {
     }
 
     /// The levels of a feature that a node supports.
-    pub(crate) struct FeatureRange {
+    pub struct FeatureRange {
         name: String,
         min_supported_version: i16,
         max_supported_version: i16,
     }
 
     /// A broker registration, which replaces an earlier one of the same broker.
-    pub(crate) struct RegisterBrokerRecord {
+    pub struct RegisterBrokerRecord {
         broker_id: NodeId = NodeId(0),
         [2..] is_migrating_zk_broker: bool,
         incarnation_id: Uuid,
@@ -264,19 +264,19 @@ message! {
     }
 
     /// The removal of a broker registration.
-    pub(crate) struct UnregisterBrokerRecord {
+    pub struct UnregisterBrokerRecord {
         broker_id: NodeId = NodeId(0),
         broker_epoch: i64,
     }
 
     /// A new topic; the records of its partitions follow.
-    pub(crate) struct TopicRecord {
+    pub struct TopicRecord {
         name: Arc<str> = "".into(),
         topic_id: TopicId = TopicId(Uuid::ZERO),
     }
 
     /// The complete state of a partition.
-    pub(crate) struct PartitionRecord {
+    pub struct PartitionRecord {
         partition_id: i32 = -1,
         topic_id: TopicId = TopicId(Uuid::ZERO),
         replicas: Vec<NodeId>,
@@ -294,7 +294,7 @@ message! {
     }
 
     /// A dynamic option of a resource; a null value removes the option.
-    pub(crate) struct ConfigRecord {
+    pub struct ConfigRecord {
         resource_type: i8,
         resource_name: String,
         name: String,
@@ -302,7 +302,7 @@ message! {
     }
 
     /// A change of a partition's state; absent fields keep their value.
-    pub(crate) struct PartitionChangeRecord {
+    pub struct PartitionChangeRecord {
         partition_id: i32 = -1,
         topic_id: TopicId = TopicId(Uuid::ZERO),
     } tagged {
@@ -318,24 +318,24 @@ message! {
     }
 
     /// The fencing of a broker, as written by old releases.
-    pub(crate) struct FenceBrokerRecord {
+    pub struct FenceBrokerRecord {
         id: NodeId = NodeId(0),
         epoch: i64,
     }
 
     /// The unfencing of a broker, as written by old releases.
-    pub(crate) struct UnfenceBrokerRecord {
+    pub struct UnfenceBrokerRecord {
         id: NodeId = NodeId(0),
         epoch: i64,
     }
 
     /// The removal of a topic, its partitions and its options.
-    pub(crate) struct RemoveTopicRecord {
+    pub struct RemoveTopicRecord {
         topic_id: TopicId = TopicId(Uuid::ZERO),
     }
 
     /// A new or renewed delegation token.
-    pub(crate) struct DelegationTokenRecord {
+    pub struct DelegationTokenRecord {
         owner: String,
         requester: String,
         renewers: Vec<String>,
@@ -346,7 +346,7 @@ message! {
     }
 
     /// A user's SCRAM credential for one mechanism.
-    pub(crate) struct UserScramCredentialRecord {
+    pub struct UserScramCredentialRecord {
         name: String,
         mechanism: i8,
         salt: Bytes,
@@ -356,19 +356,19 @@ message! {
     }
 
     /// The finalized level of a feature; level 0 disables the feature.
-    pub(crate) struct FeatureLevelRecord {
+    pub struct FeatureLevelRecord {
         name: String,
         feature_level: i16,
     }
 
     /// One part of the entity that a client quota applies to; a null name means the default entity.
-    pub(crate) struct QuotaEntityPart {
+    pub struct QuotaEntityPart {
         entity_type: String,
         entity_name: Option<String>,
     }
 
     /// A client quota of an entity, or its removal.
-    pub(crate) struct ClientQuotaRecord {
+    pub struct ClientQuotaRecord {
         entity: Vec<QuotaEntityPart>,
         key: String,
         value: f64,
@@ -376,14 +376,14 @@ message! {
     }
 
     /// An allocation of producer ids: all ids below `next_producer_id` are in use.
-    pub(crate) struct ProducerIdsRecord {
+    pub struct ProducerIdsRecord {
         broker_id: NodeId = NodeId(0),
         broker_epoch: i64 = -1,
         next_producer_id: ProducerId = ProducerId(0),
     }
 
     /// A change of a broker registration; fields that have their default keep their value.
-    pub(crate) struct BrokerRegistrationChangeRecord {
+    pub struct BrokerRegistrationChangeRecord {
         broker_id: NodeId = NodeId(0),
         broker_epoch: i64,
     } tagged {
@@ -394,7 +394,7 @@ message! {
     }
 
     /// A new access control entry.
-    pub(crate) struct AccessControlEntryRecord {
+    pub struct AccessControlEntryRecord {
         id: Uuid,
         resource_type: i8,
         resource_name: String,
@@ -406,16 +406,16 @@ message! {
     }
 
     /// The removal of an access control entry.
-    pub(crate) struct RemoveAccessControlEntryRecord {
+    pub struct RemoveAccessControlEntryRecord {
         id: Uuid,
     }
 }
 
 /// A record without effect, which only advances the committed offset. It may contain tagged fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct NoOpRecord {
+pub struct NoOpRecord {
     /// The tagged fields, which are preserved here and ignored by Kafka.
-    pub(crate) tags: RawTaggedFields,
+    pub tags: RawTaggedFields,
 }
 
 impl Inspect for NoOpRecord {
@@ -436,39 +436,39 @@ impl Field for NoOpRecord {
 
 message! {
     /// The state of a migration from ZooKeeper; without effect in this release.
-    pub(crate) struct ZkMigrationStateRecord {
+    pub struct ZkMigrationStateRecord {
         zk_migration_state: i8,
     }
 
     /// The removal of a user's SCRAM credential for one mechanism.
-    pub(crate) struct RemoveUserScramCredentialRecord {
+    pub struct RemoveUserScramCredentialRecord {
         name: String,
         mechanism: i8,
     }
 
     /// The start of a metadata transaction: the following records take effect together or not at
     /// all (KIP-868).
-    pub(crate) struct BeginTransactionRecord {
+    pub struct BeginTransactionRecord {
     } tagged {
         0 name: Option<String>,
     }
 
     /// The end of a metadata transaction, at which its records take effect.
-    pub(crate) struct EndTransactionRecord {}
+    pub struct EndTransactionRecord {}
 
     /// The abort of a metadata transaction, whose records never take effect.
-    pub(crate) struct AbortTransactionRecord {
+    pub struct AbortTransactionRecord {
     } tagged {
         0 reason: Option<String>,
     }
 
     /// The removal of a delegation token.
-    pub(crate) struct RemoveDelegationTokenRecord {
+    pub struct RemoveDelegationTokenRecord {
         token_id: String,
     }
 
     /// The registration of a controller.
-    pub(crate) struct RegisterControllerRecord {
+    pub struct RegisterControllerRecord {
         controller_id: NodeId = NodeId(0),
         incarnation_id: Uuid,
         zk_migration_ready: bool,
@@ -477,12 +477,12 @@ message! {
     }
 
     /// The removal of all eligible leader replicas of a topic; an empty name means all topics.
-    pub(crate) struct ClearElrRecord {
+    pub struct ClearElrRecord {
         topic_name: String,
     }
 
     /// The removal of a controller's registration.
-    pub(crate) struct UnregisterControllerRecord {
+    pub struct UnregisterControllerRecord {
         controller_id: NodeId = NodeId(0),
     }
 }
@@ -490,7 +490,7 @@ message! {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::testkit::decode_hex;
+    use crate::testkit::decode_hex;
 
     /// Records encoded by Kafka 4.1.2: name, record type, version and body in hex.
     const SAMPLES: &str = include_str!("testdata/records.txt");

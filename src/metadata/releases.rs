@@ -17,17 +17,17 @@ const NAMES: [&str; 27] = [
 
 /// A feature other than metadata.version.
 #[derive(Debug)]
-pub(crate) struct Feature {
-    pub(crate) name: &'static str,
+pub struct Feature {
+    pub name: &'static str,
     /// The highest level that may be used in production.
-    pub(crate) newest: i16,
+    pub newest: i16,
     /// The default levels in a new cluster, ascending, each with the lowest metadata.version that
     /// has this default. In older versions the default is 0.
     defaults: &'static [(i16, MetadataVersion)],
 }
 
 /// All features other than metadata.version, in the order in which Kafka's tools list them.
-pub(crate) const FEATURES: [Feature; 6] = [
+pub const FEATURES: [Feature; 6] = [
     Feature {
         name: KRAFT_VERSION,
         newest: 1,
@@ -65,13 +65,13 @@ pub(crate) const FEATURES: [Feature; 6] = [
 
 impl Feature {
     /// The level in a new cluster with this metadata.version.
-    pub(crate) fn default_level(&self, version: MetadataVersion) -> i16 {
+    pub fn default_level(&self, version: MetadataVersion) -> i16 {
         let reached = self.defaults.iter().rfind(|(_, since)| version >= *since);
         reached.map_or(0, |(level, _)| *level)
     }
 
     /// The feature that a level of this one depends on, with its lowest level.
-    pub(crate) fn dependency(&self, level: i16) -> Option<(&'static str, MetadataVersion)> {
+    pub fn dependency(&self, level: i16) -> Option<(&'static str, MetadataVersion)> {
         let needs_version = self.name == ELIGIBLE_LEADER_REPLICAS_VERSION && level > 0;
         needs_version.then_some((METADATA_VERSION, MetadataVersion::ELIGIBLE_LEADER_REPLICAS))
     }
@@ -79,14 +79,14 @@ impl Feature {
 
 impl MetadataVersion {
     /// The name of this level, such as `4.1-IV1`.
-    pub(crate) fn name(self) -> Option<&'static str> {
+    pub fn name(self) -> Option<&'static str> {
         let index = usize::try_from(self.0.checked_sub(Self::OLDEST.0)?).ok()?;
         NAMES.get(index).copied()
     }
 
     /// The levels of all features in a new cluster of this metadata.version, except kraft.version,
     /// which depends on how the voters are chosen.
-    pub(crate) fn default_levels(self) -> Vec<(&'static str, i16)> {
+    pub fn default_levels(self) -> Vec<(&'static str, i16)> {
         let others = FEATURES.iter().filter(|it| it.name != KRAFT_VERSION);
         let others = others.map(|feature| (feature.name, feature.default_level(self)));
         others.chain([(METADATA_VERSION, self.0)]).collect()
@@ -94,7 +94,7 @@ impl MetadataVersion {
 
     /// Parses the name of a level, or of a release such as `4.1` or `4.1.2`, which stands for its
     /// newest level.
-    pub(crate) fn from_name(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         let mut parts = name.split('.');
         let release = format!("{}.{}", parts.next()?, parts.next()?);
         let is_named = |known: &&str| {
@@ -109,7 +109,7 @@ impl MetadataVersion {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::bootstrap::{default_feature_records, feature_records};
+    use crate::bootstrap::{default_feature_records, feature_records};
 
     #[test]
     fn releases_are_found_by_name() {

@@ -10,13 +10,13 @@ use super::image::features::{
 };
 use super::record::{Record, RecordType};
 use super::version::{METADATA_VERSION, MetadataVersion};
-use crate::base::version::RELEASE;
+use barnabas_base::version::RELEASE;
 
 /// The levels of a feature that a node does not know.
-pub(crate) const DISABLED: SupportedLevels = up_to(0);
+pub const DISABLED: SupportedLevels = up_to(0);
 
 /// The levels of each feature that Kafka 4.4 supports, in the order of its ApiVersions response.
-pub(crate) const SUPPORTED_FEATURES: [(&str, SupportedLevels); 7] = [
+pub const SUPPORTED_FEATURES: [(&str, SupportedLevels); 7] = [
     (GROUP_VERSION, up_to(1)),
     (STREAMS_VERSION, up_to(1)),
     (TRANSACTION_VERSION, up_to(2)),
@@ -34,7 +34,7 @@ pub(crate) const SUPPORTED_FEATURES: [(&str, SupportedLevels); 7] = [
 
 /// What metadata needs and this release lacks. The message names the way out.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Unsupported {
+pub enum Unsupported {
     /// Features with their finalized levels.
     Levels(Vec<(String, i16)>),
     /// A record that no supported level has.
@@ -42,7 +42,7 @@ pub(crate) enum Unsupported {
 }
 
 /// Fails if this release lacks one of the finalized levels.
-pub(crate) fn check_levels<'a>(
+pub fn check_levels<'a>(
     levels: impl IntoIterator<Item = (&'a str, i16)>,
 ) -> Result<(), Unsupported> {
     let lacking = levels.into_iter().filter(|(name, level)| {
@@ -59,7 +59,7 @@ pub(crate) fn check_levels<'a>(
 /// The levels at the end of a sequence of records, and its first record of an unknown type. Only
 /// the records that decide about levels are decoded.
 #[derive(Debug, Default)]
-pub(crate) struct LevelScan {
+pub struct LevelScan {
     levels: BTreeMap<String, i16>,
     before_transaction: Option<BTreeMap<String, i16>>,
     unknown: Option<RecordType>,
@@ -67,7 +67,7 @@ pub(crate) struct LevelScan {
 
 impl LevelScan {
     /// Adds the value of a metadata record. A malformed one is left to the replay.
-    pub(crate) fn add_record(&mut self, value: &[u8]) {
+    pub fn add_record(&mut self, value: &[u8]) {
         let Some(found) = RecordType::of(value) else {
             return;
         };
@@ -92,31 +92,31 @@ impl LevelScan {
         }
     }
 
-    pub(crate) fn set_level(&mut self, name: &str, level: i16) {
+    pub fn set_level(&mut self, name: &str, level: i16) {
         self.levels.insert(name.to_owned(), level);
     }
 
     /// Whether a record has finalized a metadata.version.
-    pub(crate) fn has_metadata_version(&self) -> bool {
+    pub fn has_metadata_version(&self) -> bool {
         self.levels.contains_key(METADATA_VERSION)
     }
 
     /// Fails unless this release can serve the metadata. A level that was lowered again is no
     /// obstacle, but the records of that level are.
-    pub(crate) fn check(&self) -> Result<(), Unsupported> {
+    pub fn check(&self) -> Result<(), Unsupported> {
         check_levels(self.levels.iter().map(|(name, it)| (name.as_str(), *it)))?;
         self.unknown.map(Unsupported::Record).map_or(Ok(()), Err)
     }
 }
 
 /// The levels of a feature that this release supports.
-pub(crate) fn supported_levels(feature: &str) -> SupportedLevels {
+pub fn supported_levels(feature: &str) -> SupportedLevels {
     let known = SUPPORTED_FEATURES.iter().find(|(name, _)| *name == feature);
     known.map_or(DISABLED, |(_, levels)| *levels)
 }
 
 /// Whether Kafka 4.1 lacks this level of a feature.
-pub(crate) fn is_newer_than_kafka_4_1(feature: &str, level: i16) -> bool {
+pub fn is_newer_than_kafka_4_1(feature: &str, level: i16) -> bool {
     match feature {
         METADATA_VERSION => level >= MetadataVersion::KAFKA_4_2.0,
         SHARE_VERSION => level >= DEAD_LETTERS_LEVEL,
@@ -130,14 +130,14 @@ const fn up_to(max: i16) -> SupportedLevels {
 }
 
 /// The newest release of Kafka whose levels are supported, such as `4.4`.
-pub(crate) fn newest_release() -> &'static str {
+pub fn newest_release() -> &'static str {
     let name = MetadataVersion::NEWEST.name().unwrap_or_default();
     name.split('-').next().unwrap_or_default()
 }
 
 impl Unsupported {
     /// What this release lacks, without the way out.
-    pub(crate) fn cause(&self) -> String {
+    pub fn cause(&self) -> String {
         let release = newest_release();
         let lacking = match self {
             Self::Levels(levels) => {
@@ -160,7 +160,7 @@ impl Unsupported {
     }
 
     /// What an operator can do.
-    pub(crate) fn way_out(&self) -> String {
+    pub fn way_out(&self) -> String {
         const TOOL: &str = "kafka-features.sh --bootstrap-server HOST:PORT";
         const NEWER: &str = "Use a newer release of Barnabas, or run the previous software again";
         match self {
@@ -206,12 +206,12 @@ impl std::error::Error for Unsupported {}
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::bootstrap::feature_records;
-    use crate::metadata::record::{
+    use crate::bootstrap::feature_records;
+    use crate::record::{
         AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord, FeatureLevelRecord,
     };
-    use crate::metadata::releases::FEATURES;
-    use crate::os::random::TestRng;
+    use crate::releases::FEATURES;
+    use barnabas_os::random::TestRng;
 
     fn encoded(record: impl Into<Record>) -> Vec<u8> {
         record.into().encode(MetadataVersion::NEWEST)

@@ -2,11 +2,11 @@
 //! their versions (org.apache.kafka.server.common.MetadataVersion).
 
 /// The feature that determines which metadata records may be written.
-pub(crate) const METADATA_VERSION: &str = "metadata.version";
+pub const METADATA_VERSION: &str = "metadata.version";
 
 /// A level of the feature metadata.version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct MetadataVersion(pub(crate) i16);
+pub struct MetadataVersion(pub i16);
 
 /// The levels that added records or fields. A downgrade below one of them loses metadata.
 const CHANGES: [MetadataVersion; 11] = [
@@ -25,43 +25,43 @@ const CHANGES: [MetadataVersion; 11] = [
 
 impl MetadataVersion {
     /// The oldest level that Kafka 4 supports (3.3-IV3).
-    pub(crate) const OLDEST: Self = Self(7);
+    pub const OLDEST: Self = Self(7);
     /// The first level with version 2 of RegisterBrokerRecord (3.4-IV0).
     pub(crate) const MIGRATION: Self = Self(8);
     /// The first level with SCRAM credentials (3.5-IV2, KIP-900).
-    pub(crate) const SCRAM: Self = Self(11);
+    pub const SCRAM: Self = Self(11);
     /// The first level at which a smaller ISR does not start a new leader epoch (3.6-IV0).
-    pub(crate) const STEADY_LEADER_EPOCH: Self = Self(12);
+    pub const STEADY_LEADER_EPOCH: Self = Self(12);
     /// The first level with metadata transactions (3.6-IV1, KIP-868).
     pub(crate) const TRANSACTIONS: Self = Self(13);
     /// The first level with delegation tokens (3.6-IV2).
-    pub(crate) const DELEGATION_TOKENS: Self = Self(14);
+    pub const DELEGATION_TOKENS: Self = Self(14);
     /// The first level at which controllers are registered (3.7-IV0, KIP-919).
-    pub(crate) const CONTROLLER_REGISTRATIONS: Self = Self(15);
+    pub const CONTROLLER_REGISTRATIONS: Self = Self(15);
     /// The first level with log directory ids in partition records (3.7-IV2, KIP-858).
-    pub(crate) const DIRECTORIES: Self = Self(17);
+    pub const DIRECTORIES: Self = Self(17);
     /// The first level with eligible leader replicas (4.0-IV1, KIP-966).
-    pub(crate) const ELIGIBLE_LEADER_REPLICAS: Self = Self(23);
+    pub const ELIGIBLE_LEADER_REPLICAS: Self = Self(23);
     /// The level of a new cluster for which no release is named: the newest that Kafka 4.1 can
     /// open (4.1-IV1).
-    pub(crate) const DEFAULT: Self = Self(27);
+    pub const DEFAULT: Self = Self(27);
     /// The first level of Kafka 4.2 (4.2-IV0).
-    pub(crate) const KAFKA_4_2: Self = Self(28);
+    pub const KAFKA_4_2: Self = Self(28);
     /// The first level of Kafka 4.3 (4.3-IV0).
     pub(crate) const KAFKA_4_3: Self = Self(30);
     /// The first level with cordoned log directories (KIP-1066).
-    pub(crate) const CORDONED_DIRECTORIES: Self = Self::KAFKA_4_3;
+    pub const CORDONED_DIRECTORIES: Self = Self::KAFKA_4_3;
     /// The first level of Kafka 4.4 (4.4-IV0).
     pub(crate) const KAFKA_4_4: Self = Self(31);
     /// The first level at which the host of an ACL may be a range of addresses (4.4-IV1).
-    pub(crate) const CIDR_ACLS: Self = Self(32);
+    pub const CIDR_ACLS: Self = Self(32);
     /// The first level at which a controller can be unregistered (4.4-IV2, KIP-1312).
-    pub(crate) const CONTROLLER_UNREGISTRATION: Self = Self(33);
+    pub const CONTROLLER_UNREGISTRATION: Self = Self(33);
     /// The newest supported level, that of Kafka 4.4 (4.4-IV2).
-    pub(crate) const NEWEST: Self = Self(33);
+    pub const NEWEST: Self = Self(33);
 
     /// The version of Fetch between brokers (MetadataVersion.fetchRequestVersion).
-    pub(crate) fn fetch_version(self) -> i16 {
+    pub fn fetch_version(self) -> i16 {
         match self.0 {
             27.. => 18,
             21..27 => 17,
@@ -73,7 +73,7 @@ impl MetadataVersion {
     }
 
     /// The version of ListOffsets between brokers (MetadataVersion.listOffsetRequestVersion).
-    pub(crate) fn list_offsets_version(self) -> i16 {
+    pub fn list_offsets_version(self) -> i16 {
         match self.0 {
             29.. => 11,
             25..29 => 10,
@@ -84,7 +84,7 @@ impl MetadataVersion {
     }
 
     /// Returns whether a downgrade to a lower level can lose metadata.
-    pub(crate) fn loses_metadata_at(self, lower: Self) -> bool {
+    pub fn loses_metadata_at(self, lower: Self) -> bool {
         CHANGES
             .iter()
             .any(|change| lower < *change && *change <= self)

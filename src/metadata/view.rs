@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::base::{NodeId, TopicId};
+use barnabas_base::{NodeId, TopicId};
 
 use super::image::MetadataImage;
 use super::image::brokers::BrokerRegistration;
@@ -12,17 +12,17 @@ use super::record::Endpoint;
 
 /// The address of a broker on one listener.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct BrokerAddress<'a> {
-    pub(crate) id: NodeId,
-    pub(crate) host: &'a str,
-    pub(crate) port: u16,
-    pub(crate) rack: Option<&'a str>,
-    pub(crate) fenced: bool,
+pub struct BrokerAddress<'a> {
+    pub id: NodeId,
+    pub host: &'a str,
+    pub port: u16,
+    pub rack: Option<&'a str>,
+    pub fenced: bool,
 }
 
 /// The reason why a response cannot contain the leader of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NoLeader {
+pub enum NoLeader {
     /// The partition has no leader, or its leader is fenced.
     NotAvailable,
     /// The leader does not have the requested listener.
@@ -31,17 +31,17 @@ pub(crate) enum NoLeader {
 
 impl MetadataImage {
     /// The brokers that are not fenced, sorted by id. A broker in controlled shutdown is included.
-    pub(crate) fn alive_brokers(&self) -> impl Iterator<Item = &Arc<BrokerRegistration>> {
+    pub fn alive_brokers(&self) -> impl Iterator<Item = &Arc<BrokerRegistration>> {
         self.brokers.sorted().into_iter().filter(|b| !b.fenced)
     }
 
     /// Returns whether a broker is registered and not fenced.
-    pub(crate) fn is_alive(&self, id: NodeId) -> bool {
+    pub fn is_alive(&self, id: NodeId) -> bool {
         self.brokers.registration(id).is_some_and(|b| !b.fenced)
     }
 
     /// The addresses of all unfenced brokers that have this listener.
-    pub(crate) fn alive_broker_addresses<'a>(
+    pub fn alive_broker_addresses<'a>(
         &'a self,
         listener: &'a str,
     ) -> impl Iterator<Item = BrokerAddress<'a>> {
@@ -50,7 +50,7 @@ impl MetadataImage {
     }
 
     /// The addresses of all brokers that have this listener, including fenced brokers.
-    pub(crate) fn all_broker_addresses<'a>(
+    pub fn all_broker_addresses<'a>(
         &'a self,
         listener: &'a str,
     ) -> impl Iterator<Item = BrokerAddress<'a>> {
@@ -59,29 +59,21 @@ impl MetadataImage {
     }
 
     /// The address of an unfenced broker on this listener.
-    pub(crate) fn alive_node<'a>(
-        &'a self,
-        id: NodeId,
-        listener: &str,
-    ) -> Option<BrokerAddress<'a>> {
+    pub fn alive_node<'a>(&'a self, id: NodeId, listener: &str) -> Option<BrokerAddress<'a>> {
         let broker = self.brokers.registration(id)?;
         broker_address(broker, listener).filter(|node| !node.fenced)
     }
 
-    pub(crate) fn partition(&self, topic: &str, partition: i32) -> Option<&Arc<Partition>> {
+    pub fn partition(&self, topic: &str, partition: i32) -> Option<&Arc<Partition>> {
         self.topics.topic_by_name(topic)?.partitions.get(&partition)
     }
 
-    pub(crate) fn partition_by_id(
-        &self,
-        topic: TopicId,
-        partition: i32,
-    ) -> Option<&Arc<Partition>> {
+    pub fn partition_by_id(&self, topic: TopicId, partition: i32) -> Option<&Arc<Partition>> {
         self.topics.topic_by_id(topic)?.partitions.get(&partition)
     }
 
     /// The address of a partition's leader for clients of this listener.
-    pub(crate) fn leader_address<'a>(
+    pub fn leader_address<'a>(
         &'a self,
         partition: &Partition,
         listener: &str,
@@ -92,7 +84,7 @@ impl MetadataImage {
     }
 
     /// Returns the replicas whose broker is unregistered or fenced, or whose directory is offline.
-    pub(crate) fn offline_replicas(&self, partition: &Partition) -> Vec<NodeId> {
+    pub fn offline_replicas(&self, partition: &Partition) -> Vec<NodeId> {
         let is_offline = |(replica, directory): (&NodeId, _)| {
             let broker = self.brokers.registration(*replica);
             broker.is_none_or(|b| b.fenced || !b.has_online_directory(directory))
@@ -104,7 +96,7 @@ impl MetadataImage {
     }
 
     /// All partitions with a replica on this broker.
-    pub(crate) fn partitions_on_broker(
+    pub fn partitions_on_broker(
         &self,
         id: NodeId,
     ) -> impl Iterator<Item = (&Arc<Topic>, i32, &Arc<Partition>)> {
@@ -118,7 +110,7 @@ impl MetadataImage {
 
     /// The dynamic value of a topic option: the first one set on the topic, on this broker, or for
     /// all brokers.
-    pub(crate) fn topic_option(&self, topic: &str, broker: NodeId, name: &str) -> Option<&str> {
+    pub fn topic_option(&self, topic: &str, broker: NodeId, name: &str) -> Option<&str> {
         let broker = Resource::new(ResourceType::Broker, broker.0.to_string());
         [Resource::topic(topic), broker, Resource::all_brokers()]
             .iter()
@@ -140,8 +132,8 @@ fn broker_address<'a>(broker: &'a BrokerRegistration, listener: &str) -> Option<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::record::{BrokerRegistrationChangeRecord, Record};
-    use crate::metadata::testkit::{CLEAN_LOG, replay_hex_log};
+    use crate::record::{BrokerRegistrationChangeRecord, Record};
+    use crate::testkit::{CLEAN_LOG, replay_hex_log};
 
     #[test]
     fn a_fenced_broker_has_no_address_and_leads_nothing() {

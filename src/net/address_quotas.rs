@@ -9,14 +9,14 @@ use std::sync::{Arc, OnceLock};
 
 use tokio::sync::Semaphore;
 
-use crate::base::logging::warn;
-use crate::base::rate::Window;
-use crate::os::clock;
-use crate::os::log_limit::LogLimit;
-use crate::os::net::{self, TcpStream};
-use crate::os::tasks::Tasks;
-use crate::security::quota::addresses::AddressRates;
-use crate::security::quota::limits::{AddressLimits, parse_address};
+use barnabas_base::logging::warn;
+use barnabas_base::rate::Window;
+use barnabas_os::clock;
+use barnabas_os::log_limit::LogLimit;
+use barnabas_os::net::{self, TcpStream};
+use barnabas_os::tasks::Tasks;
+use barnabas_security::quota::addresses::AddressRates;
+use barnabas_security::quota::limits::{AddressLimits, parse_address};
 
 const LOGGER: &str = "barnabas::net::address_quotas";
 

@@ -21,18 +21,18 @@ use kafka_protocol::protocol::{Encodable, HeaderVersion, Request, StrBytes};
 
 use super::receive::{self, Socket};
 use super::{EncodedReply, Service};
-use crate::base::logging::{debug, warn};
-use crate::os::clock;
-use crate::os::log_limit::LogLimit;
-use crate::protocol::chunk::{Chunk, Chunks};
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::header::{self, RequestPrefix};
-use crate::protocol::request;
-use crate::security::principal::Principal;
-use crate::security::sasl::credentials::StoredCredentials;
-use crate::security::sasl::listener::{EnabledMechanism, ListenerSasl};
-use crate::security::sasl::step::{Identity, Rejection, Step};
-use crate::security::session::Session;
+use barnabas_base::logging::{debug, warn};
+use barnabas_os::clock;
+use barnabas_os::log_limit::LogLimit;
+use barnabas_protocol::chunk::{Chunk, Chunks};
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::header::{self, RequestPrefix};
+use barnabas_protocol::request;
+use barnabas_security::principal::Principal;
+use barnabas_security::sasl::credentials::StoredCredentials;
+use barnabas_security::sasl::listener::{EnabledMechanism, ListenerSasl};
+use barnabas_security::sasl::step::{Identity, Rejection, Step};
+use barnabas_security::session::Session;
 
 const LOGGER: &str = "barnabas::net::authenticate";
 
@@ -50,9 +50,9 @@ const CLOSE_DELAY: Duration = Duration::from_millis(100);
 const REFUSED_REQUEST_BYTES_MAX: usize = 4 << 10;
 
 /// What a listener with SASL needs for logins.
-pub(crate) struct Authentication {
-    pub(crate) sasl: Arc<ListenerSasl>,
-    pub(crate) stored: Arc<dyn StoredCredentials>,
+pub struct Authentication {
+    pub sasl: Arc<ListenerSasl>,
+    pub stored: Arc<dyn StoredCredentials>,
 }
 
 /// A session that ends unless its client logs in again.

@@ -3,11 +3,11 @@
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
-use crate::net::connection::serve_connection;
-use crate::net::connection::tests::{encode_frames, listener_context, register_connection};
-use crate::os::clock;
-use crate::os::net::{TcpStream, connected_sockets};
-use crate::security::sasl::testkit::{PLAIN, Stored, listener};
+use crate::connection::serve_connection;
+use crate::connection::tests::{encode_frames, listener_context, register_connection};
+use barnabas_os::clock;
+use barnabas_os::net::{TcpStream, connected_sockets};
+use barnabas_security::sasl::testkit::{PLAIN, Stored, listener};
 
 const READ_LIMIT: Duration = Duration::from_secs(25);
 

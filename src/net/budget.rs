@@ -10,11 +10,11 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
-use crate::os::per_worker;
+use barnabas_os::per_worker;
 
 /// The memory and the number of requests that the connections of a node may use together.
 #[derive(Debug)]
-pub(crate) struct RequestBudget {
+pub struct RequestBudget {
     /// The free bytes; negative while the budget is exceeded, `None` without a limit.
     free_bytes: Option<AtomicI64>,
     bytes_returned: Notify,
@@ -32,7 +32,7 @@ pub(super) struct ReservedBytes {
 
 impl RequestBudget {
     /// Creates a budget; `max_bytes` of 0 or less means no limit.
-    pub(crate) fn new(max_bytes: i64, max_requests: i32) -> Arc<Self> {
+    pub fn new(max_bytes: i64, max_requests: i32) -> Arc<Self> {
         let requests = usize::try_from(max_requests).unwrap_or(1).max(1);
         Arc::new(Self {
             free_bytes: (max_bytes > 0).then(|| AtomicI64::new(max_bytes)),

@@ -26,15 +26,15 @@ use super::registry::ConnectionGuard;
 use super::stats::ListenerStats;
 use super::transport::Transport;
 use super::{CloseConnection, EncodedReply, Received, Service};
-use crate::base::logging::{debug, warn};
-use crate::os::clock;
-use crate::os::log_limit::LogLimit;
-use crate::os::net::TcpStream;
-use crate::os::tasks::Tasks;
-use crate::protocol::chunk::{Chunk, Chunks};
-use crate::protocol::frame::FrameBuffer;
-use crate::security::session::Session;
-use crate::security::tls::ListenerTls;
+use barnabas_base::logging::{debug, warn};
+use barnabas_os::clock;
+use barnabas_os::log_limit::LogLimit;
+use barnabas_os::net::TcpStream;
+use barnabas_os::tasks::Tasks;
+use barnabas_protocol::chunk::{Chunk, Chunks};
+use barnabas_protocol::frame::FrameBuffer;
+use barnabas_security::session::Session;
+use barnabas_security::tls::ListenerTls;
 
 const LOGGER: &str = "barnabas::net::connection";
 

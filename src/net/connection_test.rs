@@ -2,16 +2,16 @@ use futures_util::future::BoxFuture;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
-use crate::net::limits::ConnectionLimits;
-use crate::net::registry::{AcceptingListener, Connections};
-use crate::os::net::connected_sockets;
-use crate::security::principal::Principal;
-use crate::security::session::{ListenerKind, ReadPause};
+use crate::limits::ConnectionLimits;
+use crate::registry::{AcceptingListener, Connections};
+use barnabas_os::net::connected_sockets;
+use barnabas_security::principal::Principal;
+use barnabas_security::session::{ListenerKind, ReadPause};
 
 /// A test service that returns each frame as its response: "later" after 50 ms, "never" not at all.
 /// The frame "close" closes the connection. The handler of "wait" waits 50 ms before it replies.
 /// After "slow", the client is throttled for [`THROTTLE_TIME`].
-pub(in crate::net) struct EchoService;
+pub(crate) struct EchoService;
 
 const THROTTLE_TIME: Duration = Duration::from_secs(3600);
 
@@ -51,14 +51,14 @@ impl Service for EchoService {
         Box::pin(std::future::ready(reply))
     }
 
-    fn refuse(&self, _: Bytes, refusal: &crate::protocol::error::Refusal) -> Option<Chunks> {
+    fn refuse(&self, _: Bytes, refusal: &barnabas_protocol::error::Refusal) -> Option<Chunks> {
         Some(vec![Chunk::Bytes(
             encode_frames(&[refusal.code.name()]).into(),
         )])
     }
 }
 
-pub(in crate::net) fn encode_frames(frames: &[&str]) -> Vec<u8> {
+pub(crate) fn encode_frames(frames: &[&str]) -> Vec<u8> {
     let frames = frames.iter().map(|frame| {
         let size = u32::try_from(frame.len()).unwrap().to_be_bytes();
         [&size[..], frame.as_bytes()].concat()
@@ -84,10 +84,10 @@ async fn responses_to(sent: &[&str], ends_sending: bool) -> String {
     tokio::join!(serve_connection(guard, session, listener_context()), talk).1
 }
 
-pub(in crate::net) async fn register_connection(
-    stream: TcpStream,
-) -> (ConnectionGuard, Arc<Session>) {
-    let config = crate::config::BrokerConfig::from_properties(&[]).unwrap().0;
+pub(crate) async fn register_connection(stream: TcpStream) -> (ConnectionGuard, Arc<Session>) {
+    let config = barnabas_config::BrokerConfig::from_properties(&[])
+        .unwrap()
+        .0;
     let limits = ConnectionLimits::read_options(&config, "PLAINTEXT").await;
     let listener: Arc<str> = "PLAINTEXT".into();
     let accepting = AcceptingListener {
@@ -117,7 +117,7 @@ pub(in crate::net) async fn register_connection(
     (guard, Arc::new(session))
 }
 
-pub(in crate::net) fn listener_context() -> Arc<ListenerContext> {
+pub(crate) fn listener_context() -> Arc<ListenerContext> {
     Arc::new(ListenerContext {
         service: Arc::new(EchoService),
         budget: RequestBudget::new(-1, 1),

@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 
-use crate::base::logging::warn;
-use crate::base::rate::Window;
-use crate::config::BrokerConfig;
-use crate::os::net;
+use barnabas_base::logging::warn;
+use barnabas_base::rate::Window;
+use barnabas_config::BrokerConfig;
+use barnabas_os::net;
 
 const LOGGER: &str = "barnabas::net::limits";
 

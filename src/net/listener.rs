@@ -14,15 +14,15 @@ use super::connection::{self, ListenerContext};
 use super::limits::ConnectionLimits;
 use super::registry::{AcceptingListener, Connections};
 use super::stats::ListenerStats;
-use crate::base::logging::{debug, info, warn};
-use crate::config::options::{EffectiveOptions, Options};
-use crate::os::clock;
-use crate::os::net::{TcpListener, TcpStream};
-use crate::os::tasks::{Tasks, WorkerPool};
-use crate::security::principal::Principal;
-use crate::security::quota::addresses::AddressRates;
-use crate::security::session::{ListenerKind, ReadPause, Session};
-use crate::security::tls::ListenerTls;
+use barnabas_base::logging::{debug, info, warn};
+use barnabas_config::options::{EffectiveOptions, Options};
+use barnabas_os::clock;
+use barnabas_os::net::{TcpListener, TcpStream};
+use barnabas_os::tasks::{Tasks, WorkerPool};
+use barnabas_security::principal::Principal;
+use barnabas_security::quota::addresses::AddressRates;
+use barnabas_security::session::{ListenerKind, ReadPause, Session};
+use barnabas_security::tls::ListenerTls;
 
 const LOGGER: &str = "barnabas::net::listener";
 
@@ -35,7 +35,7 @@ const ACCEPT_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 const LIMITS_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A listening socket that does not accept connections yet.
-pub(crate) struct Listener {
+pub struct Listener {
     name: Arc<str>,
     kind: ListenerKind,
     socket: TcpListener,
@@ -43,27 +43,27 @@ pub(crate) struct Listener {
 
 /// What the broker listeners of a node share, or its controller listeners.
 #[derive(Clone)]
-pub(crate) struct ListenerGroup {
-    pub(crate) connections: Arc<Connections>,
-    pub(crate) address_rates: Arc<AddressRates>,
-    pub(crate) budget: Arc<RequestBudget>,
-    pub(crate) workers: Arc<WorkerPool>,
-    pub(crate) options: Arc<Options>,
+pub struct ListenerGroup {
+    pub connections: Arc<Connections>,
+    pub address_rates: Arc<AddressRates>,
+    pub budget: Arc<RequestBudget>,
+    pub workers: Arc<WorkerPool>,
+    pub options: Arc<Options>,
     /// The inter-broker listener, which may exceed `max.connections`.
-    pub(crate) protected_listener: Option<String>,
+    pub protected_listener: Option<String>,
     /// The most responses that may be queued on one connection.
-    pub(crate) queued_responses_max: usize,
+    pub queued_responses_max: usize,
 }
 
 impl Listener {
-    pub(crate) fn new(name: &str, kind: ListenerKind, socket: TcpListener) -> Self {
+    pub fn new(name: &str, kind: ListenerKind, socket: TcpListener) -> Self {
         let name = name.into();
         Self { name, kind, socket }
     }
 
     /// Starts a task that accepts connections until the node stops. With `tls`, clients must use TLS;
     /// with `authentication`, they must log in. Returns the counters of the listener.
-    pub(crate) fn serve(
+    pub fn serve(
         self,
         service: Arc<dyn Service>,
         group: ListenerGroup,

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use super::buffers;
 use super::registry::ConnectionGuard;
 use super::transport::Transport;
-use crate::os::net::TcpStream;
-use crate::protocol::chunk::Chunks;
-use crate::protocol::frame::{BadFrame, FrameBuffer};
+use barnabas_os::net::TcpStream;
+use barnabas_protocol::chunk::Chunks;
+use barnabas_protocol::frame::{BadFrame, FrameBuffer};
 
 /// A connection on which requests and responses alternate, as during a login.
 pub(super) struct Socket<'a> {

@@ -15,11 +15,11 @@ use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 
 use super::limits::ConnectionLimits;
-use crate::base::logging::{debug, warn};
-use crate::base::rate::{Limit, Rate};
-use crate::os::clock;
-use crate::os::net::TcpStream;
-use crate::os::tasks::Tasks;
+use barnabas_base::logging::{debug, warn};
+use barnabas_base::rate::{Limit, Rate};
+use barnabas_os::clock;
+use barnabas_os::net::TcpStream;
+use barnabas_os::tasks::Tasks;
 
 const LOGGER: &str = "barnabas::net::registry";
 
@@ -32,7 +32,7 @@ const SIGN_OF_LIFE: [u8; 5] = [0; 5];
 
 /// All open connections of a group of listeners.
 #[derive(Debug)]
-pub(crate) struct Connections {
+pub struct Connections {
     state: Mutex<ConnectionTable>,
     /// Notifies waiting listeners that a connection was closed.
     connection_closed: Notify,
@@ -83,7 +83,7 @@ pub(super) struct AcceptingListener<'a> {
 }
 
 impl Connections {
-    pub(crate) fn new() -> Arc<Self> {
+    pub fn new() -> Arc<Self> {
         Arc::new(Self {
             state: Mutex::default(),
             connection_closed: Notify::new(),
@@ -128,7 +128,7 @@ impl Connections {
 
     /// Whether the client at this address has closed its connection, whose task may not be reading.
     /// Searches all connections.
-    pub(crate) fn has_client_left(&self, listener: &str, peer: SocketAddr) -> bool {
+    pub fn has_client_left(&self, listener: &str, peer: SocketAddr) -> bool {
         let state = self.state.lock();
         let mut own =
             (state.by_id.values()).filter(|it| it.peer == peer && *it.listener == *listener);
@@ -200,7 +200,7 @@ impl Connections {
     }
 
     /// Starts a task that closes connections that are idle for longer than `idle_max`.
-    pub(crate) fn spawn_idle_closer(self: &Arc<Self>, idle_max: Duration, tasks: &Tasks) {
+    pub fn spawn_idle_closer(self: &Arc<Self>, idle_max: Duration, tasks: &Tasks) {
         let (this, group) = (Arc::clone(self), tasks.clone());
         let pause = (idle_max / 20).clamp(IDLE_CHECK_INTERVAL_MIN, IDLE_CHECK_INTERVAL_MAX);
         tasks.spawn("idle-connections", async move {

@@ -4,9 +4,9 @@
 use std::cell::RefCell;
 use std::io::{self, IoSlice};
 
-use crate::os::net::TcpStream;
-use crate::os::{page_cache, socket};
-use crate::protocol::chunk::{Chunk, FileSlice};
+use barnabas_os::net::TcpStream;
+use barnabas_os::{page_cache, socket};
+use barnabas_protocol::chunk::{Chunk, FileSlice};
 
 /// The most chunks of a response that is sent without waiting.
 pub(super) const IMMEDIATE_CHUNKS_MAX: usize = 8;

@@ -6,23 +6,23 @@ use std::sync::atomic::AtomicU64;
 use parking_lot::Mutex;
 
 use super::registry::Connections;
-use crate::base::histogram::Histogram;
+use barnabas_base::histogram::Histogram;
 
 /// The counters of a listener.
 #[derive(Debug)]
-pub(crate) struct ListenerStats {
-    pub(crate) name: Arc<str>,
+pub struct ListenerStats {
+    pub name: Arc<str>,
     connections: Arc<Connections>,
-    pub(crate) accepted: AtomicU64,
+    pub accepted: AtomicU64,
     /// The connections that were closed at once because of a limit for their address.
-    pub(crate) rejected: AtomicU64,
+    pub rejected: AtomicU64,
     /// The connections whose client has passed TLS and SASL, or has failed in one of them.
-    pub(crate) logins: AtomicU64,
-    pub(crate) failed_logins: AtomicU64,
-    pub(crate) renewed_logins: AtomicU64,
-    pub(crate) failed_renewals: AtomicU64,
+    pub logins: AtomicU64,
+    pub failed_logins: AtomicU64,
+    pub renewed_logins: AtomicU64,
+    pub failed_renewals: AtomicU64,
     /// The times of the writes that had to wait for the client or for the disk.
-    pub(crate) delayed_writes: Mutex<Histogram>,
+    pub delayed_writes: Mutex<Histogram>,
 }
 
 impl ListenerStats {
@@ -40,7 +40,7 @@ impl ListenerStats {
         })
     }
 
-    pub(crate) fn open_connections(&self) -> usize {
+    pub fn open_connections(&self) -> usize {
         self.connections.count_on(&self.name)
     }
 }

@@ -18,8 +18,8 @@ use rustls::{Error, ServerConfig};
 
 use super::tls_buffer::{DATA_OFFSET, Output};
 use super::writer::OnProgress;
-use crate::os::net::TcpStream;
-use crate::os::socket;
+use barnabas_os::net::TcpStream;
+use barnabas_os::socket;
 
 /// The most encrypted bytes that are received at once.
 const RECEIVED_BYTES_MAX: usize = 256 << 10;

@@ -8,25 +8,25 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::*;
-use crate::config::BrokerConfig;
-use crate::config::tls::TlsOptions;
-use crate::net::connection::serve_connection;
-use crate::net::connection::tests::{encode_frames, listener_context, register_connection};
-use crate::net::handshake::{self, HandshakeError};
-use crate::net::tls_writer;
-use crate::net::transport::Transport;
-use crate::os::clock;
-use crate::os::disk::{Disk, OpenMode};
-use crate::os::net::connected_sockets;
-use crate::os::random::TestRng;
-use crate::os::testkit::TempDir;
-use crate::protocol::chunk::{Chunk, Chunks, FileSlice};
-use crate::security::tls::{ListenerTls, client_config};
+use crate::connection::serve_connection;
+use crate::connection::tests::{encode_frames, listener_context, register_connection};
+use crate::handshake::{self, HandshakeError};
+use crate::tls_writer;
+use crate::transport::Transport;
+use barnabas_config::BrokerConfig;
+use barnabas_config::tls::TlsOptions;
+use barnabas_os::clock;
+use barnabas_os::disk::{Disk, OpenMode};
+use barnabas_os::net::connected_sockets;
+use barnabas_os::random::TestRng;
+use barnabas_os::testkit::TempDir;
+use barnabas_protocol::chunk::{Chunk, Chunks, FileSlice};
+use barnabas_security::tls::{ListenerTls, client_config};
 
-const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/security/tls/testdata");
+const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/tls/testdata");
 
 /// The settings of a listener whose certificate is valid for `localhost`.
-pub(in crate::net) fn listener_tls(options: &[(&str, &str)]) -> Arc<ListenerTls> {
+pub(crate) fn listener_tls(options: &[(&str, &str)]) -> Arc<ListenerTls> {
     let own = [
         ("ssl.keystore.type".to_owned(), "PEM".to_owned()),
         (
@@ -48,7 +48,7 @@ pub(in crate::net) fn listener_tls(options: &[(&str, &str)]) -> Arc<ListenerTls>
 }
 
 /// The settings of a client that trusts the listener and has a certificate if `has_key`.
-pub(in crate::net) fn trusting_client(has_key: bool) -> Arc<ClientConfig> {
+pub(crate) fn trusting_client(has_key: bool) -> Arc<ClientConfig> {
     let store = |name: &str, file: &str| {
         [
             (format!("ssl.{name}.type"), "PEM".to_owned()),

@@ -5,9 +5,9 @@ use std::io;
 
 use super::tls::TlsConnection;
 use super::writer::{self, OnProgress};
-use crate::os::net::TcpStream;
-use crate::os::page_cache;
-use crate::protocol::chunk::{Chunk, Chunks, FileSlice};
+use barnabas_os::net::TcpStream;
+use barnabas_os::page_cache;
+use barnabas_protocol::chunk::{Chunk, Chunks, FileSlice};
 
 /// The most bytes that are encrypted before other connections of the thread have their turn. This is
 /// a multiple of the size of a record. A response with the default `max.partition.fetch.bytes` of

@@ -7,9 +7,9 @@ use bytes::BufMut;
 use super::tls::TlsConnection;
 use super::writer::OnProgress;
 use super::{tls_writer, writer};
-use crate::os::net::TcpStream;
-use crate::os::socket;
-use crate::protocol::chunk::Chunks;
+use barnabas_os::net::TcpStream;
+use barnabas_os::socket;
+use barnabas_protocol::chunk::Chunks;
 
 /// The transport layer of a connection. The state of TLS is boxed, so that connections without TLS
 /// stay small.

@@ -6,9 +6,9 @@ use std::io::{self, IoSlice};
 use bytes::{Buf, Bytes};
 
 use super::send::{self, IMMEDIATE_CHUNKS_MAX};
-use crate::os::net::TcpStream;
-use crate::os::{page_cache, socket, tasks};
-use crate::protocol::chunk::{Chunk, Chunks, FileSlice};
+use barnabas_os::net::TcpStream;
+use barnabas_os::{page_cache, socket, tasks};
+use barnabas_protocol::chunk::{Chunk, Chunks, FileSlice};
 
 /// The most bytes of a file in one sendfile(2) call.
 const SENDFILE_BYTES_MAX: usize = 1 << 20;
@@ -187,9 +187,9 @@ mod tests {
     use tokio::io::AsyncReadExt;
 
     use super::*;
-    use crate::os::disk::{Disk, File, OpenMode};
-    use crate::os::net::connected_sockets;
-    use crate::os::testkit::TempDir;
+    use barnabas_os::disk::{Disk, File, OpenMode};
+    use barnabas_os::net::connected_sockets;
+    use barnabas_os::testkit::TempDir;
 
     async fn write(stream: &TcpStream, chunks: &mut Chunks) -> io::Result<()> {
         write_all(stream, chunks, &|| {}).await

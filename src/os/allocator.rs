@@ -17,21 +17,24 @@ const LARGE_BLOCK_BYTES: usize = 256 << 20;
 /// The smallest page size of the kernel, to which mmap(2) aligns every block.
 const MIN_PAGE_BYTES: usize = 4096;
 
-/// The global allocator of this process.
-pub(crate) struct Allocator;
+/// The allocator is declared here because this crate is optimized, unlike that of the binary.
+#[global_allocator]
+static ALLOCATOR: Allocator = Allocator;
 
-#[cfg(test)]
+struct Allocator;
+
+#[cfg(any(test, feature = "sim"))]
 thread_local! {
     static ALLOCATED_BYTES: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
 }
 
 /// The sizes of all blocks that this thread has allocated or resized.
-#[cfg(test)]
-pub(crate) fn allocated_bytes() -> usize {
+#[cfg(any(test, feature = "sim"))]
+pub fn allocated_bytes() -> usize {
     ALLOCATED_BYTES.get()
 }
 
-#[cfg(test)]
+#[cfg(any(test, feature = "sim"))]
 fn count_allocation(bytes: usize) {
     ALLOCATED_BYTES.set(ALLOCATED_BYTES.get().wrapping_add(bytes));
 }
@@ -45,7 +48,7 @@ fn is_large_block(layout: Layout) -> bool {
 // caller must repeat, decides which of them owns a block.
 unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         count_allocation(layout.size());
         if is_large_block(layout) {
             return map_pages(layout.size());
@@ -55,7 +58,7 @@ unsafe impl GlobalAlloc for Allocator {
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         count_allocation(layout.size());
         if is_large_block(layout) {
             // The kernel fills new pages with zeros.
@@ -76,7 +79,7 @@ unsafe impl GlobalAlloc for Allocator {
     }
 
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         count_allocation(new_size);
         // SAFETY: the caller guarantees that the new size is valid with this alignment.
         let new = unsafe { Layout::from_size_align_unchecked(new_size, layout.align()) };

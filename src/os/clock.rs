@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use nix::time::{ClockId, clock_gettime};
 use tokio::time::Timeout;
 
-#[cfg(test)]
+#[cfg(any(test, feature = "sim"))]
 use super::sim;
 
 /// The wall clock in milliseconds since 1970. The value may jump; deadlines use [`now`].
@@ -13,8 +13,8 @@ use super::sim;
     clippy::disallowed_methods,
     reason = "all other code reads the time here"
 )]
-pub(crate) fn wall_ms() -> i64 {
-    #[cfg(test)]
+pub fn wall_ms() -> i64 {
+    #[cfg(any(test, feature = "sim"))]
     if let Some(now_ms) = sim::hooks::wall_ms() {
         return now_ms;
     }
@@ -29,13 +29,13 @@ pub(crate) fn wall_ms() -> i64 {
     clippy::disallowed_methods,
     reason = "all other code reads the time here"
 )]
-pub(crate) fn now() -> Instant {
+pub fn now() -> Instant {
     tokio::time::Instant::now().into_std()
 }
 
 /// The monotonic clock in nanoseconds, to measure short times. Subtracting two values of [`now`]
 /// takes more instructions than reading this clock.
-pub(crate) fn stopwatch_nanos() -> u64 {
+pub fn stopwatch_nanos() -> u64 {
     match clock_gettime(ClockId::CLOCK_MONOTONIC) {
         Ok(time) => time.tv_sec().cast_unsigned() * 1_000_000_000 + time.tv_nsec().cast_unsigned(),
         Err(_) => 0,
@@ -47,7 +47,7 @@ pub(crate) fn stopwatch_nanos() -> u64 {
     clippy::disallowed_methods,
     reason = "all other code sleeps through this module"
 )]
-pub(crate) async fn sleep_until(deadline: Instant) {
+pub async fn sleep_until(deadline: Instant) {
     tokio::time::sleep_until(deadline.into()).await;
 }
 
@@ -56,7 +56,7 @@ pub(crate) async fn sleep_until(deadline: Instant) {
     clippy::disallowed_methods,
     reason = "all other code sleeps through this module"
 )]
-pub(crate) async fn sleep(duration: Duration) {
+pub async fn sleep(duration: Duration) {
     tokio::time::sleep(duration).await;
 }
 
@@ -65,7 +65,7 @@ pub(crate) async fn sleep(duration: Duration) {
     clippy::disallowed_methods,
     reason = "all other code limits time through this module"
 )]
-pub(crate) fn timeout<F: IntoFuture>(limit: Duration, work: F) -> Timeout<F::IntoFuture> {
+pub fn timeout<F: IntoFuture>(limit: Duration, work: F) -> Timeout<F::IntoFuture> {
     tokio::time::timeout(limit, work)
 }
 
@@ -74,8 +74,8 @@ pub(crate) fn timeout<F: IntoFuture>(limit: Duration, work: F) -> Timeout<F::Int
     clippy::disallowed_methods,
     reason = "all other code sleeps through this module"
 )]
-pub(crate) fn block_thread(duration: Duration) {
-    #[cfg(test)]
+pub fn block_thread(duration: Duration) {
+    #[cfg(any(test, feature = "sim"))]
     assert!(!sim::is_active(), "a simulation has only one thread");
     std::thread::sleep(duration);
 }

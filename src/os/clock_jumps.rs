@@ -15,12 +15,12 @@ static TOTAL_MS: AtomicI64 = AtomicI64::new(0);
 static JUMPS: RwLock<Jumps> = RwLock::new(Jumps(Vec::new()));
 
 /// The sum of all jumps.
-pub(crate) fn total_ms() -> i64 {
+pub fn total_ms() -> i64 {
     TOTAL_MS.load(Ordering::Acquire)
 }
 
 /// The sum of the jumps since this process read `timestamp_ms` from the wall clock.
-pub(crate) fn since_ms(timestamp_ms: i64) -> i64 {
+pub fn since_ms(timestamp_ms: i64) -> i64 {
     match total_ms() {
         0 => 0,
         _ => JUMPS.read().since_ms(timestamp_ms),
@@ -28,7 +28,7 @@ pub(crate) fn since_ms(timestamp_ms: i64) -> i64 {
 }
 
 /// Adds a jump. Timestamps that are taken after this call are not affected by it.
-pub(crate) async fn add(length_ms: i64) {
+pub async fn add(length_ms: i64) {
     {
         let mut jumps = JUMPS.write();
         jumps.add(clock::wall_ms(), length_ms);
@@ -39,7 +39,7 @@ pub(crate) async fn add(length_ms: i64) {
 }
 
 /// Removes all jumps, so that everything has its real age again.
-pub(crate) fn clear() {
+pub fn clear() {
     let mut jumps = JUMPS.write();
     jumps.0 = Vec::new();
     TOTAL_MS.store(0, Ordering::Release);

@@ -11,7 +11,7 @@ const CONTAINER_MARKERS: [&str; 2] = ["/.dockerenv", "/run/.containerenv"];
 
 /// Where a client of a container comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Origin {
+pub enum Origin {
     /// The same machine or network. Without a container, every client.
     Reachable,
     /// A published port of the machine that runs the container. Such clients come from the gateway
@@ -20,7 +20,7 @@ pub(crate) enum Origin {
 }
 
 /// Where the client with the address `peer` comes from.
-pub(crate) fn client_origin(peer: IpAddr) -> Origin {
+pub fn client_origin(peer: IpAddr) -> Origin {
     static HAS_OWN_NETWORK: LazyLock<bool> =
         LazyLock::new(|| is_container() && !has_network_hardware());
     let IpAddr::V4(peer) = peer.to_canonical() else {

@@ -14,9 +14,9 @@ use std::time::{Duration, UNIX_EPOCH};
 use twox_hash::XxHash3_64;
 
 use super::page_cache;
-#[cfg(test)]
+#[cfg(any(test, feature = "sim"))]
 use super::{sim, sim_disk};
-use crate::base::LockId;
+use barnabas_base::LockId;
 
 /// The number of bytes that one call of [`with_nonblocking_reads`] may read.
 const NONBLOCKING_READ_BYTES: usize = 128 << 10;
@@ -30,7 +30,7 @@ thread_local! {
 }
 
 /// Turns all syncs of this process into nothing. Only for data that ends with the process.
-pub(crate) fn skip_all_syncs() {
+pub fn skip_all_syncs() {
     SKIPS_SYNCS.store(true, Ordering::Relaxed);
 }
 
@@ -41,7 +41,7 @@ pub(super) fn skips_syncs() -> bool {
 /// Runs `work`, which must only read files, without waiting for the disk. A read fails with
 /// `WouldBlock` if its data is not in the page cache, or if the work has read too much in total.
 /// The caller can then repeat the work on another thread.
-pub(crate) fn with_nonblocking_reads<T>(work: impl FnOnce() -> T) -> T {
+pub fn with_nonblocking_reads<T>(work: impl FnOnce() -> T) -> T {
     struct Reset;
     impl Drop for Reset {
         fn drop(&mut self) {
@@ -55,15 +55,15 @@ pub(crate) fn with_nonblocking_reads<T>(work: impl FnOnce() -> T) -> T {
 
 /// Access to the file system of this machine.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Disk;
+pub struct Disk;
 
 /// An open file. Every read and write states its position, so several threads can share a handle.
 #[derive(Debug)]
-pub(crate) struct File(fs::File);
+pub struct File(fs::File);
 
 /// How [`Disk::open`] opens a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OpenMode {
+pub enum OpenMode {
     /// Opens an existing file for reading.
     Read,
     /// Opens a file for reading and writing, and creates a missing file.
@@ -74,7 +74,7 @@ pub(crate) enum OpenMode {
 
 /// Distinguishes the contents that a file has over time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct FileVersion {
+pub struct FileVersion {
     modified: (i64, i64),
     len: u64,
     inode: (u64, u64),
@@ -82,26 +82,26 @@ pub(crate) struct FileVersion {
 
 /// A file or subdirectory in the listing of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct DirEntry {
-    pub(crate) name: String,
-    pub(crate) is_dir: bool,
+pub struct DirEntry {
+    pub name: String,
+    pub is_dir: bool,
 }
 
 /// An exclusive lock on a file, held until dropped.
 #[derive(Debug)]
-pub(crate) struct FileLock {
+pub struct FileLock {
     _flock: nix::fcntl::Flock<fs::File>,
 }
 
 /// The space of a file system in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct DiskSpace {
-    pub(crate) total: u64,
-    pub(crate) usable: u64,
+pub struct DiskSpace {
+    pub total: u64,
+    pub usable: u64,
 }
 
 impl Disk {
-    pub(crate) fn open(self, path: &Path, mode: OpenMode) -> io::Result<File> {
+    pub fn open(self, path: &Path, mode: OpenMode) -> io::Result<File> {
         if NONBLOCKING_BYTES_LEFT.get().is_some() {
             return Err(io::ErrorKind::WouldBlock.into());
         }
@@ -111,14 +111,14 @@ impl Disk {
             .create(mode == OpenMode::Write)
             .create_new(mode == OpenMode::New)
             .mode(0o644);
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         let is_new = mode != OpenMode::Read && !path.exists();
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         if is_new {
             sim::hooks::before_disk_change()?;
         }
         let file = options.open(path)?;
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         if is_new {
             sim_disk::record_create(path, &file);
         }
@@ -126,15 +126,15 @@ impl Disk {
     }
 
     /// Reads a whole file into memory.
-    pub(crate) fn read(self, path: &Path) -> io::Result<Vec<u8>> {
-        #[cfg(test)]
+    pub fn read(self, path: &Path) -> io::Result<Vec<u8>> {
+        #[cfg(any(test, feature = "sim"))]
         sim::hooks::count_read(|| fs::metadata(path).map_or(0, |meta| meta.len()));
         fs::read(path)
     }
 
     /// Reads a regular file of at most `max_bytes`. A path that clients choose can also lead to a
     /// device or a pipe, which has no end or makes the reader wait.
-    pub(crate) fn read_small(self, path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
+    pub fn read_small(self, path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
         let mut options = fs::OpenOptions::new();
         let file = options
             .read(true)
@@ -152,14 +152,14 @@ impl Disk {
     }
 
     /// Creates a directory and its missing parents, and makes the name of the directory durable.
-    pub(crate) fn create_dir_all(self, path: &Path) -> io::Result<()> {
+    pub fn create_dir_all(self, path: &Path) -> io::Result<()> {
         if path.is_dir() {
             return Ok(());
         }
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         sim::hooks::before_disk_write()?;
         fs::create_dir_all(path)?;
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         sim_disk::record_create_dir(path);
         match path.parent() {
             Some(parent) if !parent.as_os_str().is_empty() => self.sync_dir(parent),
@@ -168,22 +168,22 @@ impl Disk {
     }
 
     /// Creates a directory. Its name is durable after [`Disk::sync_dir`] of the parent directory.
-    pub(crate) fn create_dir(self, path: &Path) -> io::Result<()> {
-        #[cfg(test)]
+    pub fn create_dir(self, path: &Path) -> io::Result<()> {
+        #[cfg(any(test, feature = "sim"))]
         sim::hooks::before_disk_write()?;
         fs::create_dir(path)?;
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         sim_disk::record_create_dir(path);
         Ok(())
     }
 
     /// Creates a directory that other users cannot enter; fails if the name exists.
-    pub(crate) fn create_private_dir(self, path: &Path) -> io::Result<()> {
+    pub fn create_private_dir(self, path: &Path) -> io::Result<()> {
         fs::DirBuilder::new().mode(0o700).create(path)
     }
 
     /// Lists a directory, sorted by name. Names that are not valid UTF-8 are left out.
-    pub(crate) fn list(self, path: &Path) -> io::Result<Vec<DirEntry>> {
+    pub fn list(self, path: &Path) -> io::Result<Vec<DirEntry>> {
         let mut entries = Vec::new();
         for entry in fs::read_dir(path)? {
             let entry = entry?;
@@ -199,57 +199,57 @@ impl Disk {
     }
 
     /// Renames a file, replacing an existing one; the name is durable after [`Disk::sync_dir`].
-    pub(crate) fn rename(self, from: &Path, to: &Path) -> io::Result<()> {
-        #[cfg(test)]
+    pub fn rename(self, from: &Path, to: &Path) -> io::Result<()> {
+        #[cfg(any(test, feature = "sim"))]
         sim::hooks::before_disk_change()?;
         fs::rename(from, to)?;
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         sim_disk::record_rename(from, to);
         Ok(())
     }
 
-    pub(crate) fn remove_file(self, path: &Path) -> io::Result<()> {
-        #[cfg(test)]
+    pub fn remove_file(self, path: &Path) -> io::Result<()> {
+        #[cfg(any(test, feature = "sim"))]
         sim::hooks::before_disk_change()?;
         fs::remove_file(path)?;
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         sim_disk::record_remove(path);
         Ok(())
     }
 
     /// Removes a directory and everything in it.
-    pub(crate) fn remove_dir_all(self, path: &Path) -> io::Result<()> {
-        #[cfg(test)]
+    pub fn remove_dir_all(self, path: &Path) -> io::Result<()> {
+        #[cfg(any(test, feature = "sim"))]
         sim::hooks::before_disk_change()?;
         fs::remove_dir_all(path)?;
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         sim_disk::record_remove(path);
         Ok(())
     }
 
     /// The absolute form of a path, without any access to the disk.
-    pub(crate) fn absolute(self, path: &Path) -> PathBuf {
+    pub fn absolute(self, path: &Path) -> PathBuf {
         std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
     }
 
     /// The absolute form of a path, with all symbolic links resolved.
-    pub(crate) fn canonical(self, path: &Path) -> io::Result<PathBuf> {
+    pub fn canonical(self, path: &Path) -> io::Result<PathBuf> {
         path.canonicalize()
     }
 
     /// Whether a file or directory exists at `path`.
-    pub(crate) fn exists(self, path: &Path) -> bool {
+    pub fn exists(self, path: &Path) -> bool {
         path.exists()
     }
 
     /// Whether a file or directory exists that the user of this process may not change.
-    pub(crate) fn is_write_protected(self, path: &Path) -> bool {
+    pub fn is_write_protected(self, path: &Path) -> bool {
         use nix::unistd::{AccessFlags, access};
         access(path, AccessFlags::W_OK).is_err_and(|why| why != nix::errno::Errno::ENOENT)
     }
 
     /// The length of a file in bytes; `None` if the file does not exist.
-    pub(crate) fn file_len(self, path: &Path) -> io::Result<Option<u64>> {
+    pub fn file_len(self, path: &Path) -> io::Result<Option<u64>> {
         match fs::metadata(path) {
             Ok(meta) => Ok(Some(meta.len())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -258,7 +258,7 @@ impl Disk {
     }
 
     /// What changes when a file is written or replaced, also through a symbolic link.
-    pub(crate) fn file_version(self, path: &Path) -> io::Result<FileVersion> {
+    pub fn file_version(self, path: &Path) -> io::Result<FileVersion> {
         let meta = fs::metadata(path)?;
         Ok(FileVersion {
             modified: (meta.mtime(), meta.mtime_nsec()),
@@ -268,10 +268,10 @@ impl Disk {
     }
 
     /// Makes the names of the files in a directory durable.
-    pub(crate) fn sync_dir(self, path: &Path) -> io::Result<()> {
-        #[cfg(test)]
+    pub fn sync_dir(self, path: &Path) -> io::Result<()> {
+        #[cfg(any(test, feature = "sim"))]
         sim::hooks::before_disk_change()?;
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         if sim_disk::record_dir_sync(path)? {
             return Ok(());
         }
@@ -283,7 +283,7 @@ impl Disk {
     }
 
     /// Replaces a small file atomically and durably, by renaming a synced temporary file.
-    pub(crate) fn write_atomically(self, path: &Path, content: &[u8]) -> io::Result<()> {
+    pub fn write_atomically(self, path: &Path, content: &[u8]) -> io::Result<()> {
         let tmp = with_suffix(path, ".tmp");
         self.overwrite(&tmp, content)?.sync_data()?;
         self.rename(&tmp, path)?;
@@ -295,7 +295,7 @@ impl Disk {
 
     /// Replaces a small file without any sync: after a crash of the machine the old file, the new
     /// file or an empty file remains. Suitable for data that can be computed again.
-    pub(crate) fn replace_without_sync(self, path: &Path, content: &[u8]) -> io::Result<()> {
+    pub fn replace_without_sync(self, path: &Path, content: &[u8]) -> io::Result<()> {
         let tmp = with_suffix(path, ".tmp");
         self.overwrite(&tmp, content)?;
         self.rename(&tmp, path)
@@ -303,7 +303,7 @@ impl Disk {
 
     /// Overwrites a small file in place without a sync: a crash may leave the file empty. Suitable
     /// for data that nothing depends on until a later sync.
-    pub(crate) fn overwrite_without_sync(self, path: &Path, content: &[u8]) -> io::Result<()> {
+    pub fn overwrite_without_sync(self, path: &Path, content: &[u8]) -> io::Result<()> {
         self.overwrite(path, content).map(|_| ())
     }
 
@@ -318,16 +318,16 @@ impl Disk {
     }
 
     /// Removes all write permissions of a file (mode 0400).
-    pub(crate) fn make_read_only(self, path: &Path) -> io::Result<()> {
+    pub fn make_read_only(self, path: &Path) -> io::Result<()> {
         fs::set_permissions(path, fs::Permissions::from_mode(0o400))
     }
 
     /// Locks a file exclusively, creating it if missing; fails if another process holds the lock.
-    pub(crate) fn lock(self, path: &Path) -> io::Result<FileLock> {
+    pub fn lock(self, path: &Path) -> io::Result<FileLock> {
         let file = self.open(path, OpenMode::Write)?.0;
         let mode = nix::fcntl::FlockArg::LockExclusiveNonblock;
         // The files of a simulated process may stay open after its crash.
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         let mode = if sim::is_active() {
             nix::fcntl::FlockArg::LockSharedNonblock
         } else {
@@ -340,10 +340,10 @@ impl Disk {
 
     /// The id of the lock on a file; `None` if the system does not identify its boot. A file that
     /// replaces a locked one has another id, since the holder keeps the inode of the first in use.
-    pub(crate) fn lock_id(self, path: &Path) -> Option<LockId> {
+    pub fn lock_id(self, path: &Path) -> Option<LockId> {
         let hash = |text: String| LockId(XxHash3_64::oneshot(text.as_bytes()).cast_signed());
         // The numbers of inodes differ between two runs of a simulation.
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         if let Some(boot) = sim::hooks::boot_id() {
             let dir = path.parent()?.file_name()?;
             return Some(hash(format!("{boot} {}", dir.display())));
@@ -355,7 +355,7 @@ impl Disk {
     }
 
     /// The space of the file system that contains `path`.
-    pub(crate) fn space(self, path: &Path) -> io::Result<DiskSpace> {
+    pub fn space(self, path: &Path) -> io::Result<DiskSpace> {
         let stat = nix::sys::statvfs::statvfs(path)?;
         let unit = stat.fragment_size();
         Ok(DiskSpace {
@@ -367,11 +367,11 @@ impl Disk {
 
 impl File {
     /// Reads until `buffer` is full or the file ends; returns the number of bytes read.
-    pub(crate) fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+    pub fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         if NONBLOCKING_BYTES_LEFT.get().is_some() {
             return self.read_exact_at(buffer, position).map(|()| buffer.len());
         }
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         sim::hooks::count_read(|| buffer.len() as u64);
         let mut done = 0;
         while done < buffer.len() {
@@ -386,8 +386,8 @@ impl File {
     }
 
     /// Fills `buffer` from `position`; fails if the file ends before the buffer is full.
-    pub(crate) fn read_exact_at(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
-        #[cfg(test)]
+    pub fn read_exact_at(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
+        #[cfg(any(test, feature = "sim"))]
         sim::hooks::count_read(|| buffer.len() as u64);
         if let Some(left) = NONBLOCKING_BYTES_LEFT.get() {
             let left = left.checked_sub(buffer.len());
@@ -399,8 +399,8 @@ impl File {
     }
 
     /// Writes all of `content` at `position`.
-    pub(crate) fn write_all_at(&self, content: &[u8], position: u64) -> io::Result<()> {
-        #[cfg(test)]
+    pub fn write_all_at(&self, content: &[u8], position: u64) -> io::Result<()> {
+        #[cfg(any(test, feature = "sim"))]
         {
             sim::hooks::before_disk_write()?;
             let done = sim_disk::record_write(&self.0, position, content)?;
@@ -413,9 +413,9 @@ impl File {
     }
 
     /// Writes several slices one after another from `position` on, usually in one system call.
-    pub(crate) fn write_vectored_at(&self, slices: &[&[u8]], mut position: u64) -> io::Result<()> {
+    pub fn write_vectored_at(&self, slices: &[&[u8]], mut position: u64) -> io::Result<()> {
         const FEW: usize = 4;
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         {
             sim::hooks::before_disk_write()?;
             let whole = slices.concat();
@@ -454,23 +454,23 @@ impl File {
     }
 
     /// Truncates or extends the file to `len` bytes.
-    pub(crate) fn set_len(&self, len: u64) -> io::Result<()> {
-        #[cfg(test)]
+    pub fn set_len(&self, len: u64) -> io::Result<()> {
+        #[cfg(any(test, feature = "sim"))]
         sim::hooks::before_disk_change()?;
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         sim_disk::record_set_len(&self.0, len);
         self.0.set_len(len)
     }
 
     /// The length of the file in bytes.
-    pub(crate) fn len(&self) -> io::Result<u64> {
+    pub fn len(&self) -> io::Result<u64> {
         self.0.metadata().map(|meta| meta.len())
     }
 
     /// The time of the last write to the file, in milliseconds since 1970.
-    pub(crate) fn modified_ms(&self) -> io::Result<i64> {
+    pub fn modified_ms(&self) -> io::Result<i64> {
         // File times are not simulated.
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         if let Some(now_ms) = sim::hooks::wall_ms() {
             return Ok(now_ms);
         }
@@ -480,16 +480,16 @@ impl File {
     }
 
     /// Sets the modification time of the file, in milliseconds since 1970.
-    pub(crate) fn set_modified_ms(&self, at_ms: i64) -> io::Result<()> {
+    pub fn set_modified_ms(&self, at_ms: i64) -> io::Result<()> {
         let since = Duration::from_millis(u64::try_from(at_ms).unwrap_or(0));
         self.0.set_modified(UNIX_EPOCH + since)
     }
 
     /// Makes the data and the length of the file durable. After a failed sync the data may be lost.
-    pub(crate) fn sync_data(&self) -> io::Result<()> {
-        #[cfg(test)]
+    pub fn sync_data(&self) -> io::Result<()> {
+        #[cfg(any(test, feature = "sim"))]
         sim::hooks::before_disk_change()?;
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         if sim_disk::record_sync(&self.0)? {
             return Ok(());
         }
@@ -518,7 +518,7 @@ impl AsFd for File {
 }
 
 /// The path with `suffix` appended to its file name.
-pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);
     name.into()
@@ -527,7 +527,7 @@ pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::testkit::TempDir;
+    use crate::testkit::TempDir;
 
     #[test]
     fn nonblocking_reads_open_no_file_and_read_only_cached_bytes() {

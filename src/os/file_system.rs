@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 
 use super::disk;
-#[cfg(test)]
+#[cfg(any(test, feature = "sim"))]
 use super::{sim, sim_disk};
 
 /// `syncfs` reports failed writes since Linux 5.8, and failed commits of the journal since 5.17.
@@ -23,7 +23,7 @@ const DIRTY_BYTES_PER_DIR: u64 = 256 << 10;
 
 /// The file system that contains a directory.
 #[derive(Debug)]
-pub(crate) struct FileSystem {
+pub struct FileSystem {
     path: PathBuf,
     /// `syncfs` reports the failed writes since its descriptor was opened, even if another process
     /// has seen them. So the descriptor must be older than the writes.
@@ -36,7 +36,7 @@ pub(crate) struct FileSystem {
 impl FileSystem {
     /// Returns `None` unless `syncfs` is known to be reliable for this directory. Must precede the
     /// writes that [`FileSystem::sync`] is to cover.
-    pub(crate) fn open(path: &Path) -> Option<Self> {
+    pub fn open(path: &Path) -> Option<Self> {
         let dir = fs::OpenOptions::new().read(true).open(path).ok()?;
         let device = dir.metadata().ok()?.dev();
         is_reliable(&dir).then(|| Self {
@@ -48,13 +48,13 @@ impl FileSystem {
     }
 
     /// Whether a file exists, and is on the device of this file system.
-    pub(crate) fn contains(&self, path: &Path) -> bool {
+    pub fn contains(&self, path: &Path) -> bool {
         fs::metadata(path).is_ok_and(|meta| meta.dev() == self.device)
     }
 
     /// Whether one sync is cheaper than the syncs of this number of directories and their files.
-    pub(crate) fn is_cheaper_than(&self, dirs: usize) -> bool {
-        #[cfg(test)]
+    pub fn is_cheaper_than(&self, dirs: usize) -> bool {
+        #[cfg(any(test, feature = "sim"))]
         if sim_disk::is_recording() {
             return dirs > 1;
         }
@@ -64,7 +64,7 @@ impl FileSystem {
 
     /// Makes all files and names durable. An error may concern any file, also that of another
     /// process. The kernel keeps it for that file too, so the caller then syncs its files one by one.
-    pub(crate) fn sync(&self) -> io::Result<()> {
+    pub fn sync(&self) -> io::Result<()> {
         let mut has_failed = self.has_failed.lock();
         if *has_failed {
             return Err(io::Error::other("an earlier sync has failed"));
@@ -73,9 +73,9 @@ impl FileSystem {
     }
 
     fn sync_once(&self) -> io::Result<()> {
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         sim::hooks::before_disk_change()?;
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         if sim_disk::record_tree_sync(&self.path)? {
             return Ok(());
         }
@@ -88,13 +88,13 @@ impl FileSystem {
     }
 
     /// The directory by which the file system was opened.
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.path
     }
 }
 
 fn is_reliable(dir: &fs::File) -> bool {
-    #[cfg(test)]
+    #[cfg(any(test, feature = "sim"))]
     if sim_disk::is_recording() {
         return true;
     }

@@ -1,35 +1,35 @@
 //! A thread that processes queued jobs in order, all waiting jobs at once.
 
 use std::io;
-#[cfg(test)]
+#[cfg(any(test, feature = "sim"))]
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread::JoinHandle;
 
 use parking_lot::Mutex;
 
-#[cfg(test)]
+#[cfg(any(test, feature = "sim"))]
 use super::sim;
 use super::tasks;
 
 /// A thread with a queue of jobs.
-pub(crate) struct JobThread<J> {
+pub struct JobThread<J> {
     jobs: Mutex<Option<SyncSender<J>>>,
     thread: Mutex<Option<JoinHandle<()>>>,
     /// Processes the queued jobs in a simulation, which has no threads.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "sim"))]
     simulated: Option<Arc<Mutex<dyn FnMut() + Send>>>,
 }
 
 impl<J: Send + 'static> JobThread<J> {
     /// Starts a thread that calls `process` with the jobs that were queued since its last call.
-    pub(crate) fn start(
+    pub fn start(
         name: &'static str,
         capacity: usize,
         mut process: impl FnMut(Vec<J>) + Send + 'static,
     ) -> io::Result<Self> {
         let (sender, jobs) = sync_channel(capacity);
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         if sim::is_active() {
             let process_queued = move || process(jobs.try_iter().collect());
             return Ok(Self {
@@ -46,17 +46,17 @@ impl<J: Send + 'static> JobThread<J> {
         Ok(Self {
             jobs: Mutex::new(Some(sender)),
             thread: Mutex::new(Some(thread)),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "sim"))]
             simulated: None,
         })
     }
 
     /// Queues a job, or returns it if the thread has stopped. Blocks while the queue is full.
-    pub(crate) fn enqueue(&self, job: J) -> Result<(), J> {
+    pub fn enqueue(&self, job: J) -> Result<(), J> {
         let Some(sender) = self.jobs.lock().clone() else {
             return Err(job);
         };
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         if let Some(process_queued) = self.simulated.clone() {
             tasks::spawn_blocking(move || process_queued.lock()());
         }
@@ -64,9 +64,9 @@ impl<J: Send + 'static> JobThread<J> {
     }
 
     /// Stops the thread and blocks until all queued jobs are done.
-    pub(crate) fn stop(&self) {
+    pub fn stop(&self) {
         drop(self.jobs.lock().take());
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         if let Some(process_queued) = &self.simulated {
             process_queued.lock()();
         }

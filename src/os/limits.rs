@@ -3,12 +3,12 @@
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 use super::node_threads;
-use crate::base::logging::warn;
+use barnabas_base::logging::warn;
 
 const LOGGER: &str = "barnabas::os::limits";
 
 /// Raises the limit of open files to the maximum that the process may set.
-pub(crate) fn raise_open_file_limit() {
+pub fn raise_open_file_limit() {
     let raised = getrlimit(Resource::RLIMIT_NOFILE)
         .and_then(|(_, hard)| setrlimit(Resource::RLIMIT_NOFILE, hard, hard));
     if let Err(why) = raised {
@@ -17,20 +17,20 @@ pub(crate) fn raise_open_file_limit() {
 }
 
 /// The number of files and sockets that the process may have open.
-pub(crate) fn open_file_limit() -> usize {
+pub fn open_file_limit() -> usize {
     let limit = getrlimit(Resource::RLIMIT_NOFILE).ok();
     let limit = limit.and_then(|(soft, _)| usize::try_from(soft).ok());
     limit.unwrap_or(usize::MAX)
 }
 
 /// The part of [`open_file_limit`] for the node of this thread.
-pub(crate) fn open_file_limit_of_node() -> usize {
+pub fn open_file_limit_of_node() -> usize {
     open_file_limit() / node_threads::current().map_or(1, |node| node.nodes_in_process)
 }
 
 /// Warns if the system limits address space. The decoder reserves memory by lengths in requests
 /// before it checks them; with such a limit this can fail, which aborts the process.
-pub(crate) fn warn_of_limited_address_space() {
+pub fn warn_of_limited_address_space() {
     let strict = std::fs::read_to_string("/proc/sys/vm/overcommit_memory")
         .is_ok_and(|mode| mode.trim() == "2");
     let capped = getrlimit(Resource::RLIMIT_AS)

@@ -9,7 +9,7 @@ use tracing_subscriber::filter::Targets;
 
 /// The least severe messages that a module logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum LogLevel {
+pub enum LogLevel {
     Error,
     Warn,
     Info,
@@ -35,14 +35,14 @@ static STATE: Mutex<LogState> = Mutex::new(LogState {
 });
 
 /// Stores the filter that logging starts with and the function that applies another one.
-pub(crate) fn initialize(filter: &str, reload: impl Fn(Targets) + Send + 'static) {
+pub fn initialize(filter: &str, reload: impl Fn(Targets) + Send + 'static) {
     let mut state = STATE.lock();
     filter.clone_into(&mut state.initial_filter);
     state.reload = Some(Box::new(reload));
 }
 
 /// The level of a module unless one is set at run time, from the initial filter and parent modules.
-pub(crate) fn inherited_level(module: &str) -> LogLevel {
+pub fn inherited_level(module: &str) -> LogLevel {
     let state = STATE.lock();
     nearest_level(
         &parse_levels(&state.initial_filter, state.default_level),
@@ -51,13 +51,13 @@ pub(crate) fn inherited_level(module: &str) -> LogLevel {
 }
 
 /// The level of a module in the initial filter.
-pub(crate) fn initial_level(module: &str) -> LogLevel {
+pub fn initial_level(module: &str) -> LogLevel {
     nearest_level(&parse_levels(&STATE.lock().initial_filter, None), module)
 }
 
 /// Sets levels at run time, for all modules and for single ones. A module with `None` gets its
 /// inherited level, even if another level is set for its parent module.
-pub(crate) fn set_levels<'a>(
+pub fn set_levels<'a>(
     default_level: Option<LogLevel>,
     module_levels: impl IntoIterator<Item = (&'a str, Option<LogLevel>)>,
 ) {

@@ -12,7 +12,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Admits the first lines of each interval, and counts the others.
 #[derive(Debug, Default)]
-pub(crate) struct LogLimit(Mutex<Interval>);
+pub struct LogLimit(Mutex<Interval>);
 
 #[derive(Debug, Default)]
 struct Interval {
@@ -23,15 +23,15 @@ struct Interval {
 
 /// The permission to write one line.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct AdmittedLine {
+pub struct AdmittedLine {
     /// The number of lines that were left out since the previous one. As a field of a log line,
     /// `None` prints nothing.
-    pub(crate) omitted: Option<u64>,
+    pub omitted: Option<u64>,
 }
 
 impl LogLimit {
     /// Returns `None` if the line must be left out.
-    pub(crate) fn admit(&self) -> Option<AdmittedLine> {
+    pub fn admit(&self) -> Option<AdmittedLine> {
         let now = clock::now();
         let mut interval = self.0.lock();
         if interval.end.is_none_or(|end| end <= now) {

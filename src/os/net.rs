@@ -5,27 +5,27 @@ use std::net::SocketAddr;
 
 use socket2::{Domain, Protocol, Socket, Type};
 
-#[cfg(test)]
+#[cfg(any(test, feature = "sim"))]
 use super::sim;
-pub(crate) use super::stream::TcpStream;
+pub use super::stream::TcpStream;
 
 /// A listening socket.
 #[derive(Debug)]
-pub(crate) enum TcpListener {
+pub enum TcpListener {
     Real(tokio::net::TcpListener),
-    #[cfg(test)]
+    #[cfg(any(test, feature = "sim"))]
     Simulated(sim::net::Listener),
 }
 
 impl TcpListener {
     /// Waits for a connection; returns it with the address of the client.
-    pub(crate) async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
+    pub async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         match self {
             Self::Real(listener) => {
                 let (stream, peer) = listener.accept().await?;
                 Ok((TcpStream::Real(stream), peer))
             }
-            #[cfg(test)]
+            #[cfg(any(test, feature = "sim"))]
             Self::Simulated(listener) => {
                 let stream = listener.accept().await?;
                 let peer = stream.peer_addr();
@@ -35,11 +35,11 @@ impl TcpListener {
     }
 
     /// The bound address, with the actual port.
-    #[cfg(test)]
-    pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
+    #[cfg(any(test, feature = "sim"))]
+    pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match self {
             Self::Real(listener) => listener.local_addr(),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "sim"))]
             Self::Simulated(listener) => Ok(listener.address),
         }
     }
@@ -47,16 +47,16 @@ impl TcpListener {
 
 /// The options of a listening socket and of the connections that it accepts.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SocketOptions {
+pub struct SocketOptions {
     /// The number of connections that may wait to be accepted.
-    pub(crate) backlog: i32,
+    pub backlog: i32,
     /// The size of the send buffer in bytes; `None` for the default of the system.
-    pub(crate) send_buffer: Option<usize>,
+    pub send_buffer: Option<usize>,
     /// The size of the receive buffer in bytes; `None` for the default of the system.
-    pub(crate) receive_buffer: Option<usize>,
+    pub receive_buffer: Option<usize>,
 }
 
-#[cfg(test)]
+#[cfg(any(test, feature = "sim"))]
 impl Default for SocketOptions {
     fn default() -> Self {
         Self {
@@ -69,30 +69,30 @@ impl Default for SocketOptions {
 
 /// A socket that owns its port, but refuses connections until it listens.
 #[derive(Debug)]
-pub(crate) enum BoundSocket {
+pub enum BoundSocket {
     Real {
         socket: Socket,
         backlog: i32,
     },
-    #[cfg(test)]
+    #[cfg(any(test, feature = "sim"))]
     Simulated(SocketAddr),
 }
 
 impl BoundSocket {
     /// The bound address, with the actual port.
-    pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
+    pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match self {
             Self::Real { socket, .. } => {
                 let address = socket.local_addr()?.as_socket();
                 address.ok_or_else(|| io::ErrorKind::AddrNotAvailable.into())
             }
-            #[cfg(test)]
+            #[cfg(any(test, feature = "sim"))]
             Self::Simulated(address) => Ok(*address),
         }
     }
 
     /// Opens the port.
-    pub(crate) fn listen(self) -> io::Result<TcpListener> {
+    pub fn listen(self) -> io::Result<TcpListener> {
         match self {
             Self::Real { socket, backlog } => {
                 // Connections inherit this option, so that they do not block the next process.
@@ -100,7 +100,7 @@ impl BoundSocket {
                 socket.listen(backlog)?;
                 tokio::net::TcpListener::from_std(socket.into()).map(TcpListener::Real)
             }
-            #[cfg(test)]
+            #[cfg(any(test, feature = "sim"))]
             Self::Simulated(address) => Ok(TcpListener::Simulated(sim::hooks::listen(address))),
         }
     }
@@ -109,14 +109,14 @@ impl BoundSocket {
 /// A port that refuses connections, and that the system gives to no socket that asks for a free one.
 /// [`bind`] can still take it.
 #[derive(Debug)]
-pub(crate) struct ReservedPort {
+pub struct ReservedPort {
     /// The address with the actual port.
-    pub(crate) address: SocketAddr,
+    pub address: SocketAddr,
     _socket: BoundSocket,
 }
 
 /// Reserves the port of `address`; port 0 lets the system choose one.
-pub(crate) fn reserve(address: SocketAddr) -> io::Result<ReservedPort> {
+pub fn reserve(address: SocketAddr) -> io::Result<ReservedPort> {
     let options = SocketOptions {
         backlog: 0,
         send_buffer: None,
@@ -125,7 +125,7 @@ pub(crate) fn reserve(address: SocketAddr) -> io::Result<ReservedPort> {
     let bound = bind(address, options)?;
     match &bound {
         BoundSocket::Real { socket, .. } => socket.set_reuse_address(true)?,
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         BoundSocket::Simulated(_) => {}
     }
     Ok(ReservedPort {
@@ -135,14 +135,14 @@ pub(crate) fn reserve(address: SocketAddr) -> io::Result<ReservedPort> {
 }
 
 /// Listens on `address`; port 0 lets the system choose a port.
-#[cfg(test)]
-pub(crate) fn listen(address: SocketAddr, options: SocketOptions) -> io::Result<TcpListener> {
+#[cfg(any(test, feature = "sim"))]
+pub fn listen(address: SocketAddr, options: SocketOptions) -> io::Result<TcpListener> {
     bind(address, options)?.listen()
 }
 
 /// Reserves `address`; port 0 lets the system choose a port.
-pub(crate) fn bind(address: SocketAddr, options: SocketOptions) -> io::Result<BoundSocket> {
-    #[cfg(test)]
+pub fn bind(address: SocketAddr, options: SocketOptions) -> io::Result<BoundSocket> {
+    #[cfg(any(test, feature = "sim"))]
     if sim::is_active() {
         return Ok(BoundSocket::Simulated(address));
     }
@@ -181,8 +181,8 @@ pub(crate) fn bind(address: SocketAddr, options: SocketOptions) -> io::Result<Bo
     clippy::disallowed_methods,
     reason = "this is the function that others must call"
 )]
-pub(crate) async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
-    #[cfg(test)]
+pub async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
+    #[cfg(any(test, feature = "sim"))]
     if sim::is_active() {
         let stream = sim::hooks::connect(sim::net::resolve(host, port)?).await?;
         return Ok(TcpStream::Simulated(stream));
@@ -194,8 +194,8 @@ pub(crate) async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
 }
 
 /// The address for the host of a listener. An empty host stands for all interfaces.
-pub(crate) async fn resolve(host: &str, port: u16) -> io::Result<SocketAddr> {
-    #[cfg(test)]
+pub async fn resolve(host: &str, port: u16) -> io::Result<SocketAddr> {
+    #[cfg(any(test, feature = "sim"))]
     if sim::is_active() {
         return sim::net::resolve(host, port);
     }
@@ -219,8 +219,9 @@ fn wildcard_address(port: u16) -> SocketAddr {
 }
 
 /// Opens a local TCP connection; returns the client's and the server's socket.
-#[cfg(test)]
-pub(crate) async fn connected_sockets() -> (TcpStream, TcpStream) {
+#[cfg(any(test, feature = "sim"))]
+#[allow(clippy::unwrap_used, reason = "only tests run this code")]
+pub async fn connected_sockets() -> (TcpStream, TcpStream) {
     let listener = listen(([127, 0, 0, 1], 0).into(), SocketOptions::default()).unwrap();
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     let connect = socket.connect(listener.local_addr().unwrap());

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::clock;
-use crate::base::logging::warn;
+use barnabas_base::logging::warn;
 
 const LOGGER: &str = "barnabas::os::node_denial";
 
@@ -14,11 +14,11 @@ const INTERVAL: Duration = Duration::from_secs(60);
 
 /// The time of the last warning about one kind of request.
 #[derive(Debug, Default)]
-pub(crate) struct NodeDenialLog(Mutex<Option<Instant>>);
+pub struct NodeDenialLog(Mutex<Option<Instant>>);
 
 impl NodeDenialLog {
     /// Logs the consequence of a denial and the way out, at most once a minute.
-    pub(crate) fn log(&self, receiver: impl Display, consequence: &str) {
+    pub fn log(&self, receiver: impl Display, consequence: &str) {
         if !self.is_due() {
             return;
         }
@@ -29,7 +29,7 @@ impl NodeDenialLog {
     }
 
     /// Returns true at most once a minute.
-    pub(crate) fn is_due(&self) -> bool {
+    pub fn is_due(&self) -> bool {
         let (now, mut logged) = (clock::now(), self.0.lock());
         let is_due = logged.is_none_or(|at| now >= at + INTERVAL);
         if is_due {

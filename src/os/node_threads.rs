@@ -12,7 +12,7 @@ use std::sync::Arc;
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::Notify;
 
-use crate::base::NodeId;
+use barnabas_base::NodeId;
 
 thread_local! {
     static CURRENT: OnceCell<Arc<NodeThreads>> = const { OnceCell::new() };
@@ -20,8 +20,8 @@ thread_local! {
 
 /// The threads of one start of a node.
 #[derive(Debug)]
-pub(crate) struct NodeThreads {
-    pub(crate) id: NodeId,
+pub struct NodeThreads {
+    pub id: NodeId,
     /// The number of nodes that share the limits of the process.
     pub(super) nodes_in_process: usize,
     state: Mutex<State>,
@@ -49,13 +49,13 @@ enum Mode {
 }
 
 /// The node of this thread, if the process has several.
-pub(crate) fn current() -> Option<Arc<NodeThreads>> {
+pub fn current() -> Option<Arc<NodeThreads>> {
     // The destructor of another thread-local value may log a line.
     CURRENT.try_with(|it| it.get().cloned()).ok().flatten()
 }
 
 /// Whether this thread only releases the resources of a crashed node, and must change no file.
-pub(crate) fn has_crashed() -> bool {
+pub fn has_crashed() -> bool {
     current().is_some_and(|node| node.state.lock().mode == Mode::Crashed)
 }
 
@@ -73,7 +73,7 @@ pub(super) async fn run_until_crash(future: impl Future<Output = ()>) {
 }
 
 impl NodeThreads {
-    pub(crate) fn new(id: NodeId, nodes_in_process: usize) -> Arc<Self> {
+    pub fn new(id: NodeId, nodes_in_process: usize) -> Arc<Self> {
         Arc::new(Self {
             id,
             nodes_in_process,
@@ -84,18 +84,18 @@ impl NodeThreads {
     }
 
     /// Returns when no task of the node runs any more.
-    pub(crate) async fn freeze(&self) {
+    pub async fn freeze(&self) {
         self.change_mode(Mode::Running, Mode::Frozen);
         self.wait_for(|state| state.active_runtimes == 0).await;
     }
 
-    pub(crate) fn thaw(&self) {
+    pub fn thaw(&self) {
         self.change_mode(Mode::Frozen, Mode::Running);
     }
 
     /// Drops all tasks of the node, and returns when its threads have ended. The node is frozen
     /// first, so that no task reacts to the end of another one.
-    pub(crate) async fn crash(&self) {
+    pub async fn crash(&self) {
         self.freeze().await;
         self.change_mode(Mode::Frozen, Mode::Crashed);
         self.wait_for(|state| state.threads == 0).await;
@@ -181,8 +181,8 @@ mod tests {
     use tokio::sync::mpsc;
 
     use super::*;
-    use crate::os::clock;
-    use crate::os::tasks::{self, Tasks, WorkerPool};
+    use crate::clock;
+    use crate::tasks::{self, Tasks, WorkerPool};
 
     /// Starts a node whose worker answers each question with the id of its node.
     fn start() -> (Arc<NodeThreads>, mpsc::Sender<()>, mpsc::Receiver<NodeId>) {

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use nix::sys::stat::fstat;
 
-#[cfg(test)]
+#[cfg(any(test, feature = "sim"))]
 use super::sim;
 
 /// The system call number of cachestat(2) on every architecture.
@@ -44,11 +44,11 @@ struct Cachestat {
 }
 
 /// Whether every page of the range is in the page cache.
-pub(crate) fn is_cached(file: &impl AsFd, position: u64, len: usize) -> bool {
+pub fn is_cached(file: &impl AsFd, position: u64, len: usize) -> bool {
     if len == 0 {
         return true;
     }
-    #[cfg(test)]
+    #[cfg(any(test, feature = "sim"))]
     if sim::is_active() {
         return sim::hooks::is_cached();
     }
@@ -69,7 +69,7 @@ pub(crate) fn is_cached(file: &impl AsFd, position: u64, len: usize) -> bool {
 /// Otherwise the data before `end` may be cached only because the kernel reads ahead. Such pages
 /// count as cached before they are read, so a send would wait for the disk. A send that reaches the
 /// marked page among them also starts the next read, and first waits for free memory.
-pub(crate) fn is_cached_beyond_read_ahead(file: &impl AsFd, end: u64) -> bool {
+pub fn is_cached_beyond_read_ahead(file: &impl AsFd, end: u64) -> bool {
     let far = end.saturating_add(READ_AHEAD_BYTES);
     is_cached(file, far, 1) || fstat(file).is_ok_and(|stat| stat.st_size.cast_unsigned() <= far)
 }
@@ -120,9 +120,9 @@ fn count_cached_pages(file: &impl AsFd, position: u64, len: u64) -> Option<u64> 
 }
 
 /// Fills `buffer` if all of the data is in the page cache. Returns whether it was.
-pub(crate) fn read_if_cached(file: &impl AsFd, position: u64, buffer: &mut [u8]) -> bool {
+pub fn read_if_cached(file: &impl AsFd, position: u64, buffer: &mut [u8]) -> bool {
     let len = buffer.len();
-    #[cfg(test)]
+    #[cfg(any(test, feature = "sim"))]
     if sim::is_active() {
         let read = nix::sys::uio::pread(file, buffer, position.cast_signed());
         return sim::hooks::is_cached() && read == Ok(len);
@@ -160,8 +160,8 @@ pub(crate) fn read_if_cached(file: &impl AsFd, position: u64, buffer: &mut [u8])
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::disk::{Disk, OpenMode};
-    use crate::os::testkit::TempDir;
+    use crate::disk::{Disk, OpenMode};
+    use crate::testkit::TempDir;
 
     #[test]
     fn a_range_that_was_just_written_is_cached() {

@@ -20,7 +20,7 @@ thread_local! {
 }
 
 /// The number of worker threads: one for each processor at the start.
-pub(crate) fn worker_count() -> usize {
+pub fn worker_count() -> usize {
     static COUNT: LazyLock<usize> =
         LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from));
     *COUNT
@@ -39,19 +39,19 @@ struct Padded<T>(T);
 
 /// One value for each worker, and one for all other threads.
 #[derive(Debug)]
-pub(crate) struct PerWorker<T>(Box<[Padded<T>]>);
+pub struct PerWorker<T>(Box<[Padded<T>]>);
 
 impl<T> PerWorker<T> {
-    pub(crate) fn new(mut make: impl FnMut() -> T) -> Self {
+    pub fn new(mut make: impl FnMut() -> T) -> Self {
         Self((0..=worker_count()).map(|_| Padded(make())).collect())
     }
 
     /// The value of the current thread.
-    pub(crate) fn own(&self) -> &T {
+    pub fn own(&self) -> &T {
         &self.0[OWN_INDEX.get()].0
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = &T> {
+    pub fn all(&self) -> impl Iterator<Item = &T> {
         self.0.iter().map(|padded| &padded.0)
     }
 }
@@ -65,10 +65,10 @@ impl<T: Default> Default for PerWorker<T> {
 /// A counted reference whose count has cache lines of its own. Around an `Arc`, it lets a worker hand
 /// out references without a write to the count that all workers share.
 #[derive(Debug, Default)]
-pub(crate) struct WorkerRef<T>(Arc<Padded<T>>);
+pub struct WorkerRef<T>(Arc<Padded<T>>);
 
 impl<T> WorkerRef<T> {
-    pub(crate) fn new(value: T) -> Self {
+    pub fn new(value: T) -> Self {
         Self(Arc::new(Padded(value)))
     }
 }
@@ -88,10 +88,10 @@ impl<T> Deref for WorkerRef<T> {
 }
 
 /// A read-write lock for data that every request reads and that seldom changes.
-pub(crate) type ReadMostly<T> = lock_api::RwLock<PartedLock, T>;
+pub type ReadMostly<T> = lock_api::RwLock<PartedLock, T>;
 
 /// A reader locks only the part of its thread. A writer locks all parts, in their order.
-pub(crate) struct PartedLock([Padded<parking_lot::RawRwLock>; LOCK_PARTS_MAX]);
+pub struct PartedLock([Padded<parking_lot::RawRwLock>; LOCK_PARTS_MAX]);
 
 impl PartedLock {
     fn own_part(&self) -> &parking_lot::RawRwLock {
@@ -151,7 +151,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::os::testkit::on_worker;
+    use crate::testkit::on_worker;
 
     #[test]
     fn no_two_workers_share_a_cache_line() {

@@ -9,18 +9,18 @@ use nix::sys::time::TimeValLike;
 
 /// The resources of this process.
 #[derive(Debug)]
-pub(crate) struct ProcessUsage {
-    pub(crate) cpu_time: Option<Duration>,
-    pub(crate) resident_bytes: Option<u64>,
-    pub(crate) virtual_bytes: Option<u64>,
-    pub(crate) threads: Option<u64>,
-    pub(crate) open_files: Option<u64>,
+pub struct ProcessUsage {
+    pub cpu_time: Option<Duration>,
+    pub resident_bytes: Option<u64>,
+    pub virtual_bytes: Option<u64>,
+    pub threads: Option<u64>,
+    pub open_files: Option<u64>,
     /// The bytes that the process has caused to be read from or written to storage.
-    pub(crate) disk_read_bytes: Option<u64>,
-    pub(crate) disk_write_bytes: Option<u64>,
+    pub disk_read_bytes: Option<u64>,
+    pub disk_write_bytes: Option<u64>,
 }
 
-pub(crate) fn usage() -> ProcessUsage {
+pub fn usage() -> ProcessUsage {
     let read = |path| fs::read_to_string(path).unwrap_or_default();
     let (status, io) = (read("/proc/self/status"), read("/proc/self/io"));
     let kibibytes = |name| field(&status, name).map(|it| it * 1024);

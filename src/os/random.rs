@@ -1,12 +1,12 @@
 //! Random numbers from the operating system.
 
-#[cfg(test)]
+#[cfg(any(test, feature = "sim"))]
 use super::sim;
-use crate::base::Uuid;
+use barnabas_base::Uuid;
 
 /// An array of random bytes.
-pub(crate) fn random_bytes<const N: usize>() -> [u8; N] {
-    #[cfg(test)]
+pub fn random_bytes<const N: usize>() -> [u8; N] {
+    #[cfg(any(test, feature = "sim"))]
     if sim::is_active() {
         return std::array::from_fn(|_| sim::random_byte());
     }
@@ -16,7 +16,7 @@ pub(crate) fn random_bytes<const N: usize>() -> [u8; N] {
 }
 
 /// A random id for a topic, a directory or a process.
-pub(crate) fn random_uuid() -> Uuid {
+pub fn random_uuid() -> Uuid {
     loop {
         if let Some(id) = Uuid::from_random(random_bytes()) {
             return id;
@@ -25,17 +25,17 @@ pub(crate) fn random_uuid() -> Uuid {
 }
 
 /// A random number from 0 to `bound` - 1; `bound` must not be zero.
-pub(crate) fn random_below(bound: u64) -> u64 {
+pub fn random_below(bound: u64) -> u64 {
     u64::from_le_bytes(random_bytes()) % bound
 }
 
 /// A seeded random number generator for tests, equal on every machine (splitmix64).
-#[cfg(test)]
-pub(crate) struct TestRng(pub(crate) u64);
+#[cfg(any(test, feature = "sim"))]
+pub struct TestRng(pub u64);
 
-#[cfg(test)]
+#[cfg(any(test, feature = "sim"))]
 impl TestRng {
-    pub(crate) fn next_u64(&mut self) -> u64 {
+    pub fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -44,12 +44,12 @@ impl TestRng {
     }
 
     /// A random number from 0 to `bound` - 1; 0 if `bound` is 0.
-    pub(crate) fn next_below(&mut self, bound: usize) -> usize {
+    pub fn next_below(&mut self, bound: usize) -> usize {
         usize::try_from(self.next_u64() % bound.max(1) as u64).expect("below a usize")
     }
 
     /// Returns true once in `bound` calls on average.
-    pub(crate) fn chance_one_in(&mut self, bound: usize) -> bool {
+    pub fn chance_one_in(&mut self, bound: usize) -> bool {
         self.next_below(bound) == 0
     }
 }

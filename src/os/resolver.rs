@@ -4,7 +4,7 @@
 /// `/etc/nsswitch.conf` it would load modules of the machine, and those of another glibc can crash it.
 #[cfg(target_env = "gnu")]
 #[expect(unsafe_code, reason = "no safe function configures the resolver")]
-pub(crate) fn avoid_shared_libraries() {
+pub fn avoid_shared_libraries() {
     use std::ffi::{c_char, c_int};
 
     unsafe extern "C" {

@@ -56,7 +56,7 @@ enum Op {
 
 /// The way in which an operation fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Failure {
+pub enum Failure {
     /// The disk is full after half of the write.
     Full,
     /// A write or a sync changes nothing and returns an error.
@@ -65,7 +65,7 @@ pub(crate) enum Failure {
 
 /// All operations since the recording started.
 #[derive(Debug, Default)]
-pub(crate) struct OperationLog {
+pub struct OperationLog {
     ops: Vec<Op>,
     /// The file that each inode number currently belongs to.
     inodes: HashMap<u64, Inode>,
@@ -79,19 +79,19 @@ thread_local! {
 }
 
 /// Starts to record what this thread, and every thread that it starts, does to the disk.
-pub(crate) fn start_recording() {
+pub fn start_recording() {
     OPERATION_LOG.set(Some(Arc::default()));
 }
 
 /// Starts to record changes to an existing directory, whose present content counts as durable.
-pub(crate) fn start_recording_in(root: &Path) -> io::Result<()> {
+pub fn start_recording_in(root: &Path) -> io::Result<()> {
     let log = OperationLog::of_existing(root)?;
     OPERATION_LOG.set(Some(Arc::new(Mutex::new(log))));
     Ok(())
 }
 
 /// Stops the recording and returns it.
-pub(crate) fn stop_recording() -> OperationLog {
+pub fn stop_recording() -> OperationLog {
     let log = OPERATION_LOG.take().expect("the recording was started");
     std::mem::take(&mut *log.lock())
 }
@@ -111,12 +111,12 @@ pub(super) fn record_into<T>(log: &Arc<Mutex<OperationLog>>, work: impl FnOnce()
 }
 
 /// Makes the next write or sync after `count` more operations fail.
-pub(crate) fn fail_after(count: usize, failure: Failure) {
+pub fn fail_after(count: usize, failure: Failure) {
     with_operation_log(|log| log.plan_failure(Some((count, failure))));
 }
 
 /// Records that the state with this number must survive any later crash.
-pub(crate) fn record_mark(number: usize) {
+pub fn record_mark(number: usize) {
     with_operation_log(|log| log.ops.push(Op::Mark(number)));
 }
 
@@ -293,26 +293,26 @@ pub(super) fn record_sync(file: &fs::File) -> io::Result<bool> {
 }
 
 /// The files and directories that are left after a simulated crash.
-pub(crate) struct CrashedDisk {
+pub struct CrashedDisk {
     names: BTreeMap<PathBuf, Option<Inode>>,
     files: HashMap<Inode, Vec<u8>>,
     /// The number of the last mark before the crash.
-    pub(crate) mark: Option<usize>,
+    pub mark: Option<usize>,
 }
 
 impl OperationLog {
     /// The number of recorded operations.
-    pub(crate) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         self.ops.len()
     }
 
     /// The number of operations that stand for files from before the recording.
-    pub(crate) fn initial_len(&self) -> usize {
+    pub fn initial_len(&self) -> usize {
         self.initial_len
     }
 
     /// Prints the last `count` operations before operation `at`.
-    pub(crate) fn describe_operations(&self, at: usize, count: usize) -> String {
+    pub fn describe_operations(&self, at: usize, count: usize) -> String {
         let from = at.saturating_sub(count);
         let show = |op: &Op| match op {
             Op::Write(inode, at, bytes) => format!("Write({inode:?}, {at}, {} bytes)", bytes.len()),
@@ -323,7 +323,7 @@ impl OperationLog {
     }
 
     /// A random disk state that a crash before operation `at` may leave.
-    pub(crate) fn crash_before(&self, at: usize, random_below: RandomBelow<'_>) -> CrashedDisk {
+    pub fn crash_before(&self, at: usize, random_below: RandomBelow<'_>) -> CrashedDisk {
         let ops = &self.ops[..at];
         let mark = ops.iter().rev().find_map(|op| match op {
             Op::Mark(number) => Some(*number),
@@ -655,7 +655,7 @@ fn random_count(count: usize, random_below: RandomBelow<'_>) -> usize {
 
 impl CrashedDisk {
     /// Writes the surviving content of the directory `from` to the directory `to`.
-    pub(crate) fn restore(&self, from: &Path, to: &Path) -> io::Result<()> {
+    pub fn restore(&self, from: &Path, to: &Path) -> io::Result<()> {
         if to.exists() {
             fs::remove_dir_all(to)?;
         }
@@ -683,7 +683,7 @@ impl CrashedDisk {
 /// `BARNABAS_CRASH_SEED=7` runs one seed, `BARNABAS_CRASH_SEEDS=10000` runs that many from
 /// `BARNABAS_CRASH_FIRST` on. The second argument of `run` is the number of operations to print
 /// after a failure.
-pub(crate) fn run_seeds(default_count: u64, run: impl Fn(u64, usize)) {
+pub fn run_seeds(default_count: u64, run: impl Fn(u64, usize)) {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse().ok());
     if let Some(seed) = number("BARNABAS_CRASH_SEED") {
         return run(seed, usize::MAX);

@@ -13,9 +13,9 @@ use super::net::TcpStream;
 /// Replaces a stream with its real socket. For a simulated one, returns the result of the call.
 macro_rules! real_socket {
     ($stream:ident, $($simulated_call:tt)+) => {
-        #[cfg(not(test))]
+        #[cfg(not(any(test, feature = "sim")))]
         let TcpStream::Real($stream) = $stream;
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         let $stream = match $stream {
             TcpStream::Real(stream) => stream,
             TcpStream::Simulated(stream) => return stream.$($simulated_call)+,
@@ -25,7 +25,7 @@ macro_rules! real_socket {
 
 /// Sends up to `len` bytes of `file` from `position`, as many as the socket accepts; waits until it
 /// accepts some. Returns the number of bytes sent, which is zero if the file ends at `position`.
-pub(crate) async fn send_file(
+pub async fn send_file(
     stream: &TcpStream,
     file: &File,
     position: u64,
@@ -46,7 +46,7 @@ pub(crate) async fn send_file(
 
 /// Sends as many bytes of `slices` as the socket accepts; waits until it accepts some.
 /// `more_follows` lets the kernel wait for more data before it sends the last packet (MSG_MORE).
-pub(crate) async fn send_bytes(
+pub async fn send_bytes(
     stream: &TcpStream,
     slices: &[IoSlice<'_>],
     more_follows: bool,
@@ -61,7 +61,7 @@ pub(crate) async fn send_bytes(
 }
 
 /// [`send_bytes`] without waiting: fails with `WouldBlock` if the socket accepts nothing.
-pub(crate) fn try_send_bytes(
+pub fn try_send_bytes(
     stream: &TcpStream,
     slices: &[IoSlice<'_>],
     more_follows: bool,
@@ -74,7 +74,7 @@ pub(crate) fn try_send_bytes(
 }
 
 /// [`send_file`] without waiting: fails with `WouldBlock` if the socket accepts nothing.
-pub(crate) fn try_send_file(
+pub fn try_send_file(
     stream: &TcpStream,
     file: &File,
     position: u64,
@@ -92,7 +92,7 @@ pub(crate) fn try_send_file(
 /// A read that does not fill the buffer has emptied the socket. Tokio then treats the socket as not
 /// readable until the kernel reports new bytes (its epoll is edge-triggered), which saves a useless
 /// system call.
-pub(crate) fn try_receive(stream: &TcpStream, buffer: &mut impl BufMut) -> io::Result<usize> {
+pub fn try_receive(stream: &TcpStream, buffer: &mut impl BufMut) -> io::Result<usize> {
     real_socket!(stream, try_receive(buffer));
     let room = buffer.chunk_mut().len();
     let mut received = Err(io::ErrorKind::WouldBlock.into());

@@ -5,8 +5,8 @@
 use std::io::{self, ErrorKind, Write};
 
 /// Standard error. A write fails if it would block for longer than `limit_ms`.
-pub(crate) struct ImpatientStderr {
-    pub(crate) limit_ms: u16,
+pub struct ImpatientStderr {
+    pub limit_ms: u16,
 }
 
 impl Write for ImpatientStderr {

@@ -56,7 +56,7 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::*;
-    use crate::os::testkit::on_worker;
+    use crate::testkit::on_worker;
 
     #[test]
     fn the_waiters_of_all_threads_see_the_signal() {

@@ -10,78 +10,78 @@ use futures_util::FutureExt;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 
-#[cfg(test)]
+#[cfg(any(test, feature = "sim"))]
 use super::sim;
 use super::tasks::WorkerSlot;
 
 /// One end of a TCP connection. Its basic methods are those of tokio's type.
 #[derive(Debug)]
-pub(crate) enum TcpStream {
+pub enum TcpStream {
     Real(tokio::net::TcpStream),
-    #[cfg(test)]
+    #[cfg(any(test, feature = "sim"))]
     Simulated(sim::net::Stream),
 }
 
 impl TcpStream {
     /// Prepares an accepted socket for a task on the worker thread of `slot`.
-    pub(crate) fn move_to_worker(self, slot: &WorkerSlot) -> io::Result<Self> {
+    pub fn move_to_worker(self, slot: &WorkerSlot) -> io::Result<Self> {
         match self {
             Self::Real(stream) => {
                 stream.set_nodelay(true)?;
                 let stream = stream.into_std()?;
                 slot.run_in_runtime(|| tokio::net::TcpStream::from_std(stream).map(Self::Real))
             }
-            #[cfg(test)]
+            #[cfg(any(test, feature = "sim"))]
             Self::Simulated(_) => Ok(self),
         }
     }
 
     /// Another handle of the same socket, as dup(2) returns it.
-    pub(crate) fn try_clone(&self) -> io::Result<Self> {
+    pub fn try_clone(&self) -> io::Result<Self> {
         match self {
             Self::Real(stream) => {
                 let copy = SockRef::from(stream).try_clone()?;
                 tokio::net::TcpStream::from_std(copy.into()).map(Self::Real)
             }
-            #[cfg(test)]
+            #[cfg(any(test, feature = "sim"))]
             Self::Simulated(_) => Err(io::ErrorKind::Unsupported.into()),
         }
     }
 
-    pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
+    pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match self {
             Self::Real(stream) => stream.local_addr(),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "sim"))]
             Self::Simulated(stream) => Ok(stream.local_addr()),
         }
     }
 
-    pub(crate) fn peer_addr(&self) -> io::Result<SocketAddr> {
+    pub fn peer_addr(&self) -> io::Result<SocketAddr> {
         match self {
             Self::Real(stream) => stream.peer_addr(),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "sim"))]
             Self::Simulated(stream) => Ok(stream.peer_addr()),
         }
     }
 
-    pub(crate) fn poll_read_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    pub fn poll_read_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {
             Self::Real(stream) => stream.poll_read_ready(cx),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "sim"))]
             Self::Simulated(stream) => stream.poll_read_ready(cx).map(Ok),
         }
     }
 
-    pub(crate) async fn readable(&self) -> io::Result<()> {
+    pub async fn readable(&self) -> io::Result<()> {
         match self {
             Self::Real(stream) => stream.readable().await,
-            #[cfg(test)]
+            #[cfg(any(test, feature = "sim"))]
             Self::Simulated(_) => std::future::poll_fn(|cx| self.poll_read_ready(cx)).await,
         }
     }
 
-    #[cfg(test)]
-    pub(crate) async fn writable(&self) -> io::Result<()> {
+    #[cfg(any(test, feature = "sim"))]
+    pub async fn writable(&self) -> io::Result<()> {
         match self {
             Self::Real(stream) => stream.writable().await,
             Self::Simulated(stream) => {
@@ -91,25 +91,25 @@ impl TcpStream {
         }
     }
 
-    pub(crate) fn try_read(&self, buffer: &mut [u8]) -> io::Result<usize> {
+    pub fn try_read(&self, buffer: &mut [u8]) -> io::Result<usize> {
         match self {
             Self::Real(stream) => stream.try_read(buffer),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "sim"))]
             Self::Simulated(stream) => stream.try_receive(&mut &mut *buffer),
         }
     }
 
     /// Sends as many bytes as the socket takes without waiting, and returns their number.
-    pub(crate) fn send_now(&self, bytes: &[u8]) -> io::Result<usize> {
+    pub fn send_now(&self, bytes: &[u8]) -> io::Result<usize> {
         match self {
             Self::Real(stream) => SockRef::from(stream).send(bytes),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "sim"))]
             Self::Simulated(stream) => stream.try_send(&[IoSlice::new(bytes)]),
         }
     }
 
     /// Whether the other end has closed its sending half or reset the connection. Reads nothing.
-    pub(crate) fn is_closed_by_peer(&self) -> bool {
+    pub fn is_closed_by_peer(&self) -> bool {
         match self {
             Self::Real(stream) => match SockRef::from(stream).peek(&mut [MaybeUninit::uninit()]) {
                 Ok(0) => true,
@@ -120,16 +120,16 @@ impl TcpStream {
                 ),
                 Err(error) => error.kind() != io::ErrorKind::WouldBlock,
             },
-            #[cfg(test)]
+            #[cfg(any(test, feature = "sim"))]
             Self::Simulated(_) => false,
         }
     }
 
     /// Closes one or both halves of the connection, as shutdown(2) does.
-    pub(crate) fn shut_down(&self, half: Shutdown) -> io::Result<()> {
+    pub fn shut_down(&self, half: Shutdown) -> io::Result<()> {
         match self {
             Self::Real(stream) => SockRef::from(stream).shutdown(half),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "sim"))]
             Self::Simulated(stream) => stream.shut_down(half),
         }
     }
@@ -143,7 +143,7 @@ impl AsyncRead for TcpStream {
     ) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Real(stream) => Pin::new(stream).poll_read(cx, buffer),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "sim"))]
             Self::Simulated(stream) => {
                 let ready = stream.poll_read_ready(cx);
                 ready.map(|()| stream.try_receive(buffer).map(drop))
@@ -160,7 +160,7 @@ impl AsyncWrite for TcpStream {
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self::Real(stream) => Pin::new(stream).poll_write(cx, bytes),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "sim"))]
             Self::Simulated(stream) => stream.poll_send(cx, &[IoSlice::new(bytes)]),
         }
     }
@@ -172,7 +172,7 @@ impl AsyncWrite for TcpStream {
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self::Real(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "sim"))]
             Self::Simulated(stream) => stream.poll_send(cx, slices),
         }
     }
@@ -188,7 +188,7 @@ impl AsyncWrite for TcpStream {
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Real(stream) => Pin::new(stream).poll_shutdown(cx),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "sim"))]
             Self::Simulated(stream) => Poll::Ready(stream.shut_down(Shutdown::Write)),
         }
     }

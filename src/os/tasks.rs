@@ -15,10 +15,10 @@ use tokio_util::task::TaskTracker;
 
 use super::node_threads::{self, NodeThreads};
 use super::per_worker;
-#[cfg(test)]
+#[cfg(any(test, feature = "sim"))]
 use super::sim;
 use super::stop_signal::StopSignal;
-use crate::base::logging::error;
+use barnabas_base::logging::error;
 
 const LOGGER: &str = "barnabas::os::tasks";
 
@@ -27,19 +27,19 @@ const SHARED_PROCESS_WORKERS_MAX: usize = 4;
 
 /// A group of tasks that are stopped together.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Tasks {
+pub struct Tasks {
     tracker: TaskTracker,
     stop: StopSignal,
 }
 
 impl Tasks {
     /// Creates a group without tasks.
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self::default()
     }
 
     /// Starts a task. A panic in it is logged with `name` and stops the whole group.
-    pub(crate) fn spawn<F>(&self, name: &'static str, future: F)
+    pub fn spawn<F>(&self, name: &'static str, future: F)
     where
         F: Future<Output = ()> + Send + 'static,
     {
@@ -47,7 +47,7 @@ impl Tasks {
     }
 
     /// Like [`Self::spawn`], for a task that is cancelled when the group stops.
-    pub(crate) fn spawn_until_stopped<F>(&self, name: &'static str, future: F)
+    pub fn spawn_until_stopped<F>(&self, name: &'static str, future: F)
     where
         F: Future<Output = ()> + Send + 'static,
     {
@@ -68,7 +68,7 @@ impl Tasks {
             let _stop_on_panic = stop_on_panic;
             future.await;
         };
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         if sim::is_active() {
             return drop(sim::process::spawn(self.tracker.track_future(task)));
         }
@@ -77,7 +77,7 @@ impl Tasks {
 
     /// Starts a task on the worker thread of `slot`. A panic in it is logged and ends only this
     /// task.
-    pub(crate) fn spawn_on_worker<F>(&self, slot: WorkerSlot, name: &'static str, future: F)
+    pub fn spawn_on_worker<F>(&self, slot: WorkerSlot, name: &'static str, future: F)
     where
         F: Future<Output = ()> + Send + 'static,
     {
@@ -90,7 +90,7 @@ impl Tasks {
                 error!(task = name, "a task panicked, which is a bug in the broker");
             }
         });
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         if sim::is_active() {
             return drop(sim::process::spawn(self.tracker.track_future(reported)));
         }
@@ -98,12 +98,12 @@ impl Tasks {
     }
 
     /// Waits until the group is asked to stop.
-    pub(crate) fn stopped(&self) -> impl Future<Output = ()> {
+    pub fn stopped(&self) -> impl Future<Output = ()> {
         self.stop.wait()
     }
 
     /// Sleeps until `deadline`, or until the group is asked to stop.
-    pub(crate) async fn sleep_until(&self, deadline: std::time::Instant) {
+    pub async fn sleep_until(&self, deadline: std::time::Instant) {
         tokio::select! {
             biased;
             () = self.stopped() => {}
@@ -112,25 +112,22 @@ impl Tasks {
     }
 
     /// Runs `work` until the group is asked to stop; `None` if that has cancelled it.
-    pub(crate) fn until_stopped<F: Future>(
-        &self,
-        work: F,
-    ) -> impl Future<Output = Option<F::Output>> {
+    pub fn until_stopped<F: Future>(&self, work: F) -> impl Future<Output = Option<F::Output>> {
         self.stop.run_until_set(work)
     }
 
     /// Whether the group was asked to stop.
-    pub(crate) fn is_stopping(&self) -> bool {
+    pub fn is_stopping(&self) -> bool {
         self.stop.is_set()
     }
 
     /// Asks all tasks of the group to stop, without waiting for them.
-    pub(crate) fn stop(&self) {
+    pub fn stop(&self) {
         self.stop.set();
     }
 
     /// Asks all tasks of the group to stop and waits until they have ended.
-    pub(crate) async fn stop_and_wait(&self) {
+    pub async fn stop_and_wait(&self) {
         self.stop.set();
         self.tracker.close();
         self.tracker.wait().await;
@@ -153,11 +150,11 @@ impl Drop for StopOnPanic {
 }
 
 /// Runs blocking work, such as disk access, outside of the threads that run async tasks.
-pub(crate) fn spawn_blocking<T: Send + 'static>(
+pub fn spawn_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> JoinHandle<T> {
     let work: Box<dyn FnOnce() -> T + Send> = Box::new(work);
-    #[cfg(test)]
+    #[cfg(any(test, feature = "sim"))]
     if sim::is_active() {
         return sim::process::spawn_blocking(work);
     }
@@ -165,8 +162,8 @@ pub(crate) fn spawn_blocking<T: Send + 'static>(
 }
 
 /// Runs `work` on this thread and on `threads` - 1 others, and blocks until all have finished.
-pub(crate) fn run_on_threads(threads: usize, work: impl Fn() + Sync) {
-    #[cfg(test)]
+pub fn run_on_threads(threads: usize, work: impl Fn() + Sync) {
+    #[cfg(any(test, feature = "sim"))]
     if sim::is_active() {
         return work();
     }
@@ -183,7 +180,7 @@ pub(crate) fn run_on_threads(threads: usize, work: impl Fn() + Sync) {
 }
 
 /// Runs `work` for each item, in up to `threads_max` threads if there are many items.
-pub(crate) fn for_each_on_threads<T: Sync>(
+pub fn for_each_on_threads<T: Sync>(
     items: &[T],
     threads_max: fn() -> usize,
     work: impl Fn(&T) + Sync,
@@ -202,11 +199,11 @@ pub(crate) fn for_each_on_threads<T: Sync>(
 }
 
 /// Starts a named thread for work that often waits for the disk.
-pub(crate) fn spawn_thread(
+pub fn spawn_thread(
     name: &'static str,
     work: impl FnOnce() + Send + 'static,
 ) -> io::Result<thread::JoinHandle<()>> {
-    #[cfg(test)]
+    #[cfg(any(test, feature = "sim"))]
     let work = {
         assert!(!sim::is_active(), "a simulation has only one thread");
         let inherit = super::sim_disk::recording_for_new_thread();
@@ -224,7 +221,7 @@ pub(crate) fn spawn_thread(
 
 /// Starts the first thread of a node that shares its process with others. Returns its runtime, which
 /// ends with `main`.
-pub(crate) fn spawn_node_thread(
+pub fn spawn_node_thread(
     node: &Arc<NodeThreads>,
     main: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<Handle> {
@@ -252,7 +249,7 @@ fn new_runtime() -> io::Result<Runtime> {
 
 /// Runs a future that may block or compute for long on a thread that ends with it. A thread of the
 /// blocking pool would end seconds later, and wake an idle process. Dropping the result cancels it.
-pub(crate) async fn run_on_own_thread<T: Send + 'static>(
+pub async fn run_on_own_thread<T: Send + 'static>(
     name: &'static str,
     work: impl Future<Output = T> + Send + 'static,
 ) -> io::Result<T> {
@@ -274,7 +271,7 @@ pub(crate) async fn run_on_own_thread<T: Send + 'static>(
 /// In a multi-threaded runtime one thread waits for all sockets and hands work to the others
 /// through the kernel. A worker waits for its own sockets.
 #[derive(Debug)]
-pub(crate) struct WorkerPool {
+pub struct WorkerPool {
     workers: Vec<Worker>,
     stop: StopSignal,
 }
@@ -287,21 +284,21 @@ struct Worker {
 
 /// A place for one task on a worker thread, released when dropped. It keeps the pool alive.
 #[derive(Debug)]
-pub(crate) struct WorkerSlot {
+pub struct WorkerSlot {
     pool: Arc<WorkerPool>,
     worker: usize,
 }
 
 impl WorkerPool {
     /// Starts one worker thread for each processor.
-    pub(crate) fn start(name: &'static str) -> io::Result<Arc<Self>> {
+    pub fn start(name: &'static str) -> io::Result<Arc<Self>> {
         let count = match node_threads::current() {
             Some(_) => per_worker::worker_count().min(SHARED_PROCESS_WORKERS_MAX),
             None => per_worker::worker_count(),
         };
         let stop = StopSignal::default();
         let mut workers = Vec::with_capacity(count);
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         if sim::is_active() {
             workers.push(Worker {
                 runtime: Handle::current(),
@@ -325,13 +322,13 @@ impl WorkerPool {
     }
 
     /// The time for which each worker has executed tasks.
-    pub(crate) fn busy_times(&self) -> impl Iterator<Item = std::time::Duration> {
+    pub fn busy_times(&self) -> impl Iterator<Item = std::time::Duration> {
         let workers = self.workers.iter();
         workers.map(|worker| worker.runtime.metrics().worker_total_busy_duration(0))
     }
 
     /// Reserves a slot on the worker thread with the fewest slots in use.
-    pub(crate) fn reserve_slot(self: &Arc<Self>) -> WorkerSlot {
+    pub fn reserve_slot(self: &Arc<Self>) -> WorkerSlot {
         let workers = self.workers.iter().enumerate();
         let least_used =
             workers.min_by_key(|(_, worker)| worker.slots_in_use.load(Ordering::Relaxed));
@@ -371,14 +368,14 @@ impl Drop for WorkerSlot {
 
 /// Starts a named thread with a runtime of its own, whose timers are punctual even if other
 /// runtimes are busy. The thread ends with the future that `make_future` returns.
-pub(crate) fn spawn_thread_with_runtime<F>(
+pub fn spawn_thread_with_runtime<F>(
     name: &'static str,
     make_future: impl FnOnce() -> F + Send + 'static,
 ) -> io::Result<()>
 where
     F: Future<Output = ()> + 'static,
 {
-    #[cfg(test)]
+    #[cfg(any(test, feature = "sim"))]
     if sim::is_active() {
         sim::process::spawn(make_future());
         return Ok(());

@@ -1,4 +1,5 @@
 //! Directories and threads for tests.
+#![allow(clippy::unwrap_used, reason = "only tests run this code")]
 
 use std::path::{Path, PathBuf};
 use std::{fs, io, thread};
@@ -6,26 +7,26 @@ use std::{fs, io, thread};
 use super::per_worker::become_worker;
 
 /// A directory for a single test, removed when this value is dropped.
-pub(crate) struct TempDir(PathBuf);
+pub struct TempDir(PathBuf);
 
 impl TempDir {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self::new_in(&std::env::temp_dir()).unwrap()
     }
 
     /// Prefers a file system in memory, which is faster.
-    pub(crate) fn in_memory() -> Self {
+    pub fn in_memory() -> Self {
         Self::new_in("/dev/shm".as_ref()).unwrap_or_else(|_| Self::new())
     }
 
     fn new_in(parent: &Path) -> io::Result<Self> {
-        let id = crate::os::random::random_uuid();
+        let id = crate::random::random_uuid();
         let path = parent.join(format!("barnabas-test-{id}"));
         fs::create_dir(&path)?;
         Ok(Self(path))
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.0
     }
 }
@@ -37,7 +38,7 @@ impl Drop for TempDir {
 }
 
 /// Runs `work` on a new thread with the copies of a worker.
-pub(crate) fn on_worker<T: Send>(worker: usize, work: impl FnOnce() -> T + Send) -> T {
+pub fn on_worker<T: Send>(worker: usize, work: impl FnOnce() -> T + Send) -> T {
     thread::scope(|scope| {
         let running = scope.spawn(|| {
             become_worker(worker);

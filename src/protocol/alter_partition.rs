@@ -8,22 +8,22 @@ use kafka_protocol::messages::{
 };
 
 use super::error::ErrorCode;
-use crate::base::{LeaderEpoch, NodeId, PartitionEpoch, TopicId};
+use barnabas_base::{LeaderEpoch, NodeId, PartitionEpoch, TopicId};
 
 /// A new ISR, and the epochs of the state that it replaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct IsrProposal {
-    pub(crate) leader_epoch: LeaderEpoch,
-    pub(crate) partition_epoch: PartitionEpoch,
+pub struct IsrProposal {
+    pub leader_epoch: LeaderEpoch,
+    pub partition_epoch: PartitionEpoch,
     /// The members, each with the broker epoch in its fetches or -1 (KIP-903).
-    pub(crate) members: Vec<(NodeId, i64)>,
+    pub members: Vec<(NodeId, i64)>,
     /// Whether members are added; otherwise members are removed.
-    pub(crate) is_expansion: bool,
+    pub is_expansion: bool,
 }
 
 /// The controller's decision about a proposal (Partition.handleAlterPartitionError).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum IsrDecision {
+pub enum IsrDecision {
     Accepted {
         leader_epoch: LeaderEpoch,
         partition_epoch: PartitionEpoch,
@@ -36,7 +36,7 @@ pub(crate) enum IsrDecision {
 }
 
 /// Builds the request for the proposals of one leader.
-pub(crate) fn request(
+pub fn request(
     leader: NodeId,
     broker_epoch: i64,
     proposals: &BTreeMap<(TopicId, i32), IsrProposal>,
@@ -69,7 +69,7 @@ pub(crate) fn request(
 }
 
 /// The decisions in a response. A proposal without a decision must be sent again.
-pub(crate) fn decisions(
+pub fn decisions(
     response: &AlterPartitionResponse,
 ) -> Result<BTreeMap<(TopicId, i32), IsrDecision>, ErrorCode> {
     ErrorCode::check(response.error_code)?;

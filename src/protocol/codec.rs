@@ -17,13 +17,13 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::inspect::{Content, Inspect};
 use super::text;
-use crate::base::{
+use barnabas_base::{
     DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, ProducerId, TopicId, Uuid, varint,
 };
 
 /// The reason why bytes could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Malformed {
+pub enum Malformed {
     #[error("the input ends inside a field")]
     Short,
     #[error("a variable-length integer is incomplete or too long")]
@@ -42,20 +42,20 @@ pub(crate) enum Malformed {
 
 /// What a decoded message may contain. Its fields may need many times the memory of their encoding.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Limits {
+pub struct Limits {
     /// The number of elements in all arrays together. Elements of one byte do not count.
     pub(crate) elements: usize,
     /// The number of elements in one array.
     pub(crate) array_elements: usize,
     /// The number of fields in one tagged section.
-    pub(crate) tags: u32,
+    pub tags: u32,
     /// The length of a string after its malformed bytes are replaced.
     pub(crate) string_bytes: usize,
 }
 
 /// Decodes the fields of a message in one version from untrusted bytes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Reader<'a> {
+pub struct Reader<'a> {
     input: &'a [u8],
     version: i16,
     flexible: bool,
@@ -65,34 +65,34 @@ pub(crate) struct Reader<'a> {
 
 /// Encodes the fields of a message in one version.
 #[derive(Debug)]
-pub(crate) struct Writer<'a> {
+pub struct Writer<'a> {
     out: &'a mut Vec<u8>,
     version: i16,
     flexible: bool,
 }
 
 /// A type that can be encoded as a field of a message.
-pub(crate) trait Field: Sized {
+pub trait Field: Sized {
     fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed>;
 
     fn write(&self, writer: &mut Writer<'_>);
 }
 
 /// Decodes a value that must fill the whole input.
-pub(crate) fn decode<T: Field>(input: &[u8], version: i16, flexible: bool) -> Result<T, Malformed> {
+pub fn decode<T: Field>(input: &[u8], version: i16, flexible: bool) -> Result<T, Malformed> {
     let mut reader = Reader::new(input, version, flexible);
     let value = T::read(&mut reader)?;
     reader.finish()?;
     Ok(value)
 }
 
-pub(crate) fn encode<T: Field>(value: &T, version: i16, flexible: bool, out: &mut Vec<u8>) {
+pub fn encode<T: Field>(value: &T, version: i16, flexible: bool, out: &mut Vec<u8>) {
     value.write(&mut Writer::new(out, version, flexible));
 }
 
 impl<'a> Reader<'a> {
     /// Creates a reader that decodes `input` as this version of a message.
-    pub(crate) fn new(input: &'a [u8], version: i16, flexible: bool) -> Self {
+    pub fn new(input: &'a [u8], version: i16, flexible: bool) -> Self {
         Self {
             input,
             version,
@@ -111,7 +111,7 @@ impl<'a> Reader<'a> {
         Self { limits, ..self }
     }
 
-    pub(crate) fn version(&self) -> i16 {
+    pub fn version(&self) -> i16 {
         self.version
     }
 
@@ -128,7 +128,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Fails if input is left after the last field.
-    pub(crate) fn finish(self) -> Result<(), Malformed> {
+    pub fn finish(self) -> Result<(), Malformed> {
         if self.input.is_empty() {
             Ok(())
         } else {
@@ -136,7 +136,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    pub(crate) fn unsigned_varint(&mut self) -> Result<u32, Malformed> {
+    pub fn unsigned_varint(&mut self) -> Result<u32, Malformed> {
         varint::take_unsigned(&mut self.input).ok_or(Malformed::Varint)
     }
 
@@ -150,7 +150,7 @@ impl<'a> Reader<'a> {
     /// Decodes the tagged section of a flexible version. `each` gets every tag with its value and
     /// returns whether it knows the tag; unknown tags are skipped. Classic versions have no tagged
     /// section.
-    pub(crate) fn tags(
+    pub fn tags(
         &mut self,
         mut handle_field: impl FnMut(u32, &mut Self) -> Result<bool, Malformed>,
     ) -> Result<(), Malformed> {
@@ -220,7 +220,7 @@ impl<'a> Reader<'a> {
 
 impl<'a> Writer<'a> {
     /// Creates a writer that encodes this version of a message and appends it to `out`.
-    pub(crate) fn new(out: &'a mut Vec<u8>, version: i16, flexible: bool) -> Self {
+    pub fn new(out: &'a mut Vec<u8>, version: i16, flexible: bool) -> Self {
         Self {
             out,
             version,
@@ -228,17 +228,17 @@ impl<'a> Writer<'a> {
         }
     }
 
-    pub(crate) fn version(&self) -> i16 {
+    pub fn version(&self) -> i16 {
         self.version
     }
 
-    pub(crate) fn unsigned_varint(&mut self, value: u32) {
+    pub fn unsigned_varint(&mut self, value: u32) {
         varint::put_unsigned(self.out, value);
     }
 
     /// Encodes a tagged section with its fields in ascending order. Classic versions have no tagged
     /// section.
-    pub(crate) fn tags(&mut self, fields: &[(u32, Vec<u8>)]) {
+    pub fn tags(&mut self, fields: &[(u32, Vec<u8>)]) {
         if !self.flexible {
             return;
         }
@@ -250,7 +250,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    pub(crate) fn tagged<T: Field>(&self, value: &T) -> Vec<u8> {
+    pub fn tagged<T: Field>(&self, value: &T) -> Vec<u8> {
         let mut bytes = Vec::new();
         value.write(&mut Writer::new(&mut bytes, self.version, true));
         bytes
@@ -441,7 +441,7 @@ impl Field for Bytes {
 
 /// Bytes that `Debug` does not show, such as a key. `==` is not for proofs: its time varies.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub(crate) struct SecretBytes(Bytes);
+pub struct SecretBytes(Bytes);
 
 impl fmt::Debug for SecretBytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -534,7 +534,7 @@ impl<T: Field> Field for Vec<T> {
 
 /// The undecoded fields of a tagged section, for messages that must preserve unknown fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct RawTaggedFields(pub(crate) Vec<(u32, Bytes)>);
+pub struct RawTaggedFields(pub Vec<(u32, Bytes)>);
 
 impl Field for RawTaggedFields {
     fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
@@ -557,7 +557,7 @@ impl Field for RawTaggedFields {
 
 /// The undecoded content of one tagged field; `None` if the field is absent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct TagContent(pub(crate) Option<Bytes>);
+pub struct TagContent(pub Option<Bytes>);
 
 impl Field for TagContent {
     fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
@@ -582,7 +582,7 @@ impl Inspect for TagContent {
 /// ```text
 /// message! {
 ///     /// An example.
-///     pub(crate) struct Example {
+///     pub struct Example {
 ///         id: i32 = -1,                   // in all versions; default: -1
 ///         [1..] names: Vec<String>,       // since version 1; default: empty
 ///     } tagged {
@@ -593,6 +593,7 @@ impl Inspect for TagContent {
 ///
 /// A field that does not exist in a version is not encoded, and decoding sets its default. Unknown
 /// tags are skipped. One call can declare several structs.
+#[macro_export]
 macro_rules! message {
     (
         $(#[$meta:meta])*
@@ -606,33 +607,33 @@ macro_rules! message {
         $(#[$meta])*
         #[derive(Clone, Debug, PartialEq)]
         $vis struct $name {
-            $(pub(crate) $field: $ty,)*
-            $($(pub(crate) $tag_field: $tag_ty,)*)?
+            $(pub $field: $ty,)*
+            $($(pub $tag_field: $tag_ty,)*)?
         }
 
         impl Default for $name {
             fn default() -> Self {
                 Self {
-                    $($field: $crate::protocol::codec::message!(@default $($default)?),)*
-                    $($($tag_field: $crate::protocol::codec::message!(@default $($tag_default)?),)*)?
+                    $($field: $crate::codec::message!(@default $($default)?),)*
+                    $($($tag_field: $crate::codec::message!(@default $($tag_default)?),)*)?
                 }
             }
         }
 
-        impl $crate::protocol::codec::Field for $name {
+        impl $crate::codec::Field for $name {
             #[allow(unused_mut, reason = "a struct may have no fields")]
             fn read(
-                reader: &mut $crate::protocol::codec::Reader<'_>,
-            ) -> Result<Self, $crate::protocol::codec::Malformed> {
+                reader: &mut $crate::codec::Reader<'_>,
+            ) -> Result<Self, $crate::codec::Malformed> {
                 let mut value = Self::default();
-                $(if $crate::protocol::codec::message!(@has reader $($versions)?) {
-                    value.$field = $crate::protocol::codec::Field::read(reader)?;
+                $(if $crate::codec::message!(@has reader $($versions)?) {
+                    value.$field = $crate::codec::Field::read(reader)?;
                 })*
                 reader.tags(|_tag, _field| {
                     $($(if _tag == $tag
-                        && $crate::protocol::codec::message!(@has _field $($tag_versions)?)
+                        && $crate::codec::message!(@has _field $($tag_versions)?)
                     {
-                        value.$tag_field = $crate::protocol::codec::Field::read(_field)?;
+                        value.$tag_field = $crate::codec::Field::read(_field)?;
                         return Ok(true);
                     })*)?
                     Ok(false)
@@ -641,15 +642,15 @@ macro_rules! message {
             }
 
             #[allow(unused_mut, reason = "a struct may have no tagged fields")]
-            fn write(&self, writer: &mut $crate::protocol::codec::Writer<'_>) {
-                $(if $crate::protocol::codec::message!(@has writer $($versions)?) {
-                    $crate::protocol::codec::Field::write(&self.$field, writer);
+            fn write(&self, writer: &mut $crate::codec::Writer<'_>) {
+                $(if $crate::codec::message!(@has writer $($versions)?) {
+                    $crate::codec::Field::write(&self.$field, writer);
                 })*
                 let mut tags = Vec::new();
                 $($({
                     let absent: $tag_ty =
-                        $crate::protocol::codec::message!(@default $($tag_default)?);
-                    if $crate::protocol::codec::message!(@has writer $($tag_versions)?)
+                        $crate::codec::message!(@default $($tag_default)?);
+                    if $crate::codec::message!(@has writer $($tag_versions)?)
                         && self.$tag_field != absent
                     {
                         tags.push(($tag, writer.tagged(&self.$tag_field)));
@@ -659,9 +660,9 @@ macro_rules! message {
             }
         }
 
-        impl $crate::protocol::inspect::Inspect for $name {
-            fn content(&self, _version: i16) -> $crate::protocol::inspect::Content<'_> {
-                let fields: &[(bool, &'static str, &dyn $crate::protocol::inspect::Inspect)] = &[
+        impl $crate::inspect::Inspect for $name {
+            fn content(&self, _version: i16) -> $crate::inspect::Content<'_> {
+                let fields: &[(bool, &'static str, &dyn $crate::inspect::Inspect)] = &[
                     $((
                         true $(&& ($versions).contains(&_version))?,
                         stringify!($field),
@@ -670,22 +671,23 @@ macro_rules! message {
                     $($((
                         {
                             let absent: $tag_ty =
-                                $crate::protocol::codec::message!(@default $($tag_default)?);
+                                $crate::codec::message!(@default $($tag_default)?);
                             self.$tag_field != absent
                         },
                         stringify!($tag_field),
                         &self.$tag_field,
                     ),)*)?
                 ];
-                $crate::protocol::inspect::Content::of_struct(stringify!($name), fields)
+                $crate::inspect::Content::of_struct(stringify!($name), fields)
             }
         }
     };
     ($(
-        $(#[$meta:meta])* $(pub $scope:tt)? struct $name:ident $fields:tt $(tagged $tags:tt)?
+        $(#[$meta:meta])* $(pub $(($($scope:tt)+))?)?
+        struct $name:ident $fields:tt $(tagged $tags:tt)?
     )+) => {
-        $($crate::protocol::codec::message! {
-            $(#[$meta])* $(pub $scope)? struct $name $fields $(tagged $tags)?
+        $($crate::codec::message! {
+            $(#[$meta])* $(pub $(($($scope)+))?)? struct $name $fields $(tagged $tags)?
         })+
     };
     (@default) => { Default::default() };
@@ -694,7 +696,7 @@ macro_rules! message {
     (@has $context:ident $versions:expr) => { ($versions).contains(&$context.version()) };
 }
 
-pub(crate) use message;
+pub use message;
 
 #[cfg(test)]
 mod tests {

@@ -10,33 +10,33 @@ macro_rules! error_codes {
         /// An error code of the Kafka protocol.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[repr(i16)]
-        pub(crate) enum ErrorCode {
+        pub enum ErrorCode {
             $(#[doc = $message] $variant = $code,)*
         }
 
         impl ErrorCode {
             /// The number of this error code in the protocol.
-            pub(crate) const fn code(self) -> i16 {
+            pub const fn code(self) -> i16 {
                 match self { $(Self::$variant => $code,)* }
             }
 
             /// Returns the error code with this number.
-            pub(crate) const fn from_code(code: i16) -> Option<Self> {
+            pub const fn from_code(code: i16) -> Option<Self> {
                 match code { $($code => Some(Self::$variant),)* _ => None }
             }
 
             /// Returns the error code that has this name in Kafka.
-            pub(crate) fn from_name(name: &str) -> Option<Self> {
+            pub fn from_name(name: &str) -> Option<Self> {
                 [$(Self::$variant),*].into_iter().find(|code| code.name() == name)
             }
 
             /// Kafka's name for this error code, such as UNKNOWN_TOPIC_OR_PARTITION.
-            pub(crate) const fn name(self) -> &'static str {
+            pub const fn name(self) -> &'static str {
                 match self { $(Self::$variant => $name,)* }
             }
 
             /// Kafka's default message for this error code.
-            pub(crate) const fn message(self) -> &'static str {
+            pub const fn message(self) -> &'static str {
                 match self { $(Self::$variant => $message,)* }
             }
         }
@@ -186,7 +186,7 @@ error_codes! {
 
 impl ErrorCode {
     /// Converts the error code in a response of another node.
-    pub(crate) fn check(code: i16) -> Result<(), Self> {
+    pub fn check(code: i16) -> Result<(), Self> {
         match code {
             0 => Ok(()),
             _ => Err(Self::from_code(code).unwrap_or(Self::UnknownServerError)),
@@ -203,15 +203,15 @@ impl fmt::Display for ErrorCode {
 /// An error for a client: an error code and, if the API has a field for it, a message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{code}: {}", self.message.as_deref().unwrap_or_else(|| self.code.message()))]
-pub(crate) struct Refusal {
-    pub(crate) code: ErrorCode,
+pub struct Refusal {
+    pub code: ErrorCode,
     /// The error message; `None` for Kafka's default message.
-    pub(crate) message: Option<Cow<'static, str>>,
+    pub message: Option<Cow<'static, str>>,
 }
 
 impl Refusal {
     /// Creates a refusal with a message for the client.
-    pub(crate) fn new(code: ErrorCode, message: impl Into<Cow<'static, str>>) -> Self {
+    pub fn new(code: ErrorCode, message: impl Into<Cow<'static, str>>) -> Self {
         Self {
             code,
             message: Some(message.into()),
@@ -219,7 +219,7 @@ impl Refusal {
     }
 
     /// Creates a refusal with Kafka's default message.
-    pub(crate) const fn from_code(code: ErrorCode) -> Self {
+    pub const fn from_code(code: ErrorCode) -> Self {
         Self {
             code,
             message: None,
@@ -227,7 +227,7 @@ impl Refusal {
     }
 
     /// The message for the client, or Kafka's default message for the error code.
-    pub(crate) fn message_or_default(&self) -> &str {
+    pub fn message_or_default(&self) -> &str {
         self.message
             .as_deref()
             .unwrap_or_else(|| self.code.message())

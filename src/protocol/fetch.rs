@@ -12,7 +12,7 @@ use kafka_protocol::protocol::Encodable;
 
 use super::chunk::{Chunk, Chunks, FileSlice};
 use super::header;
-use crate::base::varint;
+use barnabas_base::varint;
 
 /// First version with flexible encoding (KIP-482).
 pub(super) const FLEXIBLE_SINCE: i16 = 12;
@@ -24,9 +24,9 @@ const SESSIONS_SINCE: i16 = 7;
 /// A Fetch response whose records are ranges of log files. `records[n]` belongs to the n-th
 /// partition, counted over all topics. The `records` fields in `response` must be empty.
 #[derive(Debug, Default)]
-pub(crate) struct FetchResponseFrame {
-    pub(crate) response: FetchResponse,
-    pub(crate) records: Vec<Option<FileSlice>>,
+pub struct FetchResponseFrame {
+    pub response: FetchResponse,
+    pub records: Vec<Option<FileSlice>>,
 }
 
 impl FetchResponseFrame {
@@ -235,9 +235,9 @@ mod tests {
     use kafka_protocol::protocol::StrBytes;
 
     use super::*;
-    use crate::os::disk::{Disk, OpenMode};
-    use crate::os::random::TestRng;
-    use crate::os::testkit::TempDir;
+    use barnabas_os::disk::{Disk, OpenMode};
+    use barnabas_os::random::TestRng;
+    use barnabas_os::testkit::TempDir;
 
     fn random_partition(rng: &mut TestRng, version: i16) -> PartitionData {
         let mut data = PartitionData::default()

@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::error::ErrorCode;
-use crate::base::{LeaderEpoch, NodeId, TopicId, TopicPartition};
+use barnabas_base::{LeaderEpoch, NodeId, TopicId, TopicPartition};
 
 /// First version of Fetch with the broker epoch of the follower (KIP-903).
 const REPLICA_STATE_SINCE: i16 = 15;
@@ -28,29 +28,29 @@ type PartitionKey = (TopicId, i32);
 
 /// What is the same in all fetches of a follower.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct FetchSettings {
-    pub(crate) follower: NodeId,
-    pub(crate) broker_epoch: i64,
-    pub(crate) min_bytes: i32,
-    pub(crate) response_bytes_max: i32,
-    pub(crate) partition_bytes_max: i32,
+pub struct FetchSettings {
+    pub follower: NodeId,
+    pub broker_epoch: i64,
+    pub min_bytes: i32,
+    pub response_bytes_max: i32,
+    pub partition_bytes_max: i32,
 }
 
 /// The state of a follower's log, as its fetches report it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct FollowerPosition {
-    pub(crate) leader_epoch: LeaderEpoch,
-    pub(crate) log_start_offset: i64,
-    pub(crate) log_end_offset: i64,
+pub struct FollowerPosition {
+    pub leader_epoch: LeaderEpoch,
+    pub log_start_offset: i64,
+    pub log_end_offset: i64,
     /// The leader epoch of the last record.
-    pub(crate) last_epoch: Option<LeaderEpoch>,
+    pub last_epoch: Option<LeaderEpoch>,
     /// The most bytes that the follower's quota allows for this partition.
-    pub(crate) bytes_max: i32,
+    pub bytes_max: i32,
 }
 
 /// The leader's response for one partition.
 #[derive(Debug)]
-pub(crate) enum Fetched {
+pub enum Fetched {
     Records(FetchedRecords),
     /// The logs differ. `epoch` is the newest one that they may share, and ends at `end_offset` in
     /// the leader's log.
@@ -64,15 +64,15 @@ pub(crate) enum Fetched {
 
 /// The batches that follow a position, possibly none, and the offsets of the leader.
 #[derive(Debug)]
-pub(crate) struct FetchedRecords {
-    pub(crate) batches: Bytes,
-    pub(crate) high_watermark: i64,
-    pub(crate) log_start_offset: i64,
+pub struct FetchedRecords {
+    pub batches: Bytes,
+    pub high_watermark: i64,
+    pub log_start_offset: i64,
 }
 
 /// The follower's side of a fetch session. A request costs only the partitions that have changed.
 #[derive(Debug, Default)]
-pub(crate) struct FollowerSession {
+pub struct FollowerSession {
     /// The id that the leader has chosen; 0 without a session.
     id: i32,
     /// The epoch of the next request; 0 for a full request, which replaces the session.
@@ -87,7 +87,7 @@ pub(crate) struct FollowerSession {
 
 impl FollowerSession {
     /// Requests that list all their partitions, and leave no session in the leader.
-    pub(crate) fn sessionless() -> Self {
+    pub fn sessionless() -> Self {
         Self {
             epoch: FINAL_EPOCH,
             ..Self::default()
@@ -95,44 +95,44 @@ impl FollowerSession {
     }
 
     /// Makes the next request a full one. This is required after a request without a response.
-    pub(crate) fn reset(&mut self) {
+    pub fn reset(&mut self) {
         self.epoch = self.epoch.min(0);
     }
 
     /// Adds a partition to the next requests, or changes its position.
-    pub(crate) fn set(&mut self, key: PartitionKey, position: FollowerPosition) {
+    pub fn set(&mut self, key: PartitionKey, position: FollowerPosition) {
         let before = self.positions.insert(key, position);
         if before != Some(position) {
             self.changed.entry(key).or_insert_with(|| before.is_some());
         }
     }
 
-    pub(crate) fn remove(&mut self, key: PartitionKey) {
+    pub fn remove(&mut self, key: PartitionKey) {
         if self.positions.remove(&key).is_some() && !*self.changed.entry(key).or_insert(true) {
             self.changed.remove(&key);
         }
     }
 
-    pub(crate) fn contains(&self, key: PartitionKey) -> bool {
+    pub fn contains(&self, key: PartitionKey) -> bool {
         self.positions.contains_key(&key)
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.positions.is_empty()
     }
 
-    pub(crate) fn partitions(&self) -> impl Iterator<Item = PartitionKey> {
+    pub fn partitions(&self) -> impl Iterator<Item = PartitionKey> {
         self.positions.keys().copied()
     }
 
     /// Whether the last request has left the partition in the leader's copy of the session.
-    pub(crate) fn leader_has(&self, key: PartitionKey) -> bool {
+    pub fn leader_has(&self, key: PartitionKey) -> bool {
         let changed = self.changed.get(&key).copied();
         changed.unwrap_or_else(|| self.contains(key))
     }
 
     /// Builds the next request.
-    pub(crate) fn request(&mut self, version: i16, settings: &FetchSettings) -> FetchRequest {
+    pub fn request(&mut self, version: i16, settings: &FetchSettings) -> FetchRequest {
         let mut request = FetchRequest::default()
             .with_session_id(self.id)
             .with_session_epoch(self.epoch)
@@ -166,7 +166,7 @@ impl FollowerSession {
 
     /// Returns the results in the response to the last request. Unchanged partitions have none, nor
     /// have those that were removed since.
-    pub(crate) fn read_response(
+    pub fn read_response(
         &mut self,
         response: FetchResponse,
     ) -> Result<BTreeMap<PartitionKey, Fetched>, ErrorCode> {
@@ -238,7 +238,7 @@ fn fetched(data: PartitionData) -> Fetched {
 }
 
 /// The requests for the start and for the end of the leader's log.
-pub(crate) fn log_range_requests(
+pub fn log_range_requests(
     follower: NodeId,
     name: &TopicPartition,
     epoch: LeaderEpoch,
@@ -258,7 +258,7 @@ pub(crate) fn log_range_requests(
 }
 
 /// The offsets of the leader's log in the responses to [`log_range_requests`]; `None` after an error.
-pub(crate) fn log_range([start, end]: &[ListOffsetsResponse; 2]) -> Option<Range<i64>> {
+pub fn log_range([start, end]: &[ListOffsetsResponse; 2]) -> Option<Range<i64>> {
     let offset = |response: &ListOffsetsResponse| {
         let partition = response.topics.first()?.partitions.first()?;
         (partition.error_code == 0 && partition.offset >= 0).then_some(partition.offset)
@@ -267,14 +267,14 @@ pub(crate) fn log_range([start, end]: &[ListOffsetsResponse; 2]) -> Option<Range
 }
 
 /// Whether a leader refuses a partition because the follower lacks the permission ClusterAction.
-pub(crate) fn is_denial(code: ErrorCode) -> bool {
+pub fn is_denial(code: ErrorCode) -> bool {
     code == ErrorCode::TopicAuthorizationFailed
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::Uuid;
+    use barnabas_base::Uuid;
 
     const SETTINGS: FetchSettings = FetchSettings {
         follower: NodeId(2),

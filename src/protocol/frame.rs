@@ -7,7 +7,7 @@ use bytes::buf::Limit;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 /// The length of the size field in front of each frame.
-pub(crate) const SIZE_LEN: usize = 4;
+pub const SIZE_LEN: usize = 4;
 
 /// Maximum memory in bytes to reserve for the part of a frame that has not arrived yet.
 const RESERVED_BYTES_MAX: usize = 1 << 20;
@@ -32,7 +32,7 @@ const PRODUCE_API_KEY: [u8; 2] = [0, 0];
 
 /// The reason why received bytes are not a valid frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum BadFrame {
+pub enum BadFrame {
     #[error("the frame size {0} is not positive")]
     NotPositive(i32),
     #[error("the frame size {size} exceeds the limit of {limit} bytes")]
@@ -41,14 +41,14 @@ pub(crate) enum BadFrame {
 
 /// Buffers the bytes of a connection and splits them into frames.
 #[derive(Debug, Default)]
-pub(crate) struct FrameBuffer {
+pub struct FrameBuffer {
     buffer: BytesMut,
 }
 
 impl FrameBuffer {
     /// The size of the next frame, or `None` if it has not arrived yet. A size above `limit` is
     /// refused immediately.
-    pub(crate) fn next_frame_size(&self, limit: usize) -> Result<Option<usize>, BadFrame> {
+    pub fn next_frame_size(&self, limit: usize) -> Result<Option<usize>, BadFrame> {
         match self.announced_frame_size()? {
             Some(size) if size > limit => Err(BadFrame::TooLarge { size, limit }),
             size => Ok(size),
@@ -56,13 +56,13 @@ impl FrameBuffer {
     }
 
     /// Whether the next frame, which has this size, has arrived completely.
-    pub(crate) fn has_frame(&self, size: usize) -> bool {
+    pub fn has_frame(&self, size: usize) -> bool {
         self.buffer.len() >= SIZE_LEN + size
     }
 
     /// Removes and returns the next frame without its size field. If it has not arrived completely,
     /// reserves memory for the rest and returns `None`.
-    pub(crate) fn take_frame(&mut self, size: usize) -> Option<Bytes> {
+    pub fn take_frame(&mut self, size: usize) -> Option<Bytes> {
         if !self.has_frame(size) {
             self.reserve_for(size);
             return None;
@@ -71,12 +71,12 @@ impl FrameBuffer {
     }
 
     /// The next frame, which has this size, if it has arrived completely.
-    pub(crate) fn complete_frame(&self, size: usize) -> Option<&[u8]> {
+    pub fn complete_frame(&self, size: usize) -> Option<&[u8]> {
         self.buffer.get(SIZE_LEN..SIZE_LEN + size)
     }
 
     /// Like [`Self::take_frame`], for a frame that is known to be complete.
-    pub(crate) fn remove_frame(&mut self, size: usize) -> Bytes {
+    pub fn remove_frame(&mut self, size: usize) -> Bytes {
         let bytes = &self.buffer[SIZE_LEN..SIZE_LEN + size];
         let is_produce = size > COPIED_FRAME_BYTES_MAX && bytes.starts_with(&PRODUCE_API_KEY);
         if is_produce || size > SHARED_BUFFER_FRAME_BYTES_MAX {
@@ -89,12 +89,12 @@ impl FrameBuffer {
     }
 
     /// The bytes that have arrived, starting with the size of the next frame.
-    pub(crate) fn received(&self) -> &[u8] {
+    pub fn received(&self) -> &[u8] {
         &self.buffer
     }
 
     /// Removes leading frames of [`Self::received`], which have this many bytes.
-    pub(crate) fn discard(&mut self, bytes: usize) {
+    pub fn discard(&mut self, bytes: usize) {
         match bytes == self.buffer.len() {
             // The next read then fills memory that is still in the processor's cache.
             true => self.buffer.clear(),
@@ -103,19 +103,19 @@ impl FrameBuffer {
     }
 
     /// Whether the buffer should be replaced by a larger one before the next read.
-    pub(crate) fn needs_larger_buffer(&self) -> bool {
+    pub fn needs_larger_buffer(&self) -> bool {
         let free = self.buffer.capacity() - self.buffer.len();
         free < READ_BYTES_MAX && self.missing_large_frame_bytes().is_none()
     }
 
     /// Continues in a larger buffer, to which the unread bytes are copied.
-    pub(crate) fn replace_buffer(&mut self, mut buffer: BytesMut) {
+    pub fn replace_buffer(&mut self, mut buffer: BytesMut) {
         buffer.extend_from_slice(&self.buffer);
         self.buffer = buffer;
     }
 
     /// The free part of the buffer for the next read from the socket. It is never empty.
-    pub(crate) fn writable_space(&mut self) -> Limit<&mut BytesMut> {
+    pub fn writable_space(&mut self) -> Limit<&mut BytesMut> {
         let most = match self.missing_large_frame_bytes() {
             Some(missing) => missing,
             None => READ_BYTES_MAX,
@@ -129,7 +129,7 @@ impl FrameBuffer {
     /// Releases the buffer for reuse while the connection is idle. The bytes of an incomplete small
     /// frame are kept in a buffer of exactly their size. Returns `None` if there is no buffer to
     /// release.
-    pub(crate) fn release_buffer(&mut self) -> Option<BytesMut> {
+    pub fn release_buffer(&mut self) -> Option<BytesMut> {
         let len = self.buffer.len();
         if self.missing_large_frame_bytes().is_some() || self.buffer.capacity() == len {
             return None;
@@ -163,7 +163,7 @@ impl FrameBuffer {
     }
 
     /// Reserves memory for the rest of the next frame, which has this size.
-    pub(crate) fn reserve_for(&mut self, size: usize) {
+    pub fn reserve_for(&mut self, size: usize) {
         let missing = SIZE_LEN + size - self.buffer.len();
         let earned = RESERVED_BYTES_MAX.max(self.buffer.len());
         self.buffer.reserve(missing.min(earned));

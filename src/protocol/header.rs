@@ -8,10 +8,10 @@ use super::text::STRING_BYTES_MAX;
 
 /// The first fields of every request header. They have the same format in all versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RequestPrefix {
-    pub(crate) api_key: i16,
-    pub(crate) api_version: i16,
-    pub(crate) correlation_id: i32,
+pub struct RequestPrefix {
+    pub api_key: i16,
+    pub api_version: i16,
+    pub correlation_id: i32,
 }
 
 impl RequestPrefix {
@@ -19,7 +19,7 @@ impl RequestPrefix {
     pub(super) const LEN: usize = 8;
 
     /// Reads the API key, API version and correlation id. Returns `None` if the frame is too short.
-    pub(crate) fn parse(frame: &[u8]) -> Option<Self> {
+    pub fn parse(frame: &[u8]) -> Option<Self> {
         let bytes = frame.first_chunk::<{ Self::LEN }>()?;
         Some(Self {
             api_key: i16::from_be_bytes([bytes[0], bytes[1]]),
@@ -35,7 +35,7 @@ impl RequestPrefix {
 ///
 /// `flexible` selects header version 2, in which the client id still has the classic string format
 /// (KIP-482).
-pub(crate) fn strip_request_header(
+pub fn strip_request_header(
     frame: &mut Bytes,
     flexible: bool,
 ) -> Result<Option<StrBytes>, Malformed> {
@@ -56,7 +56,7 @@ pub(crate) fn strip_request_header(
 }
 
 /// Appends a response header. `flexible` selects header version 1, which has a tagged section.
-pub(crate) fn put_response_header(out: &mut impl BufMut, correlation_id: i32, flexible: bool) {
+pub fn put_response_header(out: &mut impl BufMut, correlation_id: i32, flexible: bool) {
     out.put_i32(correlation_id);
     if flexible {
         out.put_u8(0);

@@ -5,16 +5,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, ProducerId, TopicId, Uuid};
+use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, ProducerId, TopicId, Uuid};
 
 /// A message or one of its fields.
-pub(crate) trait Inspect {
+pub trait Inspect {
     /// The content that this version of the message encodes.
     fn content(&self, version: i16) -> Content<'_>;
 }
 
 /// The content of a message or field, one level deep.
-pub(crate) enum Content<'a> {
+pub enum Content<'a> {
     Null,
     Bool(bool),
     Integer(i64),
@@ -32,10 +32,7 @@ pub(crate) enum Content<'a> {
 
 impl<'a> Content<'a> {
     /// A struct with those of its fields that are marked as present.
-    pub(crate) fn of_struct(
-        name: &'static str,
-        fields: &[(bool, &'static str, &'a dyn Inspect)],
-    ) -> Self {
+    pub fn of_struct(name: &'static str, fields: &[(bool, &'static str, &'a dyn Inspect)]) -> Self {
         let present = fields.iter().filter(|(is_present, ..)| *is_present);
         let fields = present.map(|(_, name, value)| (*name, *value)).collect();
         Self::Struct { name, fields }

@@ -22,43 +22,41 @@ const CUMULATIVE: i32 = 2;
 const NO_RECORDED_VALUE: u32 = 1;
 
 /// Metrics whose points have some attributes in common.
-pub(crate) struct ResourceMetrics {
+pub struct ResourceMetrics {
     resource: Bytes,
     encoded: Bytes,
 }
 
 /// A name and its points.
-pub(crate) struct Metric {
-    pub(crate) name: Bytes,
+pub struct Metric {
+    pub name: Bytes,
     /// `None` for histograms, summaries and sums of deltas.
-    pub(crate) kind: Option<MetricKind>,
+    pub kind: Option<MetricKind>,
     data: Bytes,
 }
 
 /// What the values of a metric mean.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum MetricKind {
+pub enum MetricKind {
     /// A total that only grows.
     Counter,
     Gauge,
 }
 
 /// One value of a metric.
-pub(crate) struct DataPoint {
-    pub(crate) value: Option<f64>,
+pub struct DataPoint {
+    pub value: Option<f64>,
     encoded: Bytes,
 }
 
 /// A key and its value as text. The text of an array or of bytes is empty.
-pub(crate) struct Attribute {
-    pub(crate) key: Bytes,
-    pub(crate) value: Bytes,
+pub struct Attribute {
+    pub key: Bytes,
+    pub value: Bytes,
 }
 
 /// Decodes the parts of a `MetricsData`. Like all iterators here, it must end at its first error.
-pub(crate) fn resources(
-    payload: Bytes,
-) -> impl Iterator<Item = Result<ResourceMetrics, DecodeError>> {
+pub fn resources(payload: Bytes) -> impl Iterator<Item = Result<ResourceMetrics, DecodeError>> {
     elements(payload, METRICS_DATA_RESOURCE_METRICS).map(|encoded| {
         let encoded = encoded?;
         let ResourceMetricsFields { resource } = Message::decode(encoded.clone())?;
@@ -67,12 +65,12 @@ pub(crate) fn resources(
 }
 
 impl ResourceMetrics {
-    pub(crate) fn attributes(&self) -> impl Iterator<Item = Result<Attribute, DecodeError>> {
+    pub fn attributes(&self) -> impl Iterator<Item = Result<Attribute, DecodeError>> {
         elements(self.resource.clone(), RESOURCE_ATTRIBUTES).map(|it| Attribute::decode(it?))
     }
 
     /// The metrics of all scopes.
-    pub(crate) fn metrics(&self) -> impl Iterator<Item = Result<Metric, DecodeError>> {
+    pub fn metrics(&self) -> impl Iterator<Item = Result<Metric, DecodeError>> {
         let scopes = elements(self.encoded.clone(), RESOURCE_METRICS_SCOPE_METRICS);
         scopes.flat_map(|scope| {
             let metrics = elements(scope.clone().unwrap_or_default(), SCOPE_METRICS_METRICS);
@@ -100,7 +98,7 @@ impl Metric {
         Ok(Self { name, kind, data })
     }
 
-    pub(crate) fn points(&self) -> impl Iterator<Item = Result<DataPoint, DecodeError>> {
+    pub fn points(&self) -> impl Iterator<Item = Result<DataPoint, DecodeError>> {
         elements(self.data.clone(), DATA_POINTS).map(|it| DataPoint::decode(it?))
     }
 }
@@ -116,7 +114,7 @@ impl DataPoint {
         Ok(Self { value, encoded })
     }
 
-    pub(crate) fn attributes(&self) -> impl Iterator<Item = Result<Attribute, DecodeError>> {
+    pub fn attributes(&self) -> impl Iterator<Item = Result<Attribute, DecodeError>> {
         elements(self.encoded.clone(), DATA_POINT_ATTRIBUTES).map(|it| Attribute::decode(it?))
     }
 }
@@ -226,14 +224,15 @@ enum Scalar {
 }
 
 /// Encodes payloads for tests, without the declarations above.
-#[cfg(test)]
-pub(crate) mod testkit {
-    use crate::base::varint;
+#[cfg(any(test, feature = "sim"))]
+#[allow(clippy::unwrap_used, reason = "only tests run this code")]
+pub mod testkit {
+    use barnabas_base::varint;
 
-    pub(crate) type Attributes<'a> = &'a [(&'a str, &'a str)];
+    pub type Attributes<'a> = &'a [(&'a str, &'a str)];
 
     /// A field of bytes, a string or a message.
-    pub(crate) fn field(number: u8, contents: &[u8]) -> Vec<u8> {
+    pub fn field(number: u8, contents: &[u8]) -> Vec<u8> {
         let mut out = vec![number << 3 | 2];
         varint::put_unsigned(&mut out, contents.len().try_into().unwrap());
         out.extend(contents);
@@ -249,30 +248,30 @@ pub(crate) mod testkit {
     }
 
     /// A point, as a field of a gauge or sum.
-    pub(crate) fn point(labels: Attributes<'_>, value: f64) -> Vec<u8> {
+    pub fn point(labels: Attributes<'_>, value: f64) -> Vec<u8> {
         let value = [&[4 << 3 | 1][..], &value.to_le_bytes()].concat();
         field(1, &[attributes(7, labels), value].concat())
     }
 
     /// A metric whose data has the field `number`, as a field of a scope.
-    pub(crate) fn metric(name: &str, number: u8, data: &[u8]) -> Vec<u8> {
+    pub fn metric(name: &str, number: u8, data: &[u8]) -> Vec<u8> {
         field(
             2,
             &[field(1, name.as_bytes()), field(number, data)].concat(),
         )
     }
 
-    pub(crate) fn gauge(name: &str, labels: Attributes<'_>, value: f64) -> Vec<u8> {
+    pub fn gauge(name: &str, labels: Attributes<'_>, value: f64) -> Vec<u8> {
         metric(name, 5, &point(labels, value))
     }
 
-    pub(crate) fn counter(name: &str, labels: Attributes<'_>, value: f64) -> Vec<u8> {
+    pub fn counter(name: &str, labels: Attributes<'_>, value: f64) -> Vec<u8> {
         let cumulative_and_monotonic = vec![2 << 3, 2, 3 << 3, 1];
         let sum = [point(labels, value), cumulative_and_monotonic];
         metric(name, 7, &sum.concat())
     }
 
-    pub(crate) fn payload(resource: Attributes<'_>, metrics: &[Vec<u8>]) -> Vec<u8> {
+    pub fn payload(resource: Attributes<'_>, metrics: &[Vec<u8>]) -> Vec<u8> {
         let resource = field(1, &attributes(1, resource));
         field(1, &[resource, field(2, &metrics.concat())].concat())
     }

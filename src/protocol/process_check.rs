@@ -5,20 +5,20 @@ use core::net::SocketAddr;
 
 use bytes::Bytes;
 
-use crate::base::Uuid;
+use barnabas_base::Uuid;
 
 /// A connection as one of its ends sees it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ProcessCheck {
+pub struct ProcessCheck {
     /// The incarnation id of the process that accepted the connection.
-    pub(crate) incarnation_id: Uuid,
-    pub(crate) client: SocketAddr,
-    pub(crate) server: SocketAddr,
+    pub incarnation_id: Uuid,
+    pub client: SocketAddr,
+    pub server: SocketAddr,
 }
 
 /// Where a connection leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Route {
+pub enum Route {
     OtherProcess = 0,
     /// To the expected process, through a proxy or a translation of addresses.
     Indirect = 1,
@@ -28,7 +28,7 @@ pub(crate) enum Route {
 
 impl ProcessCheck {
     /// The field of the request.
-    pub(crate) fn encode(&self) -> Bytes {
+    pub fn encode(&self) -> Bytes {
         // A socket for both families shows an IPv4 address in its IPv6 form.
         let end = |it: SocketAddr| SocketAddr::new(it.ip().to_canonical(), it.port());
         let ends = format!("{} {}", end(self.client), end(self.server));
@@ -36,7 +36,7 @@ impl ProcessCheck {
     }
 
     /// Compares the field of a request with the receiver's view of the connection.
-    pub(crate) fn compare(&self, field: &[u8]) -> Route {
+    pub fn compare(&self, field: &[u8]) -> Route {
         if *field == self.encode() {
             Route::Direct
         } else if field.starts_with(&self.incarnation_id.0) {
@@ -49,11 +49,11 @@ impl ProcessCheck {
 
 impl Route {
     /// The field of the response.
-    pub(crate) fn encode(self) -> Bytes {
+    pub fn encode(self) -> Bytes {
         vec![self as u8].into()
     }
 
-    pub(crate) fn decode(field: &[u8]) -> Option<Self> {
+    pub fn decode(field: &[u8]) -> Option<Self> {
         let all = [Self::OtherProcess, Self::Indirect, Self::Direct];
         all.into_iter().find(|route| field == [*route as u8])
     }

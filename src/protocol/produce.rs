@@ -9,7 +9,7 @@ use kafka_protocol::messages::produce_response::{PartitionProduceResponse, Topic
 use kafka_protocol::protocol::Encodable;
 
 use super::header;
-use crate::base::varint;
+use barnabas_base::varint;
 
 /// First version with the log start offset.
 const LOG_START_OFFSET_SINCE: i16 = 5;
@@ -22,7 +22,7 @@ pub(super) const TOPIC_IDS_SINCE: i16 = 13;
 
 /// A Produce response of version 3 or later.
 #[derive(Debug, Default)]
-pub(crate) struct ProduceResponseFrame(pub(crate) ProduceResponse);
+pub struct ProduceResponseFrame(pub ProduceResponse);
 
 impl ProduceResponseFrame {
     /// Encodes the response with its header and the frame size in front.

@@ -28,7 +28,7 @@ use super::text::{self, STRING_BYTES_MAX};
 pub(super) const READS_MAX: u32 = 4 << 20;
 
 /// Decodes the body of a request.
-pub(crate) fn decode<R: Decodable>(body: &Bytes, version: i16) -> anyhow::Result<R> {
+pub fn decode<R: Decodable>(body: &Bytes, version: i16) -> anyhow::Result<R> {
     let mut source = RequestSource::new(body, StringMode::Unchanged);
     match R::decode(&mut source, version) {
         Err(error) if error.is::<Utf8Error>() => {

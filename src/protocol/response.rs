@@ -11,7 +11,7 @@ use super::share_fetch_frame::ShareFetchFrame;
 use super::simple_fetch::SimpleFetchResponse;
 
 /// A response that can be encoded as a frame.
-pub(crate) trait EncodeResponse: Send + 'static {
+pub trait EncodeResponse: Send + 'static {
     /// Encodes the frame: its size, the header and the body.
     fn encode_frame(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks>;
 }

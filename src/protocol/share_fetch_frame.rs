@@ -11,9 +11,9 @@ use super::newer::share_fetch::{ShareFetchPartitionResponse, ShareFetchResponse}
 /// A ShareFetch response whose records are ranges of log files. `records[n]` belongs to the n-th
 /// partition, counted over all topics; the list may end early.
 #[derive(Debug, Default)]
-pub(crate) struct ShareFetchFrame {
-    pub(crate) response: ShareFetchResponse,
-    pub(crate) records: Vec<Option<FileSlice>>,
+pub struct ShareFetchFrame {
+    pub response: ShareFetchResponse,
+    pub records: Vec<Option<FileSlice>>,
 }
 
 impl ShareFetchFrame {
@@ -86,13 +86,13 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::base::{LeaderEpoch, NodeId};
-    use crate::os::disk::{Disk, OpenMode};
-    use crate::os::random::TestRng;
-    use crate::os::testkit::TempDir;
-    use crate::protocol::codec;
-    use crate::protocol::newer::share_acknowledge::{LeaderIdAndEpoch, NodeEndpoint};
-    use crate::protocol::newer::share_fetch::{AcquiredRecords, ShareFetchTopicResponse};
+    use crate::codec;
+    use crate::newer::share_acknowledge::{LeaderIdAndEpoch, NodeEndpoint};
+    use crate::newer::share_fetch::{AcquiredRecords, ShareFetchTopicResponse};
+    use barnabas_base::{LeaderEpoch, NodeId};
+    use barnabas_os::disk::{Disk, OpenMode};
+    use barnabas_os::random::TestRng;
+    use barnabas_os::testkit::TempDir;
 
     #[test]
     fn a_frame_equals_the_encoding_of_the_declared_message() {

@@ -13,7 +13,7 @@ use super::fetch::{FLEXIBLE_SINCE, TOPIC_IDS_SINCE};
 use super::frame::SIZE_LEN;
 use super::header::{self, RequestPrefix};
 use super::simple_fields::{Fields, RequestedTopic, first_request};
-use crate::base::{TopicId, varint};
+use barnabas_base::{TopicId, varint};
 
 /// The versions whose fields this file knows.
 const VERSIONS: RangeInclusive<i16> = 10..=18;
@@ -23,30 +23,30 @@ const RACKS_SINCE: i16 = 11;
 const REPLICA_STATE_SINCE: i16 = 15;
 
 /// The API key of Fetch.
-pub(crate) const FETCH_KEY: i16 = 1;
+pub const FETCH_KEY: i16 = 1;
 
 /// A request, which refers to the bytes of its frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SimpleFetch<'a> {
-    pub(crate) version: i16,
-    pub(crate) correlation_id: i32,
+pub struct SimpleFetch<'a> {
+    pub version: i16,
+    pub correlation_id: i32,
     /// The bytes of header and body.
-    pub(crate) size: usize,
-    pub(crate) client_id: Option<&'a str>,
-    pub(crate) min_bytes: i32,
+    pub size: usize,
+    pub client_id: Option<&'a str>,
+    pub min_bytes: i32,
     /// The lower one of the limits for the response and for the partition.
-    pub(crate) max_bytes: i32,
-    pub(crate) reads_committed: bool,
-    pub(crate) topic: RequestedTopic<'a>,
-    pub(crate) partition: i32,
-    pub(crate) current_leader_epoch: i32,
-    pub(crate) fetch_offset: i64,
-    pub(crate) rack: &'a str,
+    pub max_bytes: i32,
+    pub reads_committed: bool,
+    pub topic: RequestedTopic<'a>,
+    pub partition: i32,
+    pub current_leader_epoch: i32,
+    pub fetch_offset: i64,
+    pub rack: &'a str,
 }
 
 impl<'a> SimpleFetch<'a> {
     /// Reads the first frame in `received`, if that frame is complete.
-    pub(crate) fn of_first_frame(received: &'a [u8]) -> Option<Self> {
+    pub fn of_first_frame(received: &'a [u8]) -> Option<Self> {
         let (prefix, start) = first_request(received, FETCH_KEY, VERSIONS)?;
         let version = prefix.api_version;
         let mut fields = Fields::new(start, false);
@@ -104,16 +104,16 @@ impl<'a> SimpleFetch<'a> {
 
 /// The response to a [`SimpleFetch`] that has found records, and no aborted transaction.
 #[derive(Debug)]
-pub(crate) struct SimpleFetchResponse {
-    pub(crate) topic_name: Arc<str>,
-    pub(crate) topic_id: TopicId,
-    pub(crate) partition: i32,
-    pub(crate) high_watermark: i64,
-    pub(crate) last_stable_offset: i64,
-    pub(crate) log_start_offset: i64,
+pub struct SimpleFetchResponse {
+    pub topic_name: Arc<str>,
+    pub topic_id: TopicId,
+    pub partition: i32,
+    pub high_watermark: i64,
+    pub last_stable_offset: i64,
+    pub log_start_offset: i64,
     /// Whether the list of aborted transactions is empty instead of null.
-    pub(crate) reads_committed: bool,
-    pub(crate) records: FileSlice,
+    pub reads_committed: bool,
+    pub records: FileSlice,
 }
 
 impl SimpleFetchResponse {
@@ -174,9 +174,9 @@ mod tests {
     use kafka_protocol::protocol::HeaderVersion;
 
     use super::*;
-    use crate::os::random::TestRng;
-    use crate::protocol::request;
-    use crate::protocol::simple_fields::tests::{damage, frame};
+    use crate::request;
+    use crate::simple_fields::tests::{damage, frame};
+    use barnabas_os::random::TestRng;
 
     /// The request that has these fields, and the defaults in all that a simple fetch ignores.
     fn request_for(fetch: &SimpleFetch<'_>) -> FetchRequest {

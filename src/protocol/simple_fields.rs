@@ -4,11 +4,11 @@ use std::ops::RangeInclusive;
 
 use super::header::RequestPrefix;
 use super::text::STRING_BYTES_MAX;
-use crate::base::varint;
+use barnabas_base::varint;
 
 /// How a request names a topic, which depends on its version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RequestedTopic<'a> {
+pub enum RequestedTopic<'a> {
     Name(&'a str),
     Id(uuid::Uuid),
 }
@@ -93,7 +93,7 @@ pub(super) mod tests {
     use kafka_protocol::messages::RequestHeader;
     use kafka_protocol::protocol::{Encodable, Request};
 
-    use crate::os::random::TestRng;
+    use barnabas_os::random::TestRng;
 
     pub(crate) fn frame<R: Request>(version: i16, correlation_id: i32, request: &R) -> Vec<u8> {
         let header = RequestHeader::default()

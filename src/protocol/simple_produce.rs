@@ -15,33 +15,33 @@ use super::simple_fields::{Fields, RequestedTopic, first_request};
 const VERSIONS: RangeInclusive<i16> = 3..=13;
 
 /// The API key of Produce.
-pub(crate) const PRODUCE_KEY: i16 = 0;
+pub const PRODUCE_KEY: i16 = 0;
 
 /// A request, which refers to the bytes of its frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SimpleProduce<'a> {
-    pub(crate) correlation_id: i32,
+pub struct SimpleProduce<'a> {
+    pub correlation_id: i32,
     /// The bytes of header and body.
-    pub(crate) size: usize,
-    pub(crate) records: &'a [u8],
+    pub size: usize,
+    pub records: &'a [u8],
 }
 
 /// The fields that the requests of a producer to one partition have in common.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ProduceTarget<'a> {
-    pub(crate) version: i16,
-    pub(crate) client_id: Option<&'a str>,
-    pub(crate) acks: i16,
-    pub(crate) timeout_ms: i32,
-    pub(crate) topic: RequestedTopic<'a>,
-    pub(crate) partition: i32,
+pub struct ProduceTarget<'a> {
+    pub version: i16,
+    pub client_id: Option<&'a str>,
+    pub acks: i16,
+    pub timeout_ms: i32,
+    pub topic: RequestedTopic<'a>,
+    pub partition: i32,
     /// The bytes from the correlation id to the length of the records.
     encoded: &'a [u8],
 }
 
 impl<'a> ProduceTarget<'a> {
     /// Reads the target of the first frame in `received`, if that frame is complete.
-    pub(crate) fn of_first_frame(received: &'a [u8]) -> Option<Self> {
+    pub fn of_first_frame(received: &'a [u8]) -> Option<Self> {
         let (prefix, start) = first_request(received, PRODUCE_KEY, VERSIONS)?;
         let version = prefix.api_version;
         let mut fields = Fields::new(start, false);
@@ -66,10 +66,7 @@ impl<'a> ProduceTarget<'a> {
     }
 
     /// The complete requests at the start of `received` that have this target.
-    pub(crate) fn requests(
-        &self,
-        mut received: &'a [u8],
-    ) -> impl Iterator<Item = SimpleProduce<'a>> {
+    pub fn requests(&self, mut received: &'a [u8]) -> impl Iterator<Item = SimpleProduce<'a>> {
         std::iter::from_fn(move || {
             let request = self.first_request(received)?;
             received = &received[SIZE_LEN + request.size..];
@@ -102,9 +99,9 @@ mod tests {
     use kafka_protocol::protocol::HeaderVersion;
 
     use super::*;
-    use crate::os::random::TestRng;
-    use crate::protocol::simple_fields::tests::{damage, frame};
-    use crate::protocol::{header, request};
+    use crate::simple_fields::tests::{damage, frame};
+    use crate::{header, request};
+    use barnabas_os::random::TestRng;
 
     fn request_for(version: i16, partition: i32, records: &'static [u8]) -> ProduceRequest {
         let data = PartitionProduceData::default().with_index(partition);

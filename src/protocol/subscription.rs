@@ -13,13 +13,13 @@ use bytes::Bytes;
 use super::codec::{self, Field, Malformed, Reader, message};
 
 /// The protocol type of groups that use these subscriptions and assignments.
-pub(crate) const PROTOCOL_TYPE: &str = "consumer";
+pub const PROTOCOL_TYPE: &str = "consumer";
 
 const VERSION_MAX: i16 = 3;
 
 message! {
     /// The topics that a member subscribes to and the partitions that it owns.
-    pub(crate) struct Subscription {
+    pub struct Subscription {
         topics: Vec<Arc<str>>,
         user_data: Option<Bytes>,
         [1..] owned_partitions: Vec<NamedPartitions>,
@@ -30,7 +30,7 @@ message! {
 
 message! {
     /// The partitions that are assigned to a member.
-    pub(crate) struct Assignment {
+    pub struct Assignment {
         assigned_partitions: Vec<NamedPartitions>,
         user_data: Option<Bytes>,
     }
@@ -38,7 +38,7 @@ message! {
 
 message! {
     /// A topic name with partition indexes.
-    pub(crate) struct NamedPartitions {
+    pub struct NamedPartitions {
         topic: Arc<str> = Arc::from(""),
         partitions: Vec<i32>,
     }
@@ -46,12 +46,12 @@ message! {
 
 impl Subscription {
     /// Decodes a subscription. Returns its version and content.
-    pub(crate) fn decode(input: &[u8]) -> Result<(i16, Self), Malformed> {
+    pub fn decode(input: &[u8]) -> Result<(i16, Self), Malformed> {
         decode(input)
     }
 
     /// Encodes the subscription in the newest version.
-    pub(crate) fn encode(&self) -> Vec<u8> {
+    pub fn encode(&self) -> Vec<u8> {
         let mut out = VERSION_MAX.to_be_bytes().to_vec();
         codec::encode(self, VERSION_MAX, false, &mut out);
         out
@@ -59,12 +59,12 @@ impl Subscription {
 }
 
 impl Assignment {
-    pub(crate) fn decode(input: &[u8]) -> Result<Self, Malformed> {
+    pub fn decode(input: &[u8]) -> Result<Self, Malformed> {
         decode(input).map(|(_, assignment)| assignment)
     }
 
     /// Encodes an assignment in the version that the member uses.
-    pub(crate) fn encode(&self, version: i16) -> Vec<u8> {
+    pub fn encode(&self, version: i16) -> Vec<u8> {
         let version = version.clamp(0, VERSION_MAX);
         let mut out = version.to_be_bytes().to_vec();
         codec::encode(self, version, false, &mut out);
@@ -73,7 +73,7 @@ impl Assignment {
 }
 
 /// The version number of an encoded subscription. The rest is not checked.
-pub(crate) fn subscription_version(subscription: &[u8]) -> Option<i16> {
+pub fn subscription_version(subscription: &[u8]) -> Option<i16> {
     let (version, _) = subscription.split_first_chunk()?;
     Some(i16::from_be_bytes(*version))
 }
@@ -81,7 +81,7 @@ pub(crate) fn subscription_version(subscription: &[u8]) -> Option<i16> {
 /// Decodes only the topics of a subscription, which all versions have at the beginning. Some
 /// clients (segmentio/kafka-go) write a higher version number but omit its fields, and Kafka's
 /// `ClassicGroup.computeSubscribedTopics` accepts that.
-pub(crate) fn subscribed_topics(subscription: &[u8]) -> Result<Vec<Arc<str>>, Malformed> {
+pub fn subscribed_topics(subscription: &[u8]) -> Result<Vec<Arc<str>>, Malformed> {
     let (_, body) = subscription
         .split_first_chunk::<2>()
         .ok_or(Malformed::Short)?;

@@ -7,55 +7,55 @@ use std::time::Duration;
 use bytes::Bytes;
 
 /// In an Envelope response: the high watermark of the metadata log after the request, as 64 bits.
-pub(crate) const COMMITTED_END_OFFSET: i32 = 1000;
+pub const COMMITTED_END_OFFSET: i32 = 1000;
 
 /// In a BrokerRegistration request: the epoch that the sender's metadata has for its broker id, or -1,
 /// as 64 bits. The controller returns STALE_BROKER_EPOCH if another process has registered since.
-pub(crate) const KNOWN_BROKER_EPOCH: i32 = 1000;
+pub const KNOWN_BROKER_EPOCH: i32 = 1000;
 
 /// In a BrokerRegistration request: the id of the directory lock that the sender holds, as 64 bits. A
 /// process whose incarnation id ends with it held the same lock, and so has ended.
-pub(crate) const HELD_LOCK: i32 = 1001;
+pub const HELD_LOCK: i32 = 1001;
 
 // Tag 1000 of BrokerHeartbeat must stay unused: controllers of earlier releases fence a broker that
 // sends it whenever its connection closes.
 
 /// In an ApiVersions request: the incarnation id and the ends of the connection that the sender
 /// expects. In the response: whether they are right. See [`super::process_check`].
-pub(crate) const PROCESS_CHECK: i32 = 1000;
+pub const PROCESS_CHECK: i32 = 1000;
 
 /// In an ApiVersions request of `barnabas health` or `barnabas check`, without content. In the response:
 /// one byte, which is 1 if the node has contact with an active controller and 0 otherwise.
-pub(crate) const HAS_QUORUM: i32 = 1001;
+pub const HAS_QUORUM: i32 = 1001;
 
 /// In the partition of a controller's Fetch request for the metadata log, without content. In the
 /// response: the Raft index of the records, and the origin of the log.
-pub(crate) const LEADER_LOG: i32 = 1000;
+pub const LEADER_LOG: i32 = 1000;
 
 // Tag 1000 in a marker of WriteTxnMarkers version 1, without content: the marker has the epoch of the
 // producer's next transaction. A copy that arrives late must not end that one.
 
 /// In a partition of a ListOffsets request: offsets, as 64 bits each. In the response: the timestamp
 /// of the next record at each of them, for the lag of groups. The list may end early.
-pub(crate) const RECORD_TIMESTAMPS: i32 = 1000;
+pub const RECORD_TIMESTAMPS: i32 = 1000;
 /// The most timestamps in one response.
-pub(crate) const RECORD_TIMESTAMPS_MAX: usize = 2000;
+pub const RECORD_TIMESTAMPS_MAX: usize = 2000;
 /// The time after which a broker begins no further lookup for one request.
-pub(crate) const RECORD_TIMESTAMPS_TIME: Duration = Duration::from_millis(500);
+pub const RECORD_TIMESTAMPS_TIME: Duration = Duration::from_millis(500);
 /// Stands for the timestamp if no record lies between an offset and the high watermark.
-pub(crate) const NO_RECORD: i64 = i64::MAX;
+pub const NO_RECORD: i64 = i64::MAX;
 
 /// Reads a field of 64 bits; `None` if it is missing or too short.
-pub(crate) fn read_i64(fields: &BTreeMap<i32, Bytes>, tag: i32) -> Option<i64> {
+pub fn read_i64(fields: &BTreeMap<i32, Bytes>, tag: i32) -> Option<i64> {
     Some(i64::from_be_bytes(*fields.get(&tag)?.first_chunk()?))
 }
 
 /// Reads a list of numbers of 64 bits, which is empty if the field is missing.
-pub(crate) fn read_i64s(fields: &BTreeMap<i32, Bytes>, tag: i32) -> impl Iterator<Item = i64> {
+pub fn read_i64s(fields: &BTreeMap<i32, Bytes>, tag: i32) -> impl Iterator<Item = i64> {
     let bytes = fields.get(&tag).map_or(&[][..], |it| it);
     bytes.as_chunks().0.iter().map(|it| i64::from_be_bytes(*it))
 }
 
-pub(crate) fn encode_i64s(numbers: impl Iterator<Item = i64>) -> Bytes {
+pub fn encode_i64s(numbers: impl Iterator<Item = i64>) -> Bytes {
     numbers.flat_map(i64::to_be_bytes).collect()
 }

@@ -8,10 +8,10 @@ use std::borrow::Cow;
 
 /// The maximum length of a string in bytes, in compact encodings too: Kafka's generated readers
 /// refuse longer strings, and stored strings have a 16-bit length.
-pub(crate) const STRING_BYTES_MAX: usize = 0x7fff;
+pub const STRING_BYTES_MAX: usize = 0x7fff;
 
 /// Decodes bytes as UTF-8 and replaces malformed bytes with U+FFFD. Valid input is not copied.
-pub(crate) fn decode_lossy(bytes: &[u8]) -> Cow<'_, str> {
+pub fn decode_lossy(bytes: &[u8]) -> Cow<'_, str> {
     let mut rest = bytes;
     let mut mended = String::new();
     loop {

@@ -10,14 +10,14 @@ use kafka_protocol::protocol::{
 
 /// A message to another voter, which fills the rest of the frame.
 #[derive(Debug, Default)]
-pub(crate) struct VoterMessageRequest(pub(crate) Bytes);
+pub struct VoterMessageRequest(pub Bytes);
 
 /// The message with which a voter responds.
 #[derive(Debug, Default)]
-pub(crate) struct VoterMessageResponse {
-    pub(crate) error_code: i16,
+pub struct VoterMessageResponse {
+    pub error_code: i16,
     /// The message; after an error, its reason as text.
-    pub(crate) content: Bytes,
+    pub content: Bytes,
 }
 
 impl Request for VoterMessageRequest {

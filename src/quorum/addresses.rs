@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::NodeId;
-use crate::client::HostAndPort;
-use crate::protocol::records::control::VoterEndpoint;
+use barnabas_base::NodeId;
+use barnabas_client::HostAndPort;
+use barnabas_protocol::records::control::VoterEndpoint;
 
 /// What this controller has learned about the addresses of the others.
 #[derive(Clone, Debug, Default, PartialEq)]

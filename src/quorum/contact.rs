@@ -11,7 +11,7 @@ const COMMITS_MAX: usize = 1024;
 
 /// The contact of this node with the leader of the quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LeaderContact {
+pub enum LeaderContact {
     /// This node leads, or the silence of the leader is no longer than a normal election.
     Current,
     LostFor(Duration),
@@ -64,7 +64,7 @@ impl ContactHistory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::clock;
+    use barnabas_os::clock;
 
     const SECOND: Duration = Duration::from_secs(1);
 

@@ -11,15 +11,15 @@ use bytes::Bytes;
 use openraft::Vote;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
 
-use crate::base::{DirectoryId, NodeId, Uuid};
-use crate::metadata::record::Record;
-use crate::metadata::testkit::image_from_records;
-use crate::metadata::version::MetadataVersion;
-use crate::os::disk::Disk;
-use crate::os::random::TestRng;
-use crate::os::sim_disk::{self, CrashedDisk, Failure, OperationLog};
-use crate::os::testkit::TempDir;
-use crate::protocol::records::batch::{Batch, BatchHeader};
+use barnabas_base::{DirectoryId, NodeId, Uuid};
+use barnabas_metadata::record::Record;
+use barnabas_metadata::testkit::image_from_records;
+use barnabas_metadata::version::MetadataVersion;
+use barnabas_os::disk::Disk;
+use barnabas_os::random::TestRng;
+use barnabas_os::sim_disk::{self, CrashedDisk, Failure, OperationLog};
+use barnabas_os::testkit::TempDir;
+use barnabas_protocol::records::batch::{Batch, BatchHeader};
 
 use super::driver;
 use super::quorum_test::{decode_records, option_record};

@@ -19,8 +19,8 @@ use super::storage::flusher::Flusher;
 use super::storage::open::{self, OpenedLog};
 use super::storage::state_files::ElectionState;
 use super::view::QuorumView;
-use crate::base::LeaderEpoch;
-use crate::os::disk::Disk;
+use barnabas_base::LeaderEpoch;
+use barnabas_os::disk::Disk;
 
 /// The inputs of the quorum thread.
 pub(super) struct ThreadInputs {

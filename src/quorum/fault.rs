@@ -4,12 +4,12 @@ use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::client::HostAndPort;
-use crate::metadata::support::{Unsupported, newest_release};
+use barnabas_client::HostAndPort;
+use barnabas_metadata::support::{Unsupported, newest_release};
 
 /// The reason why the quorum could not start or had to stop.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Fault {
+pub enum Fault {
     #[error("cannot {action} {path}: {source}")]
     Io {
         action: &'static str,
@@ -78,7 +78,7 @@ pub(crate) enum Fault {
 
 impl Fault {
     /// The fault for the levels that the controller at `address` reports.
-    pub(crate) fn unsupported_cluster(address: &HostAndPort, cause: Unsupported) -> Self {
+    pub fn unsupported_cluster(address: &HostAndPort, cause: Unsupported) -> Self {
         let place = format!("this node cannot join the cluster of the controller at {address}");
         Self::Unsupported { place, cause }
     }

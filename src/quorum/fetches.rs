@@ -13,13 +13,13 @@ use super::rpc::wire::{self, LeaderLog};
 use super::settings::FETCH_BYTES_MAX;
 use super::storage::snapshot::{self, SnapshotId};
 use super::view::QuorumView;
-use crate::base::{DirectoryId, NodeId};
-use crate::os::clock;
-use crate::os::disk::OpenMode;
+use barnabas_base::{DirectoryId, NodeId};
+use barnabas_os::clock;
+use barnabas_os::disk::OpenMode;
 
 /// What an observer needs next.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum FetchedLog {
+pub enum FetchedLog {
     Records(Bytes),
     Snapshot(SnapshotId),
     /// The observer's log differs from this one, in which the `epoch` ends at `end_offset`.
@@ -32,12 +32,7 @@ pub(crate) enum FetchedLog {
 impl QuorumView {
     /// Continues the log of an observer that ends at `offset` with a batch of `last_epoch`
     /// (ReplicatedLog.validateOffsetAndEpoch). This waits for the disk.
-    pub(crate) fn fetch(
-        &self,
-        offset: i64,
-        last_epoch: i32,
-        bytes_max: i32,
-    ) -> Result<FetchedLog, Fault> {
+    pub fn fetch(&self, offset: i64, last_epoch: i32, bytes_max: i32) -> Result<FetchedLog, Fault> {
         if let Some(instead) = self.snapshot_or_divergence(offset, last_epoch)? {
             return Ok(instead);
         }
@@ -46,27 +41,27 @@ impl QuorumView {
     }
 
     /// Whether the sender of a fetch is a voter that runs Apache Kafka.
-    pub(crate) fn is_kafka_voter(&self, id: NodeId, directory: DirectoryId) -> bool {
+    pub fn is_kafka_voter(&self, id: NodeId, directory: DirectoryId) -> bool {
         self.shared.kafka_voters.contains(id)
             && self.shared.voters.borrow().is_listed(id, directory)
     }
 
     /// Whether this node has won the election of `epoch`. It is published as leader only after a
     /// commit, which may need the fetches of voters that run Apache Kafka.
-    pub(crate) fn is_elected_in(&self, epoch: i32) -> bool {
+    pub fn is_elected_in(&self, epoch: i32) -> bool {
         self.voter
             .as_ref()
             .is_some_and(|it| it.led_epoch() == Some(epoch))
     }
 
     /// Watches the end of the log of a leader, including the records that are not committed.
-    pub(crate) fn log_end(&self) -> watch::Receiver<i64> {
+    pub fn log_end(&self) -> watch::Receiver<i64> {
         self.shared.kafka_voters.log_end.subscribe()
     }
 
     /// Like [`Self::fetch`] for a voter that runs Apache Kafka, and counts the records before `offset`
     /// as acknowledged. Returns `None` unless this node leads in `epoch`.
-    pub(crate) fn fetch_as_voter(
+    pub fn fetch_as_voter(
         &self,
         voter: NodeId,
         epoch: i32,
@@ -103,7 +98,7 @@ impl QuorumView {
     }
 
     /// Keeps a voter that runs Apache Kafka from counting as silent while it catches up.
-    pub(crate) fn record_contact(&self, sender: NodeId) {
+    pub fn record_contact(&self, sender: NodeId) {
         self.shared
             .kafka_voters
             .record_contact(sender, clock::now());
@@ -131,7 +126,7 @@ impl QuorumView {
     }
 
     /// Describes the Raft log at an offset for a controller that fetches. This may wait for the disk.
-    pub(crate) fn describe_log_at(&self, offset: i64) -> Bytes {
+    pub fn describe_log_at(&self, offset: i64) -> Bytes {
         let index = self.shared.log.lock().index_of_offset(offset);
         let origin = self.shared.voter_state.lock().origin();
         wire::encode_response(&LeaderLog {
@@ -144,7 +139,7 @@ impl QuorumView {
 
     /// Reads a part of a snapshot, and returns it with the size of the whole; `None` if there is no
     /// such snapshot. This waits for the disk.
-    pub(crate) fn read_snapshot(
+    pub fn read_snapshot(
         &self,
         id: SnapshotId,
         position: u64,
@@ -164,14 +159,14 @@ impl QuorumView {
     }
 
     /// Records the fetch of an observer for DescribeQuorum.
-    pub(crate) fn record_observer(&self, id: NodeId, directory: DirectoryId, offset: i64) {
+    pub fn record_observer(&self, id: NodeId, directory: DirectoryId, offset: i64) {
         let is_caught_up = offset >= *self.shared.high_watermark.borrow();
         let mut observers = self.shared.observers.lock();
         observers.record_fetch(id, directory, offset, is_caught_up);
     }
 
     /// The first offset of the log. This may wait for the disk.
-    pub(crate) fn log_start_offset(&self) -> i64 {
+    pub fn log_start_offset(&self) -> i64 {
         self.shared.log.lock().log_start().offset
     }
 

@@ -2,8 +2,8 @@
 
 use std::cell::RefCell;
 
-use crate::metadata::image::MetadataImage;
-use crate::protocol::records::batch::Batch;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_protocol::records::batch::Batch;
 
 type Inspector = Box<dyn Fn(&AppliedMetadata<'_>)>;
 
@@ -12,16 +12,16 @@ thread_local! {
 }
 
 /// A batch or a snapshot that a node takes for committed.
-pub(crate) struct AppliedMetadata<'a> {
+pub struct AppliedMetadata<'a> {
     /// The batch; `None` for a snapshot.
-    pub(crate) batch: Option<&'a Batch<'a>>,
+    pub batch: Option<&'a Batch<'a>>,
     /// The resulting image.
-    pub(crate) image: &'a MetadataImage,
-    pub(crate) end_offset: i64,
+    pub image: &'a MetadataImage,
+    pub end_offset: i64,
 }
 
 /// Calls `inspector` for everything that nodes apply on this thread from now on.
-pub(crate) fn inspect(inspector: impl Fn(&AppliedMetadata<'_>) + 'static) {
+pub fn inspect(inspector: impl Fn(&AppliedMetadata<'_>) + 'static) {
     INSPECTOR.set(Some(Box::new(inspector)));
 }
 

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::base::NodeId;
-use crate::base::logging::{info, warn};
+use barnabas_base::NodeId;
+use barnabas_base::logging::{info, warn};
 
 const LOGGER: &str = "barnabas::quorum::kafka_voters";
 
@@ -104,7 +104,7 @@ impl KafkaVoters {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::clock;
+    use barnabas_os::clock;
 
     #[test]
     fn a_fetch_counts_only_in_its_epoch_and_until_the_next_is_due() {

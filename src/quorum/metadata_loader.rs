@@ -10,13 +10,13 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::changes::Changes;
-use crate::metadata::record::{Record, RecordType};
-use crate::metadata::support::{Unsupported, check_levels, is_newer_than_kafka_4_1};
-use crate::os::clock;
-use crate::protocol::records::batch::Batch;
-use crate::protocol::records::record::{BadRecord, Records};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::changes::Changes;
+use barnabas_metadata::record::{Record, RecordType};
+use barnabas_metadata::support::{Unsupported, check_levels, is_newer_than_kafka_4_1};
+use barnabas_os::clock;
+use barnabas_protocol::records::batch::Batch;
+use barnabas_protocol::records::record::{BadRecord, Records};
 
 use super::fault::Fault;
 use super::stats::QuorumCounters;
@@ -25,26 +25,26 @@ use super::storage::snapshot::{SnapshotContent, SnapshotId};
 
 /// A committed metadata image and its position in the log.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct PublishedImage {
+pub struct PublishedImage {
     /// The metadata image.
-    pub(crate) image: Arc<MetadataImage>,
+    pub image: Arc<MetadataImage>,
     /// The offset after the last record in the image.
-    pub(crate) end_offset: i64,
+    pub end_offset: i64,
 }
 
 /// A new metadata image and its differences from the previous one.
 #[derive(Clone, Debug)]
-pub(crate) struct ImageUpdate {
+pub struct ImageUpdate {
     /// The new metadata image.
-    pub(crate) published: PublishedImage,
+    pub published: PublishedImage,
     /// The changes since the previous update. The first update of a receiver contains the whole
     /// image as changes.
-    pub(crate) changes: Changes,
+    pub changes: Changes,
 }
 
 /// Receives every change of the metadata image, in order and without gaps.
 #[derive(Debug)]
-pub(crate) struct ImageUpdates {
+pub struct ImageUpdates {
     images: watch::Receiver<PublishedImage>,
     pending: Arc<Mutex<PendingChanges>>,
     /// The metadata image of the previous update.
@@ -61,7 +61,7 @@ struct PendingChanges {
 
 impl ImageUpdates {
     /// Waits for the next metadata image; `None` after the quorum has stopped.
-    pub(crate) async fn next(&mut self) -> Option<ImageUpdate> {
+    pub async fn next(&mut self) -> Option<ImageUpdate> {
         let (published, pending) = self.next_image().await?;
         let changes = if pending.is_image_replaced {
             Changes::between(&self.last, &published.image)
@@ -84,7 +84,7 @@ impl ImageUpdates {
 
     /// Waits for a metadata image with all records before `end_offset`, and skips the changes up to
     /// that image. Returns `None` after the quorum has stopped.
-    pub(crate) async fn skip_to(&mut self, end_offset: i64) -> Option<PublishedImage> {
+    pub async fn skip_to(&mut self, end_offset: i64) -> Option<PublishedImage> {
         loop {
             let (published, _) = self.next_image().await?;
             if published.end_offset >= end_offset {
@@ -188,7 +188,7 @@ impl MetadataLoader {
         pending.is_image_replaced = true;
         let last_timestamp = content.last_timestamp;
         self.position = ImagePosition { id, last_timestamp };
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         super::inspection::report(None, &self.image, id.end_offset);
         self.publish();
         Ok(())
@@ -230,7 +230,7 @@ impl MetadataLoader {
             end_offset: batch.header.next_offset(),
             epoch: batch.header.partition_leader_epoch,
         };
-        #[cfg(test)]
+        #[cfg(any(test, feature = "sim"))]
         super::inspection::report(Some(&batch), &self.image, self.position.id.end_offset);
         Ok(())
     }
@@ -318,13 +318,13 @@ impl MetadataLoader {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::{TopicId, Uuid};
-    use crate::metadata::bootstrap::{bootstrap_records, feature_records};
-    use crate::metadata::image::configs::Resource;
-    use crate::metadata::record::{
+    use barnabas_base::{TopicId, Uuid};
+    use barnabas_metadata::bootstrap::{bootstrap_records, feature_records};
+    use barnabas_metadata::image::configs::Resource;
+    use barnabas_metadata::record::{
         ConfigRecord, FeatureLevelRecord, NoOpRecord, RemoveTopicRecord, TopicRecord,
     };
-    use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
+    use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
 
     /// Applies each record as if a batch with it were committed.
     fn apply_records<const N: usize>(loader: &mut MetadataLoader, records: [Record; N]) {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use crate::base::{DirectoryId, NodeId};
-use crate::os::clock;
+use barnabas_base::{DirectoryId, NodeId};
+use barnabas_os::clock;
 
 /// How long DescribeQuorum lists an observer after its last fetch (LeaderState).
 const OBSERVER_TIMEOUT: Duration = Duration::from_secs(300);
@@ -13,15 +13,15 @@ const OBSERVERS_MAX: usize = 4096;
 
 /// The replication state of a voter or observer for a DescribeQuorum response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ReplicaProgress {
-    pub(crate) id: NodeId,
-    pub(crate) directory: DirectoryId,
+pub struct ReplicaProgress {
+    pub id: NodeId,
+    pub directory: DirectoryId,
     /// The log end offset of the node; -1 when unknown.
-    pub(crate) log_end_offset: i64,
+    pub log_end_offset: i64,
     /// The time of the last successful response, in milliseconds since 1970; -1 when unknown.
-    pub(crate) last_fetch_ms: i64,
+    pub last_fetch_ms: i64,
     /// The last time when the node had the whole log, in milliseconds since 1970; -1 when unknown.
-    pub(crate) last_caught_up_ms: i64,
+    pub last_caught_up_ms: i64,
 }
 
 /// The nodes that have fetched lately, with the time of their last fetch.

@@ -7,23 +7,23 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::base::{DirectoryId, LeaderEpoch, NodeId, Uuid};
-use crate::machine::journal::{CommitFuture, Journal, LeadershipLost, NotAppended};
-use crate::metadata::bootstrap::feature_records;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::configs::Resource;
-use crate::metadata::record::{
+use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, Uuid};
+use barnabas_machine::journal::{CommitFuture, Journal, LeadershipLost, NotAppended};
+use barnabas_metadata::bootstrap::feature_records;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::configs::Resource;
+use barnabas_metadata::record::{
     ConfigRecord, Endpoint, NoOpRecord, PartitionRecord, Record, TopicRecord,
 };
-use crate::metadata::testkit::image_from_records;
-use crate::metadata::version::MetadataVersion;
-use crate::os::clock;
-use crate::os::disk::Disk;
-use crate::os::tasks::Tasks;
-use crate::os::testkit::TempDir;
-use crate::protocol::records::batch::Batches;
-use crate::protocol::records::control::ControlRecord;
-use crate::protocol::records::record::Records;
+use barnabas_metadata::testkit::image_from_records;
+use barnabas_metadata::version::MetadataVersion;
+use barnabas_os::clock;
+use barnabas_os::disk::Disk;
+use barnabas_os::tasks::Tasks;
+use barnabas_os::testkit::TempDir;
+use barnabas_protocol::records::batch::Batches;
+use barnabas_protocol::records::control::ControlRecord;
+use barnabas_protocol::records::record::Records;
 
 use super::raft::entry;
 use super::raft::journal::QuorumJournal;
@@ -139,7 +139,7 @@ fn copy_dir(from: &Path, to: &Path) {
 
 fn testdata_dir(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("src/quorum/testdata")
+        .join("testdata")
         .join(name)
 }
 
@@ -688,11 +688,7 @@ async fn nothing_acknowledged_is_lost_when_the_process_is_killed() {
     let mut acknowledged = None;
     for round in 0..8u64 {
         let mut child = std::process::Command::new(std::env::current_exe().unwrap())
-            .args([
-                "--exact",
-                "--nocapture",
-                "quorum::quorum_test::append_until_killed",
-            ])
+            .args(["--exact", "--nocapture", "quorum_test::append_until_killed"])
             .env(CHILD_LOG_DIR, dir.path())
             .stdout(std::process::Stdio::piped())
             .stderr(std::process::Stdio::null())

@@ -6,84 +6,84 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::addresses::address_of;
-use crate::base::{DirectoryId, NodeId};
-use crate::client::{ClientError, Connection, HostAndPort, NodeConnector};
-use crate::metadata::record::Endpoint;
-use crate::protocol::records::control::VoterEndpoint;
+use barnabas_base::{DirectoryId, NodeId};
+use barnabas_client::{ClientError, Connection, HostAndPort, NodeConnector};
+use barnabas_metadata::record::Endpoint;
+use barnabas_protocol::records::control::VoterEndpoint;
 
 /// The most bytes in one response to a fetch, unless a single batch is larger
 /// (KafkaRaftClient.MAX_FETCH_SIZE_BYTES).
-pub(crate) const FETCH_BYTES_MAX: i32 = 8 << 20;
+pub const FETCH_BYTES_MAX: i32 = 8 << 20;
 
 /// The warning for a voter whose options are still those of a single node.
-pub(crate) const NAMES_ONLY_ITSELF: &str = "the options of this controller name no other one, so \
+pub const NAMES_ONLY_ITSELF: &str = "the options of this controller name no other one, so \
     it would found a second cluster on an empty disk; list the other controllers in \
     controller.quorum.bootstrap.servers, and remove controller.quorum.voters";
 
 /// The options of the metadata quorum.
 #[derive(Clone, Debug)]
-pub(crate) struct Settings {
+pub struct Settings {
     /// The value of node.id.
-    pub(crate) node_id: NodeId,
+    pub node_id: NodeId,
     /// The directory id in the `meta.properties` of `dir`.
-    pub(crate) directory_id: DirectoryId,
+    pub directory_id: DirectoryId,
     /// metadata.log.dir: the parent directory of `__cluster_metadata-0`.
-    pub(crate) dir: PathBuf,
+    pub dir: PathBuf,
     /// The cluster id that is sent to other voters. The quorum does not write it to disk.
-    pub(crate) cluster_id: String,
+    pub cluster_id: String,
     /// controller.quorum.voters: the voters until the log or a snapshot contains a voter set.
-    pub(crate) voters: Vec<NodeId>,
+    pub voters: Vec<NodeId>,
     /// The addresses in controller.quorum.voters.
-    pub(crate) voter_addresses: BTreeMap<NodeId, HostAndPort>,
+    pub voter_addresses: BTreeMap<NodeId, HostAndPort>,
     /// The value of controller.quorum.bootstrap.servers.
-    pub(crate) bootstrap_servers: Vec<HostAndPort>,
+    pub bootstrap_servers: Vec<HostAndPort>,
     /// Whether this node is a controller. Other nodes never become voters.
-    pub(crate) is_controller: bool,
+    pub is_controller: bool,
     /// Whether an operator has formatted the directory, and not the node itself.
-    pub(crate) was_formatted: bool,
+    pub was_formatted: bool,
     /// Connects to the controller listeners of other nodes.
-    pub(crate) connector: NodeConnector,
+    pub connector: NodeConnector,
     /// The controller listeners of this node, written with the voter set from kraft.version 1 on.
-    pub(crate) endpoints: Vec<VoterEndpoint>,
+    pub endpoints: Vec<VoterEndpoint>,
     /// The names of those that have the name of this machine, because no option gives them a host.
-    pub(crate) listeners_without_host: Vec<String>,
+    pub listeners_without_host: Vec<String>,
     /// The value of metadata.log.segment.bytes.
-    pub(crate) segment_bytes: u64,
+    pub segment_bytes: u64,
     /// The value of metadata.log.max.record.bytes.between.snapshots.
-    pub(crate) bytes_between_snapshots: u64,
+    pub bytes_between_snapshots: u64,
     /// The value of metadata.log.max.snapshot.interval.ms.
-    pub(crate) snapshot_interval: Duration,
+    pub snapshot_interval: Duration,
     /// The limits for old snapshots and segments.
-    pub(crate) retention: Retention,
+    pub retention: Retention,
     /// The value of controller.quorum.fetch.max.bytes.
-    pub(crate) fetch_bytes_max: i32,
+    pub fetch_bytes_max: i32,
     /// The value of controller.quorum.fetch.snapshot.max.bytes.
-    pub(crate) snapshot_fetch_bytes_max: i32,
-    pub(crate) timeouts: Timeouts,
+    pub snapshot_fetch_bytes_max: i32,
+    pub timeouts: Timeouts,
 }
 
 /// The retention limits of the metadata log; `None` means no limit.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Retention {
+pub struct Retention {
     /// metadata.max.retention.bytes: the limit for the total size of segments and snapshots.
-    pub(crate) bytes: Option<u64>,
+    pub bytes: Option<u64>,
     /// metadata.max.retention.ms: the limit for the age of a snapshot's newest record.
-    pub(crate) age_ms: Option<i64>,
+    pub age_ms: Option<i64>,
 }
 
 /// The times in the options `controller.quorum.*`. A single voter needs none of them.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Timeouts {
+pub struct Timeouts {
     /// How long a follower waits for a request of its leader.
-    pub(crate) fetch: Duration,
+    pub fetch: Duration,
     /// How long a candidate waits for votes, on average.
-    pub(crate) election: Duration,
+    pub election: Duration,
     /// The longest average delay between two pre-votes.
-    pub(crate) election_backoff_max: Duration,
+    pub election_backoff_max: Duration,
     /// How long a node waits for a response.
-    pub(crate) request: Duration,
+    pub request: Duration,
     /// The first delay after a failed request.
-    pub(crate) retry_backoff: Duration,
+    pub retry_backoff: Duration,
 }
 
 impl Timeouts {
@@ -95,7 +95,7 @@ impl Timeouts {
 
 impl Settings {
     /// Kafka's default options for a quorum with a single voter.
-    pub(crate) fn single_voter(node_id: NodeId, directory_id: DirectoryId, dir: PathBuf) -> Self {
+    pub fn single_voter(node_id: NodeId, directory_id: DirectoryId, dir: PathBuf) -> Self {
         Self {
             node_id,
             directory_id,
@@ -187,7 +187,7 @@ impl Settings {
     }
 
     /// Sets the controller listeners of this node.
-    pub(crate) fn with_endpoints(mut self, endpoints: &[Endpoint]) -> Self {
+    pub fn with_endpoints(mut self, endpoints: &[Endpoint]) -> Self {
         let endpoints = endpoints.iter().map(|endpoint| VoterEndpoint {
             name: endpoint.name.clone(),
             host: endpoint.host.clone(),
@@ -205,7 +205,7 @@ fn is_loopback(host: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::Uuid;
+    use barnabas_base::Uuid;
 
     fn at(host: &str, port: u16) -> Vec<VoterEndpoint> {
         let (name, host) = ("CONTROLLER".to_owned(), host.to_owned());

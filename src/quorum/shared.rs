@@ -8,13 +8,13 @@ use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 
-use crate::base::logging::{error, info, warn};
-use crate::base::{DirectoryId, LeaderEpoch, NodeId, Uuid};
-use crate::client::{ControllerLocation, HostAndPort};
-use crate::metadata::image::MetadataImage;
-use crate::os::clock;
-use crate::os::disk::Disk;
-use crate::protocol::records::control::VoterEndpoint;
+use barnabas_base::logging::{error, info, warn};
+use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, Uuid};
+use barnabas_client::{ControllerLocation, HostAndPort};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_os::clock;
+use barnabas_os::disk::Disk;
+use barnabas_protocol::records::control::VoterEndpoint;
 
 use super::addresses::{LearnedAddresses, address_of};
 use super::contact::ContactHistory;
@@ -101,12 +101,12 @@ impl CurrentVoters {
 
 /// The leader and leader epoch of the metadata quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LeaderAndEpoch {
+pub struct LeaderAndEpoch {
     /// The leader, if known. This node appears as leader only after it has applied all earlier
     /// records.
-    pub(crate) leader: Option<NodeId>,
+    pub leader: Option<NodeId>,
     /// The leader epoch, or the epoch of the current election.
-    pub(crate) epoch: LeaderEpoch,
+    pub epoch: LeaderEpoch,
 }
 
 /// A leader and the epoch in which it became leader.

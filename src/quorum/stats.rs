@@ -4,30 +4,30 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::metadata::image::topics::LeaderRecovery;
-use crate::metadata::record::{NO_LEADER_CHANGE, Record};
+use barnabas_metadata::image::topics::LeaderRecovery;
+use barnabas_metadata::record::{NO_LEADER_CHANGE, Record};
 
 /// The counts of a node. They change a few times a second, so one lock serves all.
 pub(super) type QuorumCounters = Mutex<QuorumCounts>;
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct QuorumCounts {
+pub struct QuorumCounts {
     /// The records that this node has appended as the leader.
-    pub(crate) appended_records: u64,
+    pub appended_records: u64,
     /// The records that it has received from a leader.
-    pub(crate) fetched_records: u64,
+    pub fetched_records: u64,
     /// The batches that it has proposed, and the sum of their times until the commit.
-    pub(crate) commits: u64,
-    pub(crate) commit_time: Duration,
+    pub commits: u64,
+    pub commit_time: Duration,
     /// Its requests to controllers, and their responses.
-    pub(crate) requests: u64,
-    pub(crate) request_bytes: u64,
-    pub(crate) responses: u64,
-    pub(crate) response_bytes: u64,
+    pub requests: u64,
+    pub request_bytes: u64,
+    pub responses: u64,
+    pub response_bytes: u64,
     /// The changes of partitions that it has applied.
-    pub(crate) leader_changes: u64,
-    pub(crate) unclean_elections: u64,
-    pub(crate) isr_changes: u64,
+    pub leader_changes: u64,
+    pub unclean_elections: u64,
+    pub isr_changes: u64,
 }
 
 impl QuorumCounts {

@@ -4,15 +4,15 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::base::{DirectoryId, NodeId, Uuid};
-use crate::metadata::image::configs::Resource;
-use crate::metadata::record::Record;
-use crate::metadata::version::MetadataVersion;
-use crate::os::clock;
-use crate::os::disk::Disk;
-use crate::os::random::TestRng;
-use crate::os::testkit::TempDir;
-use crate::protocol::records::batch::Batch;
+use barnabas_base::{DirectoryId, NodeId, Uuid};
+use barnabas_metadata::image::configs::Resource;
+use barnabas_metadata::record::Record;
+use barnabas_metadata::version::MetadataVersion;
+use barnabas_os::clock;
+use barnabas_os::disk::Disk;
+use barnabas_os::random::TestRng;
+use barnabas_os::testkit::TempDir;
+use barnabas_protocol::records::batch::Batch;
 
 use super::quorum_test::option_record;
 use super::repair::copy::MetadataCopy;

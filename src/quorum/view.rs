@@ -22,38 +22,38 @@ use super::settings::Timeouts;
 use super::shared::{LeaderAndEpoch, Shared};
 use super::stats::QuorumCounts;
 use super::storage::control;
-use crate::base::{DirectoryId, LeaderEpoch, NodeId};
-use crate::client::{ControllerLocation, HostAndPort};
-use crate::metadata::image::MetadataImage;
-use crate::os::clock;
+use barnabas_base::{DirectoryId, LeaderEpoch, NodeId};
+use barnabas_client::{ControllerLocation, HostAndPort};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_os::clock;
 
 /// Access to the quorum for the other parts of the node, which cannot stop it.
 #[derive(Clone)]
-pub(crate) struct QuorumView {
+pub struct QuorumView {
     pub(super) shared: Arc<Shared>,
     pub(super) voter: Option<RunningVoter>,
 }
 
 /// The state of the quorum for a DescribeQuorum response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct QuorumDescription {
-    pub(crate) leadership: LeaderAndEpoch,
-    pub(crate) high_watermark: i64,
+pub struct QuorumDescription {
+    pub leadership: LeaderAndEpoch,
+    pub high_watermark: i64,
     /// The voters. Only the leader knows the log end offsets of the others.
-    pub(crate) voters: Vec<ReplicaProgress>,
-    pub(crate) observers: Vec<ReplicaProgress>,
+    pub voters: Vec<ReplicaProgress>,
+    pub observers: Vec<ReplicaProgress>,
     /// The addresses at which the voters reach each other.
-    pub(crate) addresses: Vec<(NodeId, HostAndPort)>,
+    pub addresses: Vec<(NodeId, HostAndPort)>,
 }
 
 /// The role of this node in the quorum and the end of its log.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct QuorumPosition {
-    pub(crate) leadership: LeaderAndEpoch,
+pub struct QuorumPosition {
+    pub leadership: LeaderAndEpoch,
     /// The name of the role in Kafka's metrics.
-    pub(crate) state: &'static str,
-    pub(crate) vote: Option<NodeId>,
-    pub(crate) log_end_offset: i64,
+    pub state: &'static str,
+    pub vote: Option<NodeId>,
+    pub log_end_offset: i64,
 }
 
 impl QuorumView {
@@ -65,33 +65,33 @@ impl QuorumView {
     }
 
     /// The voters without this node.
-    pub(crate) fn other_voters(&self) -> Vec<NodeId> {
+    pub fn other_voters(&self) -> Vec<NodeId> {
         self.shared.other_voters()
     }
 
     /// All voters that this node knows, with their addresses.
-    pub(crate) fn voters(&self) -> Vec<(NodeId, Option<HostAndPort>)> {
+    pub fn voters(&self) -> Vec<(NodeId, Option<HostAndPort>)> {
         let ids = self.shared.voter_ids().into_iter().map(NodeId);
         ids.map(|id| (id, self.shared.voter_address(id))).collect()
     }
 
     /// The addresses in `controller.quorum.bootstrap.servers`.
-    pub(crate) fn bootstrap_servers(&self) -> &[HostAndPort] {
+    pub fn bootstrap_servers(&self) -> &[HostAndPort] {
         &self.shared.settings.bootstrap_servers
     }
 
     /// Whether this node is the only voter of its cluster.
-    pub(crate) fn is_only_voter(&self) -> bool {
+    pub fn is_only_voter(&self) -> bool {
         self.shared.is_only_voter()
     }
 
     /// Watches the leader and its address.
-    pub(crate) fn location(&self) -> watch::Receiver<Option<ControllerLocation>> {
+    pub fn location(&self) -> watch::Receiver<Option<ControllerLocation>> {
         self.shared.location.subscribe()
     }
 
     /// The leader with its address on a listener, which need not be the one that voters use.
-    pub(crate) fn leader_on(&self, listener: &str) -> Option<ControllerLocation> {
+    pub fn leader_on(&self, listener: &str) -> Option<ControllerLocation> {
         let mut leader = self.shared.location.borrow().clone()?;
         if listener != self.shared.settings.connector.listener_name() {
             let voters = self.shared.voters.borrow();
@@ -103,13 +103,13 @@ impl QuorumView {
     }
 
     /// Watches the current leader and leader epoch.
-    pub(crate) fn leadership(&self) -> watch::Receiver<LeaderAndEpoch> {
+    pub fn leadership(&self) -> watch::Receiver<LeaderAndEpoch> {
         self.shared.leadership.subscribe()
     }
 
     /// Whether this node has a working leader. [`Self::leadership`] of a voter keeps the last leader
     /// until another one is elected.
-    pub(crate) fn leader_contact(&self) -> LeaderContact {
+    pub fn leader_contact(&self) -> LeaderContact {
         if self.shared.leadership.borrow().leader == Some(self.shared.settings.node_id) {
             return LeaderContact::Current;
         }
@@ -118,48 +118,45 @@ impl QuorumView {
     }
 
     /// For how long this node has known of committed records that an image with `end_offset` lacks.
-    pub(crate) fn lag_of(&self, end_offset: i64) -> Duration {
+    pub fn lag_of(&self, end_offset: i64) -> Duration {
         self.shared.contact.lock().lag(end_offset, clock::now())
     }
 
-    pub(crate) fn timeouts(&self) -> Timeouts {
+    pub fn timeouts(&self) -> Timeouts {
         self.shared.settings.timeouts
     }
 
     /// Watches the leader with which a controller is in contact; `None` on a broker.
-    pub(crate) fn live_leader(&self) -> Option<watch::Receiver<Option<NodeId>>> {
+    pub fn live_leader(&self) -> Option<watch::Receiver<Option<NodeId>>> {
         let voter = self.voter.as_ref();
         voter.map(|_| self.shared.live_leader.subscribe())
     }
 
     /// Watches the high watermark: the offset after the last committed record.
-    pub(crate) fn high_watermark(&self) -> watch::Receiver<i64> {
+    pub fn high_watermark(&self) -> watch::Receiver<i64> {
         self.shared.high_watermark.subscribe()
     }
 
     /// Watches the newest committed metadata image.
-    pub(crate) fn image(&self) -> watch::Receiver<PublishedImage> {
+    pub fn image(&self) -> watch::Receiver<PublishedImage> {
         self.shared.images.subscribe()
     }
 
     /// Whether an image contains all records that were committed before this process started.
-    pub(crate) fn is_caught_up(&self, image: &PublishedImage) -> bool {
+    pub fn is_caught_up(&self, image: &PublishedImage) -> bool {
         image.end_offset >= self.shared.catch_up_offset.load(Ordering::Relaxed)
     }
 
     /// Receives every change of the metadata image. A node has only one such receiver, which must
     /// keep reading so that changes do not accumulate.
-    pub(crate) fn image_updates(&self) -> ImageUpdates {
+    pub fn image_updates(&self) -> ImageUpdates {
         self.shared.images.updates()
     }
 
     /// Returns the journal and the metadata image for the controller of `epoch`; `None` when this
     /// node does not lead in it. The image contains all earlier records, and only this journal
     /// appends more.
-    pub(crate) fn open_journal(
-        &self,
-        epoch: LeaderEpoch,
-    ) -> Option<(QuorumJournal, Arc<MetadataImage>)> {
+    pub fn open_journal(&self, epoch: LeaderEpoch) -> Option<(QuorumJournal, Arc<MetadataImage>)> {
         let image = Arc::clone(&self.image().borrow().image);
         let RunningVoter {
             peers, proposals, ..
@@ -170,33 +167,33 @@ impl QuorumView {
     }
 
     /// The finalized kraft.version, which is stored in control records of the log.
-    pub(crate) fn kraft_version(&self) -> i16 {
+    pub fn kraft_version(&self) -> i16 {
         self.shared.kraft_version()
     }
 
     /// Whether this node has what an upgrade of kraft.version records about each voter. It keeps that
     /// until it stops.
-    pub(crate) fn has_identified_voters(&self) -> bool {
+    pub fn has_identified_voters(&self) -> bool {
         let voter = self.voter.as_ref();
         voter.is_some_and(|it| it.peers.identified_voters().is_some())
     }
 
     /// Watches for the first fault of the quorum. The node must stop when one occurs.
-    pub(crate) fn first_fault(&self) -> watch::Receiver<Option<Arc<Fault>>> {
+    pub fn first_fault(&self) -> watch::Receiver<Option<Arc<Fault>>> {
         self.shared.fault.subscribe()
     }
 
     /// The directory that contains the metadata log's own.
-    pub(crate) fn data_directory(&self) -> &Path {
+    pub fn data_directory(&self) -> &Path {
         &self.shared.settings.dir
     }
 
-    pub(crate) fn counts(&self) -> QuorumCounts {
+    pub fn counts(&self) -> QuorumCounts {
         *self.shared.counts()
     }
 
     /// The role of this node and the end of its log. This may wait for the disk.
-    pub(crate) fn position(&self) -> QuorumPosition {
+    pub fn position(&self) -> QuorumPosition {
         let leadership = *self.shared.leadership.borrow();
         let own = self.shared.settings.node_id;
         let vote = self.voter.as_ref().and_then(RunningVoter::vote);
@@ -216,7 +213,7 @@ impl QuorumView {
 
     /// The state of the quorum for a DescribeQuorum response; `None` unless this node leads. This may
     /// wait for the disk.
-    pub(crate) fn describe(&self) -> Option<QuorumDescription> {
+    pub fn describe(&self) -> Option<QuorumDescription> {
         let leadership = *self.shared.leadership.borrow();
         let this_node = self.shared.settings.node_id;
         let running = self
@@ -264,7 +261,7 @@ impl QuorumView {
 
     /// Executes an encoded request of another voter and returns the encoded response. The channel
     /// `connection` must close together with the connection of the request.
-    pub(crate) async fn handle_voter_request(
+    pub async fn handle_voter_request(
         &self,
         message: Bytes,
         peer: SocketAddr,

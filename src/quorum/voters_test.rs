@@ -10,14 +10,14 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::base::{DirectoryId, LeaderEpoch, NodeId, Uuid};
-use crate::machine::journal::Journal;
-use crate::os::clock;
-use crate::os::disk::Disk;
-use crate::os::random::TestRng;
-use crate::os::tasks::Tasks;
-use crate::os::testkit::TempDir;
-use crate::protocol::records::checksum::crc32c;
+use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, Uuid};
+use barnabas_machine::journal::Journal;
+use barnabas_os::clock;
+use barnabas_os::disk::Disk;
+use barnabas_os::random::TestRng;
+use barnabas_os::tasks::Tasks;
+use barnabas_os::testkit::TempDir;
+use barnabas_protocol::records::checksum::crc32c;
 
 use super::quorum_test::option_record;
 use super::rpc::peers::{RequestError, ResponseFuture, VoterTransport, decode_response};

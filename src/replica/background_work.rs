@@ -10,13 +10,13 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::changed_partitions::{ChangedPartitions, PartitionKey};
-use crate::base::TopicPartition;
-use crate::base::logging::{error, warn};
-use crate::base::timers::Timers;
-use crate::log::dirs::log_dir::DeletedDir;
-use crate::log::fault::Fault;
-use crate::log::log::DeletedFiles;
-use crate::os::clock;
+use barnabas_base::TopicPartition;
+use barnabas_base::logging::{error, warn};
+use barnabas_base::timers::Timers;
+use barnabas_log::dirs::log_dir::DeletedDir;
+use barnabas_log::fault::Fault;
+use barnabas_log::log::DeletedFiles;
+use barnabas_os::clock;
 
 const LOGGER: &str = "barnabas::replica::background_work";
 

@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::base::TopicId;
-use crate::base::timers::Timers;
-use crate::os::clock;
+use barnabas_base::TopicId;
+use barnabas_base::timers::Timers;
+use barnabas_os::clock;
 
 pub(super) type PartitionKey = (TopicId, i32);
 /// Milliseconds since 1970 on the wall clock.
@@ -91,7 +91,7 @@ impl VisitTimers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::Uuid;
+    use barnabas_base::Uuid;
 
     #[test]
     fn a_changed_or_due_partition_is_visited_once() {

@@ -4,35 +4,35 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use super::partition::config::duration_from_ms;
-use crate::log::clean::cleaner::CompactionStats;
-use crate::os::clock;
+use barnabas_log::clean::cleaner::CompactionStats;
+use barnabas_os::clock;
 
 /// Statistics of log compaction. Values per round are the maximum over the compacted logs.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct CleanerStats {
+pub struct CleanerStats {
     /// The highest ratio of dirty bytes among the logs of the last round.
-    pub(crate) max_dirty_percent: f64,
+    pub max_dirty_percent: f64,
     /// Time since the start of the last round; `None` before the first.
-    pub(crate) since_last_run: Option<Duration>,
-    pub(crate) recopy_percent: f64,
-    pub(crate) buffer_utilization_percent: f64,
-    pub(crate) clean_time: Duration,
+    pub since_last_run: Option<Duration>,
+    pub recopy_percent: f64,
+    pub buffer_utilization_percent: f64,
+    pub clean_time: Duration,
     /// The longest time by which a compaction exceeded `max.compaction.lag.ms`.
-    pub(crate) compaction_delay: Duration,
+    pub compaction_delay: Duration,
     /// Bytes that compaction has read and written since the node started.
-    pub(crate) io_bytes: u64,
+    pub io_bytes: u64,
     /// Number of compactions that ended with a panic.
-    pub(crate) dead_threads: u64,
+    pub dead_threads: u64,
     /// The logs that are excluded from compaction, one entry for every log directory.
-    pub(crate) uncleanable: Vec<UncleanableLogs>,
+    pub uncleanable: Vec<UncleanableLogs>,
 }
 
 /// The logs of a directory that cannot be read and are excluded from compaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct UncleanableLogs {
-    pub(crate) directory: PathBuf,
-    pub(crate) partitions: u64,
-    pub(crate) bytes: u64,
+pub struct UncleanableLogs {
+    pub directory: PathBuf,
+    pub partitions: u64,
+    pub bytes: u64,
 }
 
 #[derive(Debug, Default)]

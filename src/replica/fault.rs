@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
-use crate::log::copied_batches::FollowerAppendError;
-use crate::log::fault::Fault;
+use barnabas_log::copied_batches::FollowerAppendError;
+use barnabas_log::fault::Fault;
 
 /// Why an operation on a partition failed. The partition has already reported failed disk
 /// operations, which take its log directory offline if necessary.
 #[derive(Clone, Debug, thiserror::Error)]
-pub(crate) enum PartitionFault {
+pub enum PartitionFault {
     #[error("this node has no replica of the partition")]
     NoReplica,
     #[error("the log directory of the partition is offline")]
@@ -61,7 +61,7 @@ pub(super) enum FollowerFault {
 
 /// Why a replica is not moved to another log directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum DirMoveFault {
+pub enum DirMoveFault {
     #[error("the topic name is too long for the directory of a future log")]
     NameTooLong,
     #[error("the path is no log directory of this node")]

@@ -15,16 +15,16 @@ use super::partition::config::{duration_from_ms, partition_config};
 use super::partition::replica_move::MoveQueue;
 use super::quota::{ReplicationQuota, Side};
 use super::traffic::{DepartedTraffic, TrafficCounts};
-use crate::base::{FastMap, LeaderEpoch, NodeId, TopicId, TopicPartition};
-use crate::config::options::Options;
-use crate::log::dirs::LogDirs;
-use crate::log::dirs::log_dir::DeletedDir;
-use crate::log::recovery::RecoveryProgress;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::names;
-use crate::os::clock;
-use crate::os::node_threads;
-use crate::os::per_worker::ReadMostly;
+use barnabas_base::{FastMap, LeaderEpoch, NodeId, TopicId, TopicPartition};
+use barnabas_config::options::Options;
+use barnabas_log::dirs::LogDirs;
+use barnabas_log::dirs::log_dir::DeletedDir;
+use barnabas_log::recovery::RecoveryProgress;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::names;
+use barnabas_os::clock;
+use barnabas_os::node_threads;
+use barnabas_os::per_worker::ReadMostly;
 
 /// Counts the controller's decisions about the ISR proposals of this node.
 #[derive(Debug, Default)]
@@ -35,14 +35,14 @@ pub(super) struct IsrChangeCounts {
 }
 
 /// How far the startup has loaded the logs.
-pub(crate) struct LoadProgress {
-    pub(crate) open: usize,
+pub struct LoadProgress {
+    pub open: usize,
     /// One of the logs whose segments are being recovered.
-    pub(crate) recovering: Option<(TopicPartition, RecoveryProgress)>,
+    pub recovering: Option<(TopicPartition, RecoveryProgress)>,
 }
 
 /// All partitions that have a replica on this node.
-pub(crate) struct ReplicaManager {
+pub struct ReplicaManager {
     pub(super) node: NodeId,
     pub(super) options: Arc<Options>,
     pub(super) dirs: LogDirs,
@@ -69,7 +69,7 @@ pub(crate) struct ReplicaManager {
     /// Changes whenever a log directory fails.
     pub(super) dir_failures: watch::Sender<()>,
     pub(super) isr_changes: IsrChangeCounts,
-    pub(crate) leader_quota: ReplicationQuota,
+    pub leader_quota: ReplicationQuota,
     pub(super) follower_quota: ReplicationQuota,
     /// This lock is taken before that of `partitions`, and held while a partition is removed there.
     pub(super) departed_traffic: Mutex<DepartedTraffic>,
@@ -77,7 +77,7 @@ pub(crate) struct ReplicaManager {
 
 impl ReplicaManager {
     /// Creates a manager without partitions.
-    pub(crate) fn new(node: NodeId, options: Arc<Options>, dirs: LogDirs) -> Self {
+    pub fn new(node: NodeId, options: Arc<Options>, dirs: LogDirs) -> Self {
         Self {
             node,
             leader_quota: ReplicationQuota::new(Side::Leader, options.clone()),
@@ -102,12 +102,12 @@ impl ReplicaManager {
         }
     }
 
-    pub(crate) fn partition(&self, topic: TopicId, index: i32) -> Option<Arc<Partition>> {
+    pub fn partition(&self, topic: TopicId, index: i32) -> Option<Arc<Partition>> {
         self.partitions.read().get(&(topic, index)).cloned()
     }
 
     /// Returns the partition, or why this node does not serve it.
-    pub(crate) fn hosted_partition(
+    pub fn hosted_partition(
         &self,
         topic: TopicId,
         index: i32,
@@ -123,11 +123,7 @@ impl ReplicaManager {
 
     /// The leader of any partition and its epoch. They may be newer than the metadata with which a
     /// request began.
-    pub(crate) fn current_leader(
-        &self,
-        topic: TopicId,
-        index: i32,
-    ) -> Option<(NodeId, LeaderEpoch)> {
+    pub fn current_leader(&self, topic: TopicId, index: i32) -> Option<(NodeId, LeaderEpoch)> {
         if let Some(partition) = self.partition(topic, index) {
             let state = partition.leader_and_isr();
             return Some((state.leader, state.leader_epoch));
@@ -138,19 +134,19 @@ impl ReplicaManager {
     }
 
     /// `min.insync.replicas` of any topic.
-    pub(crate) fn min_in_sync(&self, image: &MetadataImage, topic: &str) -> usize {
+    pub fn min_in_sync(&self, image: &MetadataImage, topic: &str) -> usize {
         partition_config(&self.options, image, topic)
             .isr_limits
             .min_in_sync
     }
 
     /// All partitions that have a replica on this node.
-    pub(crate) fn partitions(&self) -> Vec<Arc<Partition>> {
+    pub fn partitions(&self) -> Vec<Arc<Partition>> {
         self.partitions.read().values().cloned().collect()
     }
 
     /// The traffic of each partition on this node, and of those that have left it.
-    pub(crate) fn traffic(&self) -> (Vec<(Arc<Partition>, TrafficCounts)>, DepartedTraffic) {
+    pub fn traffic(&self) -> (Vec<(Arc<Partition>, TrafficCounts)>, DepartedTraffic) {
         let (departed, partitions) = (self.departed_traffic.lock(), self.partitions.read());
         let counts = partitions
             .values()
@@ -158,12 +154,12 @@ impl ReplicaManager {
         (counts.collect(), departed.clone())
     }
 
-    pub(crate) fn dirs(&self) -> &LogDirs {
+    pub fn dirs(&self) -> &LogDirs {
         &self.dirs
     }
 
     /// Returns `None` once the startup has loaded all logs.
-    pub(crate) fn load_progress(&self) -> Option<LoadProgress> {
+    pub fn load_progress(&self) -> Option<LoadProgress> {
         if self.is_loaded.load(Ordering::Acquire) {
             return None;
         }

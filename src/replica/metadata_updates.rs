@@ -11,16 +11,16 @@ use super::manager::{ReplicaManager, is_created_lazily};
 use super::partition::config::{self, PartitionConfig};
 use super::partition::isr::LeaderAndIsr;
 use super::partition::{Partition, Removal};
-use crate::base::logging::{debug, error, info};
-use crate::base::{DirectoryId, NodeId, TopicId, TopicPartition};
-use crate::log::dirs::CreateLogError;
-use crate::log::dirs::log_dir::NewLog;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::brokers::{EMPTY, LOST};
-use crate::metadata::image::changes::Changes;
-use crate::metadata::image::configs::{Resource, ResourceType};
-use crate::metadata::image::topics::{self, Topic};
-use crate::os::{clock, tasks};
+use barnabas_base::logging::{debug, error, info};
+use barnabas_base::{DirectoryId, NodeId, TopicId, TopicPartition};
+use barnabas_log::dirs::CreateLogError;
+use barnabas_log::dirs::log_dir::NewLog;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::brokers::{EMPTY, LOST};
+use barnabas_metadata::image::changes::Changes;
+use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_metadata::image::topics::{self, Topic};
+use barnabas_os::{clock, tasks};
 
 const LOGGER: &str = "barnabas::replica::metadata_updates";
 
@@ -34,7 +34,7 @@ type RegisteredPartition<'a> = (&'a Arc<Topic>, i32, &'a Arc<topics::Partition>)
 
 impl ReplicaManager {
     /// Applies the changes between the previous metadata image and `image`. Blocks on disk I/O.
-    pub(crate) fn apply_metadata_changes(&self, image: &Arc<MetadataImage>, changes: &Changes) {
+    pub fn apply_metadata_changes(&self, image: &Arc<MetadataImage>, changes: &Changes) {
         let mut applied = self.applied_image.lock();
         let before = applied.replace(image.clone()).unwrap_or_default();
         for (id, name) in &changes.removed_topics {

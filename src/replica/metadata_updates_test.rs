@@ -4,18 +4,18 @@ use std::sync::Arc;
 
 use super::dirs::moves_test::{ME, TestNode};
 use super::manager::ReplicaManager;
-use crate::base::{DirectoryId, NodeId, TopicId, Uuid};
-use crate::log::dirs::LogHandle;
-use crate::log::testkit::{batch, client_append};
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::changes::Changes;
-use crate::metadata::image::configs::ResourceType;
-use crate::metadata::record::{
+use barnabas_base::{DirectoryId, NodeId, TopicId, Uuid};
+use barnabas_log::dirs::LogHandle;
+use barnabas_log::testkit::{batch, client_append};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::changes::Changes;
+use barnabas_metadata::image::configs::ResourceType;
+use barnabas_metadata::record::{
     ConfigRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord,
 };
-use crate::os::allocator::allocated_bytes;
-use crate::os::disk::Disk;
-use crate::os::testkit::TempDir;
+use barnabas_os::allocator::allocated_bytes;
+use barnabas_os::disk::Disk;
+use barnabas_os::testkit::TempDir;
 
 pub(super) fn topic_id(number: u32) -> TopicId {
     TopicId(Uuid((u128::from(number) << 64 | 2).to_be_bytes()))

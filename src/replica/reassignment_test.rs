@@ -11,13 +11,13 @@ use tokio::sync::Notify;
 use super::dirs::moves_test::{ME, TOPIC, TestNode, topic_partition};
 use super::fault::PartitionFault;
 use super::partition::commit;
-use crate::base::{DirectoryId, LeaderEpoch, NodeId};
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::changes::Changes;
-use crate::metadata::record::PartitionChangeRecord;
-use crate::os::clock;
-use crate::os::disk::Disk;
-use crate::os::testkit::TempDir;
+use barnabas_base::{DirectoryId, LeaderEpoch, NodeId};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::changes::Changes;
+use barnabas_metadata::record::PartitionChangeRecord;
+use barnabas_os::clock;
+use barnabas_os::disk::Disk;
+use barnabas_os::testkit::TempDir;
 
 const OTHER: NodeId = NodeId(2);
 

@@ -5,11 +5,11 @@ use std::path::Path;
 
 use super::dirs::moves_test::{TestNode, batches, topic_partition};
 use super::partition::Removal;
-use crate::log::log::Log;
-use crate::os::disk::{Disk, OpenMode};
-use crate::os::random::TestRng;
-use crate::os::sim_disk;
-use crate::os::testkit::TempDir;
+use barnabas_log::log::Log;
+use barnabas_os::disk::{Disk, OpenMode};
+use barnabas_os::random::TestRng;
+use barnabas_os::sim_disk;
+use barnabas_os::testkit::TempDir;
 
 const CRASHES: usize = 40;
 

@@ -1,17 +1,18 @@
 //! Test helper: a partition without a replica manager.
+#![allow(clippy::unwrap_used, reason = "only tests run this code")]
 
 use std::sync::Arc;
 
 use super::partition::Partition;
 use super::partition::isr::LeaderAndIsr;
-use crate::base::{LeaderEpoch, NodeId, TopicId, TopicPartition, Uuid};
-use crate::log::config::LogConfig;
-use crate::log::testkit::{new_log, open_log_dirs};
-use crate::metadata::image::brokers::Brokers;
-use crate::os::testkit::TempDir;
+use barnabas_base::{LeaderEpoch, NodeId, TopicId, TopicPartition, Uuid};
+use barnabas_log::config::LogConfig;
+use barnabas_log::testkit::{new_log, open_log_dirs};
+use barnabas_metadata::image::brokers::Brokers;
+use barnabas_os::testkit::TempDir;
 
 /// Creates a partition with this log configuration and makes this node its leader.
-pub(crate) fn leader(dir: &TempDir, config: LogConfig) -> Arc<Partition> {
+pub fn leader(dir: &TempDir, config: LogConfig) -> Arc<Partition> {
     let dirs = open_log_dirs(&[dir.path().to_owned()]);
     let name = TopicPartition::new("t", 0);
     let id = TopicId(Uuid::ONE);

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::os::clock;
-use crate::os::tasks::Tasks;
+use barnabas_os::clock;
+use barnabas_os::tasks::Tasks;
 
 /// Maximum length of a single sleep, so that a shutdown is noticed soon.
 const SLEEP_MAX: Duration = Duration::from_millis(100);

@@ -7,11 +7,11 @@ use std::ops::AddAssign;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::base::{FastMap, TopicId};
+use barnabas_base::{FastMap, TopicId};
 
 /// What is counted.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Traffic {
+pub enum Traffic {
     BytesIn,
     RecordsIn,
     BytesOut,
@@ -27,22 +27,22 @@ const KINDS: usize = Traffic::FailedFetches as usize + 1;
 
 /// The counters of one partition.
 #[derive(Debug, Default)]
-pub(crate) struct TrafficCounters([AtomicU64; KINDS]);
+pub struct TrafficCounters([AtomicU64; KINDS]);
 
 /// The values of such counters, or their sums.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct TrafficCounts([u64; KINDS]);
+pub struct TrafficCounts([u64; KINDS]);
 
 /// The counts of the partitions that have left this node.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct DepartedTraffic {
-    pub(crate) of_node: TrafficCounts,
+pub struct DepartedTraffic {
+    pub of_node: TrafficCounts,
     /// Only topics that still exist have an entry.
-    pub(crate) by_topic: FastMap<TopicId, (Arc<str>, TrafficCounts)>,
+    pub by_topic: FastMap<TopicId, (Arc<str>, TrafficCounts)>,
 }
 
 impl TrafficCounters {
-    pub(crate) fn add(&self, kind: Traffic, amount: u64) {
+    pub fn add(&self, kind: Traffic, amount: u64) {
         self.0[kind as usize].fetch_add(amount, Ordering::Relaxed);
     }
 
@@ -52,12 +52,12 @@ impl TrafficCounters {
 }
 
 impl TrafficCounts {
-    pub(crate) fn of(&self, kind: Traffic) -> u64 {
+    pub fn of(&self, kind: Traffic) -> u64 {
         self.0[kind as usize]
     }
 
     /// The bytes that producers have written and consumers have read.
-    pub(crate) fn client_bytes(&self) -> u64 {
+    pub fn client_bytes(&self) -> u64 {
         self.of(Traffic::BytesIn) + self.of(Traffic::BytesOut)
     }
 }

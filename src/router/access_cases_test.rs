@@ -36,42 +36,42 @@ use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, HeaderVersion, Request, StrBytes};
 
 use super::table::APIS;
-use crate::api::definition::find_api;
-use crate::base::{LeaderEpoch, TopicId};
-use crate::coordinator::share_state::{
+use barnabas_api::definition::find_api;
+use barnabas_base::{LeaderEpoch, TopicId};
+use barnabas_coordinator::share_state::{
     DeleteState, InitializeState, ReadState, ReadSummary, SharePartitionKey, StateCall, WriteState,
 };
-use crate::protocol::error::ErrorCode::{
+use barnabas_protocol::error::ErrorCode::{
     self, ClusterAuthorizationFailed, DelegationTokenAuthorizationFailed, GroupAuthorizationFailed,
     TopicAuthorizationFailed, TransactionalIdAuthorizationFailed,
 };
-use crate::protocol::newer::add_voter::AddRaftVoterRequest;
-use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
-use crate::protocol::newer::delete_groups::DeleteGroupsRequest;
-use crate::protocol::newer::list_offsets::ListOffsetsRequest;
-use crate::protocol::newer::log_dirs::DescribeLogDirsRequest;
-use crate::protocol::newer::offsets::{
+use barnabas_protocol::newer::add_voter::AddRaftVoterRequest;
+use barnabas_protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
+use barnabas_protocol::newer::delete_groups::DeleteGroupsRequest;
+use barnabas_protocol::newer::list_offsets::ListOffsetsRequest;
+use barnabas_protocol::newer::log_dirs::DescribeLogDirsRequest;
+use barnabas_protocol::newer::offsets::{
     OffsetCommitRequest, OffsetCommitRequestTopic, OffsetFetchRequest, OffsetFetchRequestGroup,
     OffsetFetchRequestTopic, TxnOffsetCommitRequest, TxnOffsetCommitRequestTopic,
 };
-use crate::protocol::newer::share_acknowledge::{
+use barnabas_protocol::newer::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest,
 };
-use crate::protocol::newer::share_fetch::ShareFetchRequest;
-use crate::protocol::newer::share_offsets::{self, DescribeShareGroupOffsetsRequest};
-use crate::protocol::newer::share_state::{
+use barnabas_protocol::newer::share_fetch::ShareFetchRequest;
+use barnabas_protocol::newer::share_offsets::{self, DescribeShareGroupOffsetsRequest};
+use barnabas_protocol::newer::share_state::{
     ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
 };
-use crate::protocol::newer::streams::{Subtopology, Topology};
-use crate::protocol::newer::streams_describe::{
+use barnabas_protocol::newer::streams::{Subtopology, Topology};
+use barnabas_protocol::newer::streams_describe::{
     StreamsGroupDescribeRequest, StreamsGroupTopologyDescriptionUpdateRequest,
 };
-use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
-use crate::protocol::newer::txn_markers::{
+use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
+use barnabas_protocol::newer::txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
-use crate::protocol::newer::unregister_controller::UnregisterControllerRequest;
-use crate::protocol::voter::VoterMessageRequest;
+use barnabas_protocol::newer::unregister_controller::UnregisterControllerRequest;
+use barnabas_protocol::voter::VoterMessageRequest;
 
 pub(super) fn request_frame<R: Request>(request: &R, version: i16) -> Bytes {
     let mut frame = BytesMut::new();

@@ -18,45 +18,45 @@ use super::access_cases_test::{
 use super::faults::RequestControls;
 use super::new_interceptor;
 use super::table::APIS;
-use crate::api::context::{BrokerServices, NodeServices};
-use crate::api::controller::{ActiveController, ControllerServices};
-use crate::api::definition::find_api;
-use crate::api::state::client_metrics::ClientMetrics;
-use crate::api::state::fetch_session::FetchSessionCache;
-use crate::api::{ApiDispatcher, LocalDispatcher};
-use crate::base::{DirectoryId, Uuid};
-use crate::client::{ControllerRoute, NodeConnector};
-use crate::controller::Controller;
-use crate::controller::testkit::test_settings;
-use crate::coordinator::dead_letters::DeadLetterWriter;
-use crate::coordinator::lag::LagLookup;
-use crate::coordinator::testkit::{NODE_ID, TestGroupNode, new_topic_records, topic_id};
-use crate::coordinator::txn::requests::InitProducer;
-use crate::machine::{Now, driver};
-use crate::metadata::image::features::{GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION};
-use crate::metadata::image::quotas::quota_record;
-use crate::metadata::record::{DelegationTokenRecord, FeatureLevelRecord, Record};
-use crate::metadata::testkit::decode_hex;
-use crate::net::registry::Connections;
-use crate::net::{EncodedReply, Service};
-use crate::os::clock;
-use crate::os::disk::Disk;
-use crate::os::tasks::Tasks;
-use crate::os::testkit::TempDir;
-use crate::protocol::chunk::Chunk;
-use crate::protocol::error::ErrorCode::{
+use barnabas_api::context::{BrokerServices, NodeServices};
+use barnabas_api::controller::{ActiveController, ControllerServices};
+use barnabas_api::definition::find_api;
+use barnabas_api::state::client_metrics::ClientMetrics;
+use barnabas_api::state::fetch_session::FetchSessionCache;
+use barnabas_api::{ApiDispatcher, LocalDispatcher};
+use barnabas_base::{DirectoryId, Uuid};
+use barnabas_client::{ControllerRoute, NodeConnector};
+use barnabas_controller::Controller;
+use barnabas_controller::testkit::test_settings;
+use barnabas_coordinator::dead_letters::DeadLetterWriter;
+use barnabas_coordinator::lag::LagLookup;
+use barnabas_coordinator::testkit::{NODE_ID, TestGroupNode, new_topic_records, topic_id};
+use barnabas_coordinator::txn::requests::InitProducer;
+use barnabas_machine::{Now, driver};
+use barnabas_metadata::image::features::{GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION};
+use barnabas_metadata::image::quotas::quota_record;
+use barnabas_metadata::record::{DelegationTokenRecord, FeatureLevelRecord, Record};
+use barnabas_metadata::testkit::decode_hex;
+use barnabas_net::registry::Connections;
+use barnabas_net::{EncodedReply, Service};
+use barnabas_os::clock;
+use barnabas_os::disk::Disk;
+use barnabas_os::tasks::Tasks;
+use barnabas_os::testkit::TempDir;
+use barnabas_protocol::chunk::Chunk;
+use barnabas_protocol::error::ErrorCode::{
     self, DelegationTokenAuthorizationFailed, TopicAuthorizationFailed,
 };
-use crate::protocol::newer::share_acknowledge::{AcknowledgementBatch, ShareAcknowledgeRequest};
-use crate::protocol::newer::streams::TopicInfo;
-use crate::protocol::newer::streams_describe::StreamsGroupDescribeRequest;
-use crate::quorum::{self, PublishedImage, Quorum};
-use crate::security::acl::{Acl, AclIndex, CLUSTER_NAME, Operation};
-use crate::security::authorizer::Authorizer;
-use crate::security::principal::Principal;
-use crate::security::quota::clients::ClientRates;
-use crate::security::session::{ListenerKind, ReadPause, Session};
-use crate::share::testkit::new_share_manager;
+use barnabas_protocol::newer::share_acknowledge::{AcknowledgementBatch, ShareAcknowledgeRequest};
+use barnabas_protocol::newer::streams::TopicInfo;
+use barnabas_protocol::newer::streams_describe::StreamsGroupDescribeRequest;
+use barnabas_quorum::{PublishedImage, Quorum};
+use barnabas_security::acl::{Acl, AclIndex, CLUSTER_NAME, Operation};
+use barnabas_security::authorizer::Authorizer;
+use barnabas_security::principal::Principal;
+use barnabas_security::quota::clients::ClientRates;
+use barnabas_security::session::{ListenerKind, ReadPause, Session};
+use barnabas_share::testkit::new_share_manager;
 
 /// The APIs whose handlers ask for no permission in Kafka either, with the reason.
 const ASK_NOTHING: &[(&str, &str)] = &[
@@ -169,7 +169,7 @@ impl TestBroker {
             transactional_id: "x".into(),
             timeout_ms: 1000,
             current: None,
-            unused_id: Some(crate::base::ProducerId(7)),
+            unused_id: Some(barnabas_base::ProducerId(7)),
         };
         transactions.send("x", init).await.unwrap().unwrap();
         let metadata = watch::Sender::new(PublishedImage {
@@ -177,13 +177,16 @@ impl TestBroker {
             end_offset: i64::MAX,
         });
         let dir = TempDir::new();
-        let settings =
-            quorum::Settings::single_voter(NODE_ID, DirectoryId(Uuid::ONE), dir.path().into());
+        let settings = barnabas_quorum::Settings::single_voter(
+            NODE_ID,
+            DirectoryId(Uuid::ONE),
+            dir.path().into(),
+        );
         let quorum = Quorum::start(settings, Disk, &Tasks::new(), None)
             .await
             .unwrap();
         let common = Arc::new(NodeServices {
-            membership: crate::config::Membership::Alone,
+            membership: barnabas_config::Membership::Alone,
             node_id: NODE_ID,
             cluster_id: "test".into(),
             incarnation_id: Uuid::ONE,

@@ -16,8 +16,8 @@ use super::faults::selection::Match;
 use super::new_request_controls;
 use super::table::tests::small_bytes;
 use super::table::{APIS, client_api, refuses};
-use crate::api::definition::{Api, find_api};
-use crate::protocol::error::ErrorCode::{
+use barnabas_api::definition::{Api, find_api};
+use barnabas_protocol::error::ErrorCode::{
     self, NotCoordinator, PolicyViolation, RebootstrapRequired, UnstableOffsetCommit,
 };
 
@@ -246,7 +246,7 @@ async fn an_error_hits_one_topic_group_or_transaction_of_a_request() {
     story.fails_one(GROUP, 2, &new!(DeleteGroupsRequest { groups_names: groups() })).await;
     story.fails_one(GROUP, 1, &new!(ConsumerGroupDescribeRequest { group_ids: groups() })).await;
     story.fails_one(GROUP, 1, &new!(ShareGroupDescribeRequest { group_ids: groups() })).await;
-    let streams = crate::protocol::newer::streams_describe::StreamsGroupDescribeRequest { group_ids: vec!["t".into(), "u".into()], ..Default::default() };
+    let streams = barnabas_protocol::newer::streams_describe::StreamsGroupDescribeRequest { group_ids: vec!["t".into(), "u".into()], ..Default::default() };
     story.fails_one(GROUP, 1, &streams).await;
     let shares = t_and_u!(describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup { group_id });
     story.fails_one(GROUP, 0, &new!(DescribeShareGroupOffsetsRequest { groups: shares })).await;
@@ -275,13 +275,13 @@ async fn an_error_hits_one_topic_group_or_transaction_of_a_request() {
 #[tokio::test]
 #[rustfmt::skip]
 async fn an_error_hits_one_partition_of_a_topic_that_is_named_by_its_id() {
-    use crate::protocol::newer::offsets::{
+    use barnabas_protocol::newer::offsets::{
         OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetFetchRequest,
         OffsetFetchRequestGroup, OffsetFetchRequestTopic, TxnOffsetCommitRequest,
         TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
     };
     let story = Story::new().await;
-    let ids = [id_of_t(), crate::coordinator::testkit::topic_id(2)];
+    let ids = [id_of_t(), barnabas_coordinator::testkit::topic_id(2)];
     let topics = ids.map(|id| new!(OffsetCommitRequestTopic { topic_id: id, partitions: two!(OffsetCommitRequestPartition { partition_index }) }));
     story.fails_one(PARTITION, 10, &new!(OffsetCommitRequest { group_id: "g".into(), topics: topics.into() })).await;
     let topics = ids.map(|id| new!(TxnOffsetCommitRequestTopic { topic_id: id, partitions: two!(TxnOffsetCommitRequestPartition { partition_index }) }));

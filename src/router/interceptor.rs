@@ -5,20 +5,20 @@ use std::sync::Arc;
 use super::faults::selection::ApiCatalog;
 use super::faults::{self, BrokerControls, RequestControls};
 use super::table::{APIS, client_api};
-use crate::api::context::RequestContext;
-use crate::api::definition::{Handler, Interceptor};
-use crate::api::serve::{ReceivedRequest, ReplyFuture};
-use crate::net::registry::Connections;
+use barnabas_api::context::RequestContext;
+use barnabas_api::definition::{Handler, Interceptor};
+use barnabas_api::serve::{ReceivedRequest, ReplyFuture};
+use barnabas_net::registry::Connections;
 
 /// Creates the rules and the journal for the nodes of one process.
-pub(crate) fn new_request_controls() -> Arc<RequestControls> {
+pub fn new_request_controls() -> Arc<RequestControls> {
     let apis = APIS.iter();
     let apis = apis.map(|api| (api.name(), client_api(api.key).map(|it| it.parts)));
     Arc::new(RequestControls::new(ApiCatalog::new(apis)))
 }
 
 /// Creates the interceptor that applies the rules on one broker, and writes the journal.
-pub(crate) fn new_interceptor(
+pub fn new_interceptor(
     requests: Arc<RequestControls>,
     connections: Arc<Connections>,
 ) -> Box<dyn Interceptor> {

@@ -30,45 +30,45 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::HeaderVersion;
 
 use super::faults::{self, ClientApi, Injectable};
-use crate::api::context::NodeContext;
-use crate::api::controller::ControllerContext;
-use crate::api::definition::{Api, Handlers, Pipelining, broker_handler};
-use crate::api::serve::{self, Reply};
-use crate::api::{
+use barnabas_api::context::NodeContext;
+use barnabas_api::controller::ControllerContext;
+use barnabas_api::definition::{Api, Handlers, Pipelining, broker_handler};
+use barnabas_api::serve::{self, Reply};
+use barnabas_api::{
     admin, cluster, data, envelope, forward, frequent, groups, security, telemetry, transactions,
     versions,
 };
-use crate::coordinator::share_state::{DeleteState, InitializeState, ReadState, ReadSummary};
-use crate::protocol::error::Refusal;
-use crate::protocol::newer::add_voter::AddRaftVoterRequest;
-use crate::protocol::newer::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use crate::protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
-use crate::protocol::newer::delete_groups::DeleteGroupsRequest;
-use crate::protocol::newer::list_offsets::ListOffsetsRequest;
-use crate::protocol::newer::log_dirs::DescribeLogDirsRequest;
-use crate::protocol::newer::offsets::{
+use barnabas_coordinator::share_state::{DeleteState, InitializeState, ReadState, ReadSummary};
+use barnabas_protocol::error::Refusal;
+use barnabas_protocol::newer::add_voter::AddRaftVoterRequest;
+use barnabas_protocol::newer::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use barnabas_protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
+use barnabas_protocol::newer::delete_groups::DeleteGroupsRequest;
+use barnabas_protocol::newer::list_offsets::ListOffsetsRequest;
+use barnabas_protocol::newer::log_dirs::DescribeLogDirsRequest;
+use barnabas_protocol::newer::offsets::{
     OffsetCommitRequest, OffsetFetchRequest, TxnOffsetCommitRequest,
 };
-use crate::protocol::newer::share_acknowledge::ShareAcknowledgeRequest;
-use crate::protocol::newer::share_fetch::ShareFetchRequest;
-use crate::protocol::newer::share_offsets::DescribeShareGroupOffsetsRequest;
-use crate::protocol::newer::share_state::{
+use barnabas_protocol::newer::share_acknowledge::ShareAcknowledgeRequest;
+use barnabas_protocol::newer::share_fetch::ShareFetchRequest;
+use barnabas_protocol::newer::share_offsets::DescribeShareGroupOffsetsRequest;
+use barnabas_protocol::newer::share_state::{
     ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
 };
-use crate::protocol::newer::streams_describe::{
+use barnabas_protocol::newer::streams_describe::{
     StreamsGroupDescribeRequest, StreamsGroupTopologyDescriptionUpdateRequest,
 };
-use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
-use crate::protocol::newer::txn_markers::WriteTxnMarkersRequest;
-use crate::protocol::newer::unregister_controller::UnregisterControllerRequest;
-use crate::protocol::voter::VoterMessageRequest;
+use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
+use barnabas_protocol::newer::txn_markers::WriteTxnMarkersRequest;
+use barnabas_protocol::newer::unregister_controller::UnregisterControllerRequest;
+use barnabas_protocol::voter::VoterMessageRequest;
 
 macro_rules! apis {
     ($($request:ident $key:literal
        [$min:literal ..= $max:literal $(, listed from $advertised:literal)?]
        $roles:ident $($pipelining:ident)?; $($handler:path),+;)*) => {
         /// All APIs, sorted by key.
-        pub(crate) static APIS: &[Api] = &[$(Api {
+        pub static APIS: &[Api] = &[$(Api {
             key: $key,
             request_type: stringify!($request),
             min: $min,
@@ -328,9 +328,9 @@ pub(super) mod tests {
     use kafka_protocol::protocol::Decodable;
 
     use super::*;
-    use crate::api::serve::Refuse;
-    use crate::protocol::error::ErrorCode;
-    use crate::protocol::response::EncodeResponse;
+    use barnabas_api::serve::Refuse;
+    use barnabas_protocol::error::ErrorCode;
+    use barnabas_protocol::response::EncodeResponse;
 
     #[test]
     fn apis_are_sorted_by_key() {
@@ -369,7 +369,7 @@ pub(super) mod tests {
 
     /// Pseudo-random bytes from 0 to 2. They often decode as requests, since they are short counts,
     /// short strings and nulls.
-    pub(in crate::router) fn small_bytes(seed: u64) -> Vec<u8> {
+    pub(crate) fn small_bytes(seed: u64) -> Vec<u8> {
         const CHOICE: [u8; 8] = [0, 0, 0, 0, 1, 1, 2, 2];
         let mut state = seed;
         let next = || {

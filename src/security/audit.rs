@@ -9,18 +9,18 @@ use std::net::IpAddr;
 use tracing::{Level, event};
 
 use super::session::Session;
-use crate::base::examples::{Examples, complete_lists};
-use crate::base::logging::info;
+use barnabas_base::examples::{Examples, complete_lists};
+use barnabas_base::logging::info;
 
 /// The logger of all administrative changes.
-pub(crate) const LOGGER: &str = "barnabas::audit";
+pub const LOGGER: &str = "barnabas::audit";
 
 /// A request with more changes of one kind gets a summary.
 const LINES_MAX: usize = 50;
 
 /// The client and the API of a request. A forwarded request has those of the original client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Requester {
+pub struct Requester {
     principal: String,
     address: IpAddr,
     client_id: Option<String>,
@@ -29,7 +29,7 @@ pub(crate) struct Requester {
 
 /// One thing that a request has changed. No field may contain a secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Change {
+pub struct Change {
     /// The message of the line, such as `deleted a topic`.
     action: &'static str,
     resource: String,
@@ -41,7 +41,7 @@ pub(crate) struct Change {
 }
 
 impl Requester {
-    pub(crate) fn new(session: &Session, client_id: Option<&str>, api: &'static str) -> Self {
+    pub fn new(session: &Session, client_id: Option<&str>, api: &'static str) -> Self {
         Self {
             principal: session.principal.to_string(),
             address: session.peer.ip().to_canonical(),
@@ -51,7 +51,7 @@ impl Requester {
     }
 
     /// Logs the changes of one request, after they have taken effect.
-    pub(crate) fn log(&self, changes: impl IntoIterator<Item = Change>) {
+    pub fn log(&self, changes: impl IntoIterator<Item = Change>) {
         let (principal, client_id) = (self.principal.as_str(), self.client_id.as_deref());
         let (address, api) = (self.address, self.api);
         let mut changes: Vec<Change> = changes.into_iter().collect();
@@ -90,7 +90,7 @@ impl Requester {
 }
 
 impl Change {
-    pub(crate) fn new(action: &'static str, resource: impl Display) -> Self {
+    pub fn new(action: &'static str, resource: impl Display) -> Self {
         Self {
             action,
             resource: resource.to_string(),
@@ -103,24 +103,24 @@ impl Change {
 
     /// Marks a change that destroys nothing and grants nothing. Only a few of these are named in a
     /// summary, whereas others cannot be hidden in a large request.
-    pub(crate) fn routine(self) -> Self {
+    pub fn routine(self) -> Self {
         let is_routine = true;
         Self { is_routine, ..self }
     }
 
-    pub(crate) fn with_key(self, key: impl Display) -> Self {
+    pub fn with_key(self, key: impl Display) -> Self {
         let key = Some(key.to_string());
         Self { key, ..self }
     }
 
     /// Adds the value before the change, if there was one.
-    pub(crate) fn with_old(self, old: Option<impl Display>) -> Self {
+    pub fn with_old(self, old: Option<impl Display>) -> Self {
         let old = old.map(|value| value.to_string());
         Self { old, ..self }
     }
 
     /// Adds the value after the change, if there is one.
-    pub(crate) fn with_new(self, new: Option<impl Display>) -> Self {
+    pub fn with_new(self, new: Option<impl Display>) -> Self {
         let new = new.map(|value| value.to_string());
         Self { new, ..self }
     }

@@ -17,9 +17,9 @@ use tracing::{Level, enabled};
 
 use super::acl::{self, AclIndex, Operation, Requester, Resource, java_address};
 use super::principal::Principal;
-use crate::base::logging::{debug, info};
-use crate::os::clock;
-use crate::os::log_limit::LogLimit;
+use barnabas_base::logging::{debug, info};
+use barnabas_os::clock;
+use barnabas_os::log_limit::LogLimit;
 
 const LOGGER: &str = "barnabas::security::authorizer";
 
@@ -31,11 +31,11 @@ const LOGGED_CHARS_MAX: usize = 300;
 
 /// The rules of a node that are no ACLs.
 #[derive(Debug, Default)]
-pub(crate) struct Authorizer {
+pub struct Authorizer {
     super_users: Vec<Principal>,
     allows_without_acls: bool,
     /// Whether a controller that has not caught up decides about other voters with the ACLs it has.
-    pub(crate) admits_voters_early: bool,
+    pub admits_voters_early: bool,
     denials: LogLimit,
     /// The last denials of ClusterAction, with the times of their log lines.
     node_denials: Mutex<VecDeque<(Instant, String)>>,
@@ -43,7 +43,7 @@ pub(crate) struct Authorizer {
 
 /// Why a client may not execute an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Denial {
+pub enum Denial {
     #[error("only super.users are served until this controller has loaded the ACLs")]
     NotLoaded,
     #[error("an ACL denies it")]
@@ -54,14 +54,14 @@ pub(crate) enum Denial {
 
 /// What a client asks for.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Action<'a> {
-    pub(crate) requester: Requester<'a>,
-    pub(crate) operation: Operation,
-    pub(crate) resource: Resource<'a>,
+pub struct Action<'a> {
+    pub requester: Requester<'a>,
+    pub operation: Operation,
+    pub resource: Resource<'a>,
 }
 
 impl Authorizer {
-    pub(crate) fn new(super_users: Vec<Principal>, allows_without_acls: bool) -> Self {
+    pub fn new(super_users: Vec<Principal>, allows_without_acls: bool) -> Self {
         Self {
             super_users,
             allows_without_acls,
@@ -71,7 +71,7 @@ impl Authorizer {
     }
 
     /// Decides without a lock or an allocation. `acls` is `None` until they are loaded.
-    pub(crate) fn decide(&self, acls: Option<&AclIndex>, action: Action<'_>) -> Result<(), Denial> {
+    pub fn decide(&self, acls: Option<&AclIndex>, action: Action<'_>) -> Result<(), Denial> {
         let bit = action.operation.bit();
         let denial = match acls.map(|acls| acl::grants(acls, action.requester, action.resource)) {
             None => Denial::NotLoaded,
@@ -86,7 +86,7 @@ impl Authorizer {
         }
     }
 
-    pub(crate) fn is_super_user(&self, principal: &Principal) -> bool {
+    pub fn is_super_user(&self, principal: &Principal) -> bool {
         // Only a node can forward a request of this principal, as it can one of any super user. A
         // broker of release 0.4 also forwards it for a token with this owner.
         if *principal == Principal::DECLARED {
@@ -97,12 +97,12 @@ impl Authorizer {
     }
 
     /// Whether [`Self::log`] writes a line for an allowed action.
-    pub(crate) fn logs_allowed(&self) -> bool {
+    pub fn logs_allowed(&self) -> bool {
         enabled!(target: LOGGER, Level::DEBUG)
     }
 
     /// Logs the decision about something that a request of `api` names, in the words of Kafka.
-    pub(crate) fn log(&self, action: Action<'_>, api: &str, decision: Result<(), Denial>) {
+    pub fn log(&self, action: Action<'_>, api: &str, decision: Result<(), Denial>) {
         match decision {
             Ok(()) => debug!("{}", LogLine(action, api, "Allowed")),
             Err(denial) => self.log_denial(action, api, denial),

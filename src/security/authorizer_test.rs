@@ -1,8 +1,8 @@
 //! The rules of StandardAuthorizer, one by one.
 
 use super::*;
-use crate::base::Uuid;
-use crate::security::acl::Acl;
+use crate::acl::Acl;
+use barnabas_base::Uuid;
 
 use Operation::{AlterConfigs, Create, Describe, DescribeConfigs, Read, Write};
 use Resource::{AnyTopic, Group, Topic};

@@ -12,28 +12,28 @@ const CLIENT_ID_BYTES_MAX: usize = 256;
 
 /// The name of a principal and a client id.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct ClientName {
-    pub(crate) user: Arc<str>,
-    pub(crate) client_id: Arc<str>,
+pub struct ClientName {
+    pub user: Arc<str>,
+    pub client_id: Arc<str>,
 }
 
 /// The clients that have a connection.
 #[derive(Debug, Default)]
-pub(crate) struct ConnectedClients(Mutex<HashMap<ClientName, Weak<ClientTraffic>>>);
+pub struct ConnectedClients(Mutex<HashMap<ClientName, Weak<ClientTraffic>>>);
 
 /// The counters of one client, which its sessions own.
 #[derive(Debug)]
-pub(crate) struct ClientTraffic {
-    pub(crate) name: ClientName,
-    pub(crate) bytes_in: AtomicU64,
-    pub(crate) bytes_out: AtomicU64,
-    pub(crate) throttle_ms: AtomicU64,
+pub struct ClientTraffic {
+    pub name: ClientName,
+    pub bytes_in: AtomicU64,
+    pub bytes_out: AtomicU64,
+    pub throttle_ms: AtomicU64,
     clients: Arc<ConnectedClients>,
 }
 
 impl ConnectedClients {
     /// The counters for a new connection of a client.
-    pub(crate) fn connect(self: &Arc<Self>, user: &str, client_id: &str) -> Arc<ClientTraffic> {
+    pub fn connect(self: &Arc<Self>, user: &str, client_id: &str) -> Arc<ClientTraffic> {
         let name = ClientName {
             user: user.into(),
             client_id: client_id[..client_id.floor_char_boundary(CLIENT_ID_BYTES_MAX)].into(),
@@ -53,7 +53,7 @@ impl ConnectedClients {
         new
     }
 
-    pub(crate) fn all(&self) -> Vec<Arc<ClientTraffic>> {
+    pub fn all(&self) -> Vec<Arc<ClientTraffic>> {
         self.0.lock().values().filter_map(Weak::upgrade).collect()
     }
 }

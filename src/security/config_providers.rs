@@ -11,18 +11,18 @@ use std::path::Path;
 
 use regex_lite::Regex;
 
-use crate::config::describe::{self, ConfigLayers};
-use crate::config::raw_options::RawOptions;
-use crate::config::value::parse_list;
-use crate::config::{ConfigError, OptionValues, encoding, properties};
-use crate::os::disk::Disk;
+use barnabas_config::describe::{self, ConfigLayers};
+use barnabas_config::raw_options::RawOptions;
+use barnabas_config::value::parse_list;
+use barnabas_config::{ConfigError, OptionValues, encoding, properties};
+use barnabas_os::disk::Disk;
 
 /// The size of the largest file that a provider reads.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// The providers that `config.providers` names.
 #[derive(Debug, Default)]
-pub(crate) struct Providers(BTreeMap<String, Provider>);
+pub struct Providers(BTreeMap<String, Provider>);
 
 #[derive(Debug)]
 struct Provider {
@@ -44,7 +44,7 @@ enum Source {
 impl Providers {
     /// Reads the declarations of providers. As in Kafka, a provider without a class is left out and
     /// an unknown class is an error.
-    pub(crate) fn declared_in(options: &OptionValues) -> Result<Self, ConfigError> {
+    pub fn declared_in(options: &OptionValues) -> Result<Self, ConfigError> {
         let mut providers = BTreeMap::new();
         for name in parse_list(options.get("config.providers").map_or("", String::as_str)) {
             let option = format!("config.providers.{name}.class");
@@ -69,7 +69,7 @@ impl Providers {
 
     /// Replaces the placeholders in the value of an option. As in Kafka, a placeholder without a
     /// value stays, and a file that cannot be read is an error.
-    pub(crate) fn resolve(&self, option: &str, value: &str) -> Result<String, ConfigError> {
+    pub fn resolve(&self, option: &str, value: &str) -> Result<String, ConfigError> {
         if option.starts_with("config.providers") {
             return Ok(value.to_owned());
         }
@@ -133,7 +133,7 @@ impl Provider {
 
 /// Replaces the placeholders in the options that were set at run time. An option for which that
 /// fails is removed; its error is returned with its name.
-pub(crate) fn resolve_dynamic_options(layers: &mut ConfigLayers) -> Vec<(String, ConfigError)> {
+pub fn resolve_dynamic_options(layers: &mut ConfigLayers) -> Vec<(String, ConfigError)> {
     let mut failures = Vec::new();
     // The start has checked the providers of the file.
     let of_file = Providers::declared_in(&layers.file).unwrap_or_default();
@@ -196,7 +196,7 @@ fn resolve_dynamic_option(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::testkit::TempDir;
+    use barnabas_os::testkit::TempDir;
 
     const DECLARATIONS: &str = "config.providers=env,file,dir\n\
         config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n\

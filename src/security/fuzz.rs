@@ -8,8 +8,8 @@ use std::panic::{self, AssertUnwindSafe};
 use std::time::Duration;
 use std::{env, thread};
 
-use crate::os::clock;
-use crate::os::random::TestRng;
+use barnabas_os::clock;
+use barnabas_os::random::TestRng;
 
 const DEFAULT_SEED: u64 = 1;
 
@@ -20,7 +20,7 @@ const SLOW_CASE_ATTEMPTS: usize = 5;
 
 /// Calls `case` `default_cases` times, or for `BARNABAS_FUZZ_SECONDS`. A case must depend only on
 /// its generator, so that its seed repeats it. It fails if it panics or takes too long.
-pub(crate) fn run(default_cases: u64, mut case: impl FnMut(&mut TestRng)) {
+pub fn run(default_cases: u64, mut case: impl FnMut(&mut TestRng)) {
     let test = thread::current().name().unwrap_or("fuzz").to_owned();
     let first_seed = variable("BARNABAS_FUZZ_SEED").unwrap_or(DEFAULT_SEED);
     let seconds = variable("BARNABAS_FUZZ_SECONDS");
@@ -62,7 +62,7 @@ pub(crate) fn mutate(rng: &mut TestRng, bytes: &[u8], words: &[impl AsRef<[u8]>]
 }
 
 /// The same for text. Bytes that are no longer UTF-8 become replacement characters.
-pub(crate) fn mutate_text(rng: &mut TestRng, text: &str, words: &[&str]) -> String {
+pub fn mutate_text(rng: &mut TestRng, text: &str, words: &[&str]) -> String {
     String::from_utf8_lossy(&mutate(rng, text.as_bytes(), words)).into_owned()
 }
 

@@ -10,7 +10,7 @@ const USER_TYPE: &str = "User";
 
 /// An authenticated identity (org.apache.kafka.common.security.auth.KafkaPrincipal).
 #[derive(Clone, Debug)]
-pub(crate) struct Principal {
+pub struct Principal {
     /// The type, which is `User` unless a custom authorizer uses others.
     kind: Cow<'static, str>,
     name: Cow<'static, str>,
@@ -20,20 +20,20 @@ pub(crate) struct Principal {
 
 impl Principal {
     /// The principal of clients on listeners without authentication.
-    pub(crate) const ANONYMOUS: Self = Self {
+    pub const ANONYMOUS: Self = Self {
         kind: Cow::Borrowed(USER_TYPE),
         name: Cow::Borrowed("ANONYMOUS"),
         is_token_authenticated: false,
     };
 
     /// The principal with which a broker applies declared resources. No login yields it.
-    pub(crate) const DECLARED: Self = Self {
+    pub const DECLARED: Self = Self {
         kind: Cow::Borrowed("Node"),
         name: Cow::Borrowed("declared-resources"),
         is_token_authenticated: false,
     };
 
-    pub(crate) fn new(kind: String, name: String) -> Self {
+    pub fn new(kind: String, name: String) -> Self {
         Self {
             kind: kind.into(),
             name: name.into(),
@@ -41,16 +41,16 @@ impl Principal {
         }
     }
 
-    pub(crate) fn kind(&self) -> &str {
+    pub fn kind(&self) -> &str {
         &self.kind
     }
 
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         &self.name
     }
 
     /// The principal of an authenticated user.
-    pub(crate) fn user(name: String) -> Self {
+    pub fn user(name: String) -> Self {
         Self {
             kind: Cow::Borrowed(USER_TYPE),
             name: Cow::Owned(name),
@@ -59,12 +59,12 @@ impl Principal {
     }
 
     /// Whether the type is `User`.
-    pub(crate) fn is_user(&self) -> bool {
+    pub fn is_user(&self) -> bool {
         self.kind == USER_TYPE
     }
 
     /// Marks the principal of a client that has logged in with a delegation token.
-    pub(crate) fn authenticated_by_token(self) -> Self {
+    pub fn authenticated_by_token(self) -> Self {
         Self {
             is_token_authenticated: true,
             ..self
@@ -72,7 +72,7 @@ impl Principal {
     }
 
     /// Whether the client has logged in with a delegation token.
-    pub(crate) fn is_token_authenticated(&self) -> bool {
+    pub fn is_token_authenticated(&self) -> bool {
         self.is_token_authenticated
     }
 }
@@ -102,7 +102,7 @@ impl fmt::Display for Principal {
 /// Text that has no type and name, separated by a colon.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected a string in format principalType:principalName but got {0}")]
-pub(crate) struct InvalidPrincipal(String);
+pub struct InvalidPrincipal(String);
 
 /// Parses the text form. The name may contain colons (SecurityUtils.parseKafkaPrincipal).
 impl FromStr for Principal {

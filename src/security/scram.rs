@@ -5,29 +5,28 @@ use std::ops::RangeInclusive;
 
 use aws_lc_rs::{digest, hmac, pbkdf2};
 
-use crate::os::random;
+use barnabas_os::random;
 
 /// The iteration counts that Kafka accepts for both mechanisms; the smallest is its default.
-pub(crate) const ITERATIONS: RangeInclusive<u32> = 4096..=16384;
+pub const ITERATIONS: RangeInclusive<u32> = 4096..=16384;
 
-pub(crate) const DEFAULT_ITERATIONS: NonZeroU32 =
-    NonZeroU32::new(*ITERATIONS.start()).expect("not zero");
+pub const DEFAULT_ITERATIONS: NonZeroU32 = NonZeroU32::new(*ITERATIONS.start()).expect("not zero");
 
 /// A SCRAM mechanism, with its number in metadata records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mechanism {
+pub enum Mechanism {
     Sha256 = 1,
     Sha512 = 2,
 }
 
 /// The keys with which a server checks the proof of a client and signs its response.
-pub(crate) struct Keys {
-    pub(crate) stored: Vec<u8>,
-    pub(crate) server: Vec<u8>,
+pub struct Keys {
+    pub stored: Vec<u8>,
+    pub server: Vec<u8>,
 }
 
 /// A salt for a new credential.
-pub(crate) fn new_salt() -> Vec<u8> {
+pub fn new_salt() -> Vec<u8> {
     salt_from(&random::random_bytes::<17>())
 }
 
@@ -49,14 +48,14 @@ pub(super) fn salt_from(random: &[u8]) -> Vec<u8> {
 }
 
 impl Mechanism {
-    pub(crate) const ALL: [Self; 2] = [Self::Sha256, Self::Sha512];
+    pub const ALL: [Self; 2] = [Self::Sha256, Self::Sha512];
 
-    pub(crate) fn from_name(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         let mut all = Self::ALL.into_iter();
         all.find(|mechanism| mechanism.name() == name)
     }
 
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Sha256 => "SCRAM-SHA-256",
             Self::Sha512 => "SCRAM-SHA-512",
@@ -64,14 +63,14 @@ impl Mechanism {
     }
 
     /// Kafka uses the bytes of a password as they are, without the normalization of the RFC.
-    pub(crate) fn salt_password(self, password: &str, salt: &[u8], count: NonZeroU32) -> Vec<u8> {
+    pub fn salt_password(self, password: &str, salt: &[u8], count: NonZeroU32) -> Vec<u8> {
         let (derivation, signature) = self.algorithms();
         let mut salted = vec![0; signature.digest_algorithm().output_len()];
         pbkdf2::derive(derivation, count, salt, password.as_bytes(), &mut salted);
         salted
     }
 
-    pub(crate) fn keys(self, salted_password: &[u8]) -> Keys {
+    pub fn keys(self, salted_password: &[u8]) -> Keys {
         Keys {
             stored: self.hash(&self.client_key(salted_password)),
             server: self.sign(salted_password, b"Server Key"),

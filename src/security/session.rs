@@ -13,7 +13,7 @@ use super::principal::Principal;
 
 /// Whether a listener serves the broker or the controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ListenerKind {
+pub enum ListenerKind {
     /// A broker's listener, for clients and other brokers.
     Broker,
     /// A controller's listener (`controller.listener.names`).
@@ -22,35 +22,31 @@ pub(crate) enum ListenerKind {
 
 /// What a node knows about the client of one connection.
 #[derive(Clone, Debug)]
-pub(crate) struct Session {
+pub struct Session {
     /// The name of the listener that accepted the connection.
-    pub(crate) listener: Arc<str>,
-    pub(crate) kind: ListenerKind,
+    pub listener: Arc<str>,
+    pub kind: ListenerKind,
     /// The client's address.
-    pub(crate) peer: SocketAddr,
+    pub peer: SocketAddr,
     /// The address of this node to which the client connected.
-    pub(crate) local: SocketAddr,
+    pub local: SocketAddr,
     /// The identity that ACLs and quotas apply to.
-    pub(crate) principal: Principal,
-    pub(crate) election_waits: ElectionWaits,
+    pub principal: Principal,
+    pub election_waits: ElectionWaits,
     /// How long the connection reads nothing, because its client exceeded a quota.
-    pub(crate) read_pause: ReadPause,
-    pub(crate) end: SessionEnd,
+    pub read_pause: ReadPause,
+    pub end: SessionEnd,
     /// Set once the client is known to take the end of the connection for that of this process.
-    pub(crate) watches_exit: OnceLock<()>,
+    pub watches_exit: OnceLock<()>,
     /// The counters of the client, from its first request on, if the node serves metrics.
-    pub(crate) traffic: OnceLock<Arc<ClientTraffic>>,
+    pub traffic: OnceLock<Arc<ClientTraffic>>,
     /// Set by ApiVersions on a node that serves metrics.
-    pub(crate) software: OnceLock<Arc<ClientSoftware>>,
+    pub software: OnceLock<Arc<ClientSoftware>>,
 }
 
 impl Session {
     /// The session of requests that this process sends to itself.
-    pub(crate) fn without_connection(
-        listener: &str,
-        kind: ListenerKind,
-        principal: Principal,
-    ) -> Self {
+    pub fn without_connection(listener: &str, kind: ListenerKind, principal: Principal) -> Self {
         let address = ([127, 0, 0, 1], 0).into();
         Self {
             listener: listener.into(),
@@ -70,37 +66,37 @@ impl Session {
 
 /// The library of a client, in its own words (KIP-511).
 #[derive(Debug)]
-pub(crate) struct ClientSoftware {
-    pub(crate) name: Box<str>,
-    pub(crate) version: Box<str>,
+pub struct ClientSoftware {
+    pub name: Box<str>,
+    pub version: Box<str>,
 }
 
 /// Reports the end of a session. It allocates nothing until it is watched.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SessionEnd {
+pub struct SessionEnd {
     whole: OnceLock<watch::Sender<()>>,
     input: OnceLock<watch::Sender<bool>>,
 }
 
 impl SessionEnd {
     /// Returns a channel that closes when the connection and all its requests have ended.
-    pub(crate) fn watch(&self) -> watch::Receiver<()> {
+    pub fn watch(&self) -> watch::Receiver<()> {
         self.whole.get_or_init(watch::Sender::default).subscribe()
     }
 
     /// Returns a channel that becomes true when the client has closed its side. While it exists,
     /// the connection looks for that also behind a request that it must answer first.
-    pub(crate) fn watch_input(&self) -> watch::Receiver<bool> {
+    pub fn watch_input(&self) -> watch::Receiver<bool> {
         self.input.get_or_init(watch::Sender::default).subscribe()
     }
 
     /// Whether a request waits for [`Self::report_end_of_input`].
-    pub(crate) fn is_input_watched(&self) -> bool {
+    pub fn is_input_watched(&self) -> bool {
         let input = self.input.get();
         input.is_some_and(|it| it.receiver_count() > 0 && !*it.borrow())
     }
 
-    pub(crate) fn report_end_of_input(&self) {
+    pub fn report_end_of_input(&self) {
         if let Some(input) = self.input.get() {
             input.send_replace(true);
         }
@@ -109,14 +105,14 @@ impl SessionEnd {
 
 /// The time before which no request of a connection waits for the election of this node.
 #[derive(Debug, Default)]
-pub(crate) struct ElectionWaits(Mutex<Option<Instant>>);
+pub struct ElectionWaits(Mutex<Option<Instant>>);
 
 impl ElectionWaits {
-    pub(crate) fn are_allowed(&self, now: Instant) -> bool {
+    pub fn are_allowed(&self, now: Instant) -> bool {
         self.0.lock().is_none_or(|until| until <= now)
     }
 
-    pub(crate) fn suspend_until(&self, until: Instant) {
+    pub fn suspend_until(&self, until: Instant) {
         *self.0.lock() = Some(until);
     }
 }
@@ -129,20 +125,20 @@ impl Clone for ElectionWaits {
 
 /// The time for which a connection reads no further requests, because its client is throttled.
 #[derive(Debug, Default)]
-pub(crate) struct ReadPause(AtomicU32);
+pub struct ReadPause(AtomicU32);
 
 impl ReadPause {
     /// Sets the pause, unless a longer one is set. It begins once all responses are sent.
-    pub(crate) fn set_ms(&self, millis: u32) {
+    pub fn set_ms(&self, millis: u32) {
         self.0.fetch_max(millis, Ordering::Relaxed);
     }
 
-    pub(crate) fn is_set(&self) -> bool {
+    pub fn is_set(&self) -> bool {
         self.0.load(Ordering::Relaxed) > 0
     }
 
     /// Returns the pause and resets it.
-    pub(crate) fn take(&self) -> Duration {
+    pub fn take(&self) -> Duration {
         Duration::from_millis(self.0.swap(0, Ordering::Relaxed).into())
     }
 }

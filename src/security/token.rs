@@ -9,17 +9,17 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest::{self, SHA256, SHA256_OUTPUT_LEN, SHA512_OUTPUT_LEN};
 use aws_lc_rs::hmac::{HMAC_SHA512, Key, sign};
 
-use crate::config::BrokerConfig;
-use crate::config::value::Password;
+use barnabas_config::BrokerConfig;
+use barnabas_config::value::Password;
 
 /// The secret that signs tokens, or `None` if tokens are disabled, as they are by an empty one.
-pub(crate) fn secret(config: &BrokerConfig) -> Option<&Password> {
+pub fn secret(config: &BrokerConfig) -> Option<&Password> {
     let secret = config.delegation_token_secret_key.as_ref();
     secret.filter(|secret| !secret.reveal().is_empty())
 }
 
 /// The HMAC of a token (DelegationTokenManager.createHmac). A client logs in with its Base64 text.
-pub(crate) fn hmac(secret: &str, token_id: &str) -> Vec<u8> {
+pub fn hmac(secret: &str, token_id: &str) -> Vec<u8> {
     let key = Key::new(HMAC_SHA512, secret.as_bytes());
     sign(&key, token_id.as_bytes()).as_ref().to_vec()
 }
@@ -27,34 +27,34 @@ pub(crate) fn hmac(secret: &str, token_id: &str) -> Vec<u8> {
 /// Finds a token by its HMAC, which is all that requests to renew or expire it contain.
 ///
 /// The keys are digests of the HMACs, so the time of a search reveals nothing about a valid HMAC.
-pub(crate) struct HmacIndex {
+pub struct HmacIndex {
     secret: String,
     ids: HashMap<[u8; SHA256_OUTPUT_LEN], String>,
 }
 
 impl HmacIndex {
-    pub(crate) fn new(secret: &str) -> Self {
+    pub fn new(secret: &str) -> Self {
         Self {
             secret: secret.to_owned(),
             ids: HashMap::new(),
         }
     }
 
-    pub(crate) fn hmac_of(&self, token_id: &str) -> Vec<u8> {
+    pub fn hmac_of(&self, token_id: &str) -> Vec<u8> {
         hmac(&self.secret, token_id)
     }
 
-    pub(crate) fn insert(&mut self, token_id: &str) {
+    pub fn insert(&mut self, token_id: &str) {
         let key = digest_of(&self.hmac_of(token_id));
         self.ids.insert(key, token_id.to_owned());
     }
 
-    pub(crate) fn remove(&mut self, token_id: &str) {
+    pub fn remove(&mut self, token_id: &str) {
         self.ids.remove(&digest_of(&self.hmac_of(token_id)));
     }
 
     /// The id of the token with this HMAC.
-    pub(crate) fn find(&self, hmac: &[u8]) -> Option<&str> {
+    pub fn find(&self, hmac: &[u8]) -> Option<&str> {
         if hmac.len() != SHA512_OUTPUT_LEN {
             return None;
         }

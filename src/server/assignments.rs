@@ -12,14 +12,14 @@ use kafka_protocol::messages::assign_replicas_to_dirs_request::{
 use tokio::sync::watch;
 
 use super::parts::NodeParts;
-use crate::base::logging::{debug, warn};
-use crate::base::{DirectoryId, TopicId};
-use crate::client::ControllerChannel;
-use crate::os::clock;
-use crate::os::node_denial::NodeDenialLog;
-use crate::protocol::error::ErrorCode;
-use crate::replica::dirs::assignments::DirAssignmentReport;
-use crate::replica::manager::ReplicaManager;
+use barnabas_base::logging::{debug, warn};
+use barnabas_base::{DirectoryId, TopicId};
+use barnabas_client::ControllerChannel;
+use barnabas_os::clock;
+use barnabas_os::node_denial::NodeDenialLog;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_replica::dirs::assignments::DirAssignmentReport;
+use barnabas_replica::manager::ReplicaManager;
 
 const LOGGER: &str = "barnabas::server::assignments";
 

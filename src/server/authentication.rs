@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::fault::Fault;
-use crate::base::logging::warn;
-use crate::config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
-use crate::config::{BrokerConfig, ConfigError, SecurityProtocol};
-use crate::os::tasks::Tasks;
-use crate::security::sasl::java;
-use crate::security::sasl::listener::ListenerSasl;
-use crate::security::sasl::login::Login;
+use barnabas_base::logging::warn;
+use barnabas_config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
+use barnabas_config::{BrokerConfig, ConfigError, SecurityProtocol};
+use barnabas_os::tasks::Tasks;
+use barnabas_security::sasl::java;
+use barnabas_security::sasl::listener::ListenerSasl;
+use barnabas_security::sasl::login::Login;
 
 const LOGGER: &str = "barnabas::server::authentication";
 
@@ -101,7 +101,7 @@ impl NodeSasl {
 }
 
 /// The login for a listener of other nodes, with the mechanism that `option` names.
-pub(crate) fn load_login(
+pub fn load_login(
     config: &BrokerConfig,
     java: &JavaEnvironment,
     listener: &str,

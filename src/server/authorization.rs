@@ -3,17 +3,16 @@
 use std::sync::Arc;
 
 use super::fault::Fault;
-use crate::base::logging::{info, warn};
-use crate::config::{BrokerConfig, SecurityProtocol};
-use crate::metadata::image::MetadataImage;
-use crate::security::authorizer::Authorizer;
-use crate::security::principal::Principal;
+use barnabas_base::logging::{info, warn};
+use barnabas_config::{BrokerConfig, SecurityProtocol};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_security::authorizer::Authorizer;
+use barnabas_security::principal::Principal;
 
 const LOGGER: &str = "barnabas::server::authorization";
 
 /// The only class whose rules are implemented.
-pub(crate) const STANDARD_AUTHORIZER: &str =
-    "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+pub const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 /// The classes that kept their ACLs in ZooKeeper.
 const ZOOKEEPER_AUTHORIZERS: [&str; 2] = [
     "kafka.security.authorizer.AclAuthorizer",

@@ -15,17 +15,17 @@ use super::{
     assignments, authorization, broker_services, registration, security_hints, settings,
     unsupported,
 };
-use crate::api::ApiDispatcher;
-use crate::api::context::BrokerServices;
-use crate::base::logging::error;
-use crate::client::ControllerRoute;
-use crate::coordinator::group_coordinator::GroupCoordinator;
-use crate::log::dirs::LogDirs;
-use crate::metadata::image::MetadataImage;
-use crate::os::clock;
-use crate::os::tasks::{self, Tasks};
-use crate::replica::manager::ReplicaManager;
-use crate::router::{APIS, new_interceptor};
+use barnabas_api::ApiDispatcher;
+use barnabas_api::context::BrokerServices;
+use barnabas_base::logging::error;
+use barnabas_client::ControllerRoute;
+use barnabas_coordinator::group_coordinator::GroupCoordinator;
+use barnabas_log::dirs::LogDirs;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_os::clock;
+use barnabas_os::tasks::{self, Tasks};
+use barnabas_replica::manager::ReplicaManager;
+use barnabas_router::{APIS, new_interceptor};
 
 const LOGGER: &str = "barnabas::server::broker";
 

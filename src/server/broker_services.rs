@@ -5,20 +5,20 @@ use std::sync::Arc;
 
 use super::parts::NodeParts;
 use super::publish::BrokerParts;
-use crate::api::auto_creation;
-use crate::api::context::BrokerServices;
-use crate::api::state::client_metrics::ClientMetrics;
-use crate::api::state::fetch_session::FetchSessionCache;
-use crate::client::{ControllerRoute, NodeConnector};
-use crate::coordinator::dead_letters::DeadLetterWriter;
-use crate::coordinator::group::MetadataView;
-use crate::coordinator::group_coordinator::GroupCoordinator;
-use crate::coordinator::lag::LagLookup;
-use crate::coordinator::share_state::{Persister, ShareCoordinator};
-use crate::coordinator::txn_coordinator::TxnCoordinator;
-use crate::os::tasks::Tasks;
-use crate::replica::manager::ReplicaManager;
-use crate::share::ShareManager;
+use barnabas_api::auto_creation;
+use barnabas_api::context::BrokerServices;
+use barnabas_api::state::client_metrics::ClientMetrics;
+use barnabas_api::state::fetch_session::FetchSessionCache;
+use barnabas_client::{ControllerRoute, NodeConnector};
+use barnabas_coordinator::dead_letters::DeadLetterWriter;
+use barnabas_coordinator::group::MetadataView;
+use barnabas_coordinator::group_coordinator::GroupCoordinator;
+use barnabas_coordinator::lag::LagLookup;
+use barnabas_coordinator::share_state::{Persister, ShareCoordinator};
+use barnabas_coordinator::txn_coordinator::TxnCoordinator;
+use barnabas_os::tasks::Tasks;
+use barnabas_replica::manager::ReplicaManager;
+use barnabas_share::ShareManager;
 
 /// Returns the services, and those of them that follow the metadata.
 pub(super) fn create(

@@ -9,11 +9,11 @@ use std::time::Duration;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 
 use super::preflight::StartPlan;
-use crate::client::{HostAndPort, NodeConnector};
-use crate::config::BrokerConfig;
-use crate::metadata::support::check_levels;
-use crate::os::clock;
-use crate::quorum::Fault;
+use barnabas_client::{HostAndPort, NodeConnector};
+use barnabas_config::BrokerConfig;
+use barnabas_metadata::support::check_levels;
+use barnabas_os::clock;
+use barnabas_quorum::Fault;
 
 /// How long a start waits while no controller responds.
 const TIMEOUT: Duration = Duration::from_secs(2);

@@ -5,19 +5,19 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use crate::config::bitnami_users::BitnamiUsers;
-use crate::config::options::Options;
-use crate::config::{BrokerConfig, ConfigError};
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::security::Scram;
-use crate::metadata::record::{Record, UserScramCredentialRecord};
-use crate::metadata::version::METADATA_VERSION;
-use crate::os::disk::Disk;
-use crate::quorum::{self, MetadataCopy, PublishedImage};
-use crate::security::sasl::credentials::{DelegationToken, ScramCredential, StoredCredentials};
-use crate::security::sasl::login::Login;
-use crate::security::scram::{DEFAULT_ITERATIONS, Keys, Mechanism, new_salt};
-use crate::security::token;
+use barnabas_config::bitnami_users::BitnamiUsers;
+use barnabas_config::options::Options;
+use barnabas_config::{BrokerConfig, ConfigError};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::security::Scram;
+use barnabas_metadata::record::{Record, UserScramCredentialRecord};
+use barnabas_metadata::version::METADATA_VERSION;
+use barnabas_os::disk::Disk;
+use barnabas_quorum::{MetadataCopy, PublishedImage};
+use barnabas_security::sasl::credentials::{DelegationToken, ScramCredential, StoredCredentials};
+use barnabas_security::sasl::login::Login;
+use barnabas_security::scram::{DEFAULT_ITERATIONS, Keys, Mechanism, new_salt};
+use barnabas_security::token;
 
 pub(super) struct MetadataCredentials {
     pub(super) metadata: watch::Receiver<PublishedImage>,
@@ -42,7 +42,7 @@ impl UsersOnDisk {
         dir: &Path,
         first_records: &[Record],
         own: Option<&Login>,
-    ) -> Result<Self, quorum::Fault> {
+    ) -> Result<Self, barnabas_quorum::Fault> {
         let mut copy = MetadataCopy::read(Disk, dir)?;
         let own = own.and_then(Login::scram_user);
         let own = own.map(|(mechanism, name, password)| user_record(mechanism, name, password));

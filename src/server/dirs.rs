@@ -7,25 +7,24 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 use super::preflight::StartPlan;
-use crate::base::DirectoryId;
-use crate::base::logging::{error, info, warn};
-use crate::log;
-use crate::log::dirs::log_dir::LockedDir;
-use crate::log::dirs::{FailedDir, LogDirs};
-use crate::log::file_cache::FileLimits;
-use crate::os::disk::Disk;
+use barnabas_base::DirectoryId;
+use barnabas_base::logging::{error, info, warn};
+use barnabas_log::dirs::log_dir::LockedDir;
+use barnabas_log::dirs::{FailedDir, LogDirs};
+use barnabas_log::file_cache::FileLimits;
+use barnabas_os::disk::Disk;
 
 const LOGGER: &str = "barnabas::server::dirs";
 
 /// Why a node cannot start with its data directories.
 #[derive(Debug, Error)]
-pub(crate) enum Fault {
+pub enum Fault {
     #[error(transparent)]
-    LogDirectory(#[from] log::fault::Fault),
+    LogDirectory(#[from] barnabas_log::fault::Fault),
     #[error("Encountered I/O error in metadata log directory {path}. Cannot continue. ({cause})")]
     MetadataDirectory {
         path: PathBuf,
-        cause: log::fault::Fault,
+        cause: barnabas_log::fault::Fault,
     },
     #[error("None of the log directories can be used: {0}")]
     AllUnusable(String),
@@ -85,19 +84,19 @@ pub(super) fn open_directories(plan: &StartPlan) -> Result<OpenedDirectories, Fa
 }
 
 /// Whether an operator must correct the options or stop another process before the node may start.
-fn needs_operator(fault: &log::fault::Fault) -> bool {
-    use log::fault::Fault;
+fn needs_operator(fault: &barnabas_log::fault::Fault) -> bool {
+    use barnabas_log::fault::Fault;
     matches!(fault, Fault::Locked { .. } | Fault::Foreign { .. })
 }
 
-fn startup_fault(path: &Path, metadata_dir: &Path, fault: log::fault::Fault) -> Fault {
+fn startup_fault(path: &Path, metadata_dir: &Path, fault: barnabas_log::fault::Fault) -> Fault {
     match path == metadata_dir && !needs_operator(&fault) {
         true => metadata_dir_fault(path, fault),
         false => Fault::LogDirectory(fault),
     }
 }
 
-fn metadata_dir_fault(path: &Path, cause: log::fault::Fault) -> Fault {
+fn metadata_dir_fault(path: &Path, cause: barnabas_log::fault::Fault) -> Fault {
     let path = path.to_owned();
     Fault::MetadataDirectory { path, cause }
 }

@@ -5,14 +5,13 @@ use std::sync::Arc;
 use thiserror::Error;
 
 use super::{dirs, preflight};
-use crate::config::ConfigError;
-use crate::config::listeners::HttpAddress;
-use crate::quorum;
-use crate::security::tls::TlsError;
+use barnabas_config::ConfigError;
+use barnabas_config::listeners::HttpAddress;
+use barnabas_security::tls::TlsError;
 
 /// Why a node cannot start.
 #[derive(Debug, Error)]
-pub(crate) enum Fault {
+pub enum Fault {
     #[error("{0}")]
     Option(String),
     #[error(transparent)]
@@ -20,9 +19,9 @@ pub(crate) enum Fault {
     #[error(transparent)]
     Directory(#[from] dirs::Fault),
     #[error(transparent)]
-    Log(#[from] crate::log::fault::Fault),
+    Log(#[from] barnabas_log::fault::Fault),
     #[error(transparent)]
-    Quorum(#[from] quorum::Fault),
+    Quorum(#[from] barnabas_quorum::Fault),
     #[error("Socket server failed to bind to {host}:{port}: {source}")]
     Bind {
         host: String,
@@ -50,7 +49,7 @@ pub(crate) enum Fault {
     #[error("the declared resources cannot be applied: {0}")]
     Declared(String),
     #[error(transparent)]
-    RunningQuorum(Arc<quorum::Fault>),
+    RunningQuorum(Arc<barnabas_quorum::Fault>),
     #[error("a task of the node has failed")]
     Stopped,
 }

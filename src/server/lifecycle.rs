@@ -12,15 +12,15 @@ use tokio::sync::watch;
 
 use super::parts::NodeParts;
 use super::settings::duration_from_ms;
-use crate::base::logging::{error, info, warn};
-use crate::base::{DirectoryId, NodeId};
-use crate::client::{ControllerChannel, ControllerLocation};
-use crate::metadata::version::MetadataVersion;
-use crate::os::clock;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::newer::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
-use crate::quorum::PublishedImage;
-use crate::replica::manager::ReplicaManager;
+use barnabas_base::logging::{error, info, warn};
+use barnabas_base::{DirectoryId, NodeId};
+use barnabas_client::{ControllerChannel, ControllerLocation};
+use barnabas_metadata::version::MetadataVersion;
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::newer::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use barnabas_quorum::PublishedImage;
+use barnabas_replica::manager::ReplicaManager;
 
 const LOGGER: &str = "barnabas::server::lifecycle";
 

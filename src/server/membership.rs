@@ -7,11 +7,11 @@ use std::net::IpAddr;
 
 use thiserror::Error;
 
-use crate::base::NodeId;
-use crate::base::logging::warn;
-use crate::config::spelling::Misspelling;
-use crate::config::{BrokerConfig, Endpoint, Membership, Voter};
-use crate::quorum::{NAMES_ONLY_ITSELF, StoredVoters, VoterIds};
+use barnabas_base::NodeId;
+use barnabas_base::logging::warn;
+use barnabas_config::spelling::Misspelling;
+use barnabas_config::{BrokerConfig, Endpoint, Membership, Voter};
+use barnabas_quorum::{NAMES_ONLY_ITSELF, StoredVoters, VoterIds};
 
 const LOGGER: &str = "barnabas::server::membership";
 
@@ -29,7 +29,7 @@ const NO_VOTERS: &str = "If using process.roles, either controller.quorum.bootst
 
 /// Why the options of a node do not fit its metadata log.
 #[derive(Debug, Error, PartialEq, Eq)]
-pub(crate) enum Fault {
+pub enum Fault {
     #[error(
         "{NO_VOTERS} Neither is set{}. Without them this node would found a cluster of its own. Set \
          controller.quorum.voters to all controllers of the cluster; a single node names only itself.",
@@ -371,9 +371,9 @@ fn list(voters: &VoterIds) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::properties::parse_pairs;
     use Membership::{Alone, Member};
     use StoredVoters::{EmptyLog, Observed, Recorded, Registered};
+    use barnabas_config::properties::parse_pairs;
 
     const LISTENS: &str = "controller.listener.names=C listeners=PLAINTEXT://a:1,C://a:2";
     const BROKER: &str = "process.roles=broker controller.listener.names=C node.id=4";

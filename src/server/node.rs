@@ -13,36 +13,36 @@ use super::dirs::OpenedDirectories;
 use super::event_log;
 use super::fault::Fault;
 use super::listeners::BoundListeners;
-pub(crate) use super::parts::DevParts;
+pub use super::parts::DevParts;
 use super::parts::NodeParts;
 use super::preflight::StartPlan;
 use super::publish::Publisher;
 use super::{authorization, controller, dirs, preflight, registration, security_hints, settings};
-use crate::api::stats::RequestStats;
-use crate::base::NodeId;
-use crate::base::logging::{error, info, warn};
-use crate::client::ControllerRoute;
-use crate::config::BrokerConfig;
-use crate::config::options::Options;
-use crate::http::{HttpServer, NodeView};
-use crate::log::dirs::LogDirs;
-use crate::log::dirs::log_dir::LockedDir;
-use crate::log::layout::LOCK;
-use crate::metadata::bootstrap;
-use crate::metadata::record::{ProducerIdsRecord, Record};
-use crate::metadata::version::MetadataVersion;
-use crate::os::disk::Disk;
-use crate::os::random;
-use crate::os::tasks::{Tasks, WorkerPool};
-use crate::quorum::{self, PublishedImage, Quorum};
-use crate::security::authorizer::Authorizer;
-use crate::security::session::ListenerKind;
-use crate::security::tls::TlsListeners;
+use barnabas_api::stats::RequestStats;
+use barnabas_base::NodeId;
+use barnabas_base::logging::{error, info, warn};
+use barnabas_client::ControllerRoute;
+use barnabas_config::BrokerConfig;
+use barnabas_config::options::Options;
+use barnabas_http::{HttpServer, NodeView};
+use barnabas_log::dirs::LogDirs;
+use barnabas_log::dirs::log_dir::LockedDir;
+use barnabas_log::layout::LOCK;
+use barnabas_metadata::bootstrap;
+use barnabas_metadata::record::{ProducerIdsRecord, Record};
+use barnabas_metadata::version::MetadataVersion;
+use barnabas_os::disk::Disk;
+use barnabas_os::random;
+use barnabas_os::tasks::{Tasks, WorkerPool};
+use barnabas_quorum::{PublishedImage, Quorum};
+use barnabas_security::authorizer::Authorizer;
+use barnabas_security::session::ListenerKind;
+use barnabas_security::tls::TlsListeners;
 
 const LOGGER: &str = "barnabas::server::node";
 
 /// A running node.
-pub(crate) struct Node {
+pub struct Node {
     parts: NodeParts,
     quorum: Quorum,
     broker: Option<Broker>,
@@ -57,12 +57,12 @@ pub(crate) struct Node {
 
 impl Node {
     /// Starts a node. A broker has joined its cluster and serves clients when this returns.
-    pub(crate) async fn start(config: BrokerConfig) -> Result<Self, Fault> {
+    pub async fn start(config: BrokerConfig) -> Result<Self, Fault> {
         Self::start_with(config, None).await
     }
 
     /// Starts a node of `barnabas dev`.
-    pub(crate) async fn start_for_dev(config: BrokerConfig, dev: DevParts) -> Result<Self, Fault> {
+    pub async fn start_for_dev(config: BrokerConfig, dev: DevParts) -> Result<Self, Fault> {
         Self::start_with(config, Some(dev)).await
     }
 
@@ -115,17 +115,17 @@ impl Node {
         })
     }
 
-    pub(crate) fn view(&self) -> &Arc<NodeView> {
+    pub fn view(&self) -> &Arc<NodeView> {
         &self.parts.view
     }
 
     /// The tasks that connections depend on.
-    pub(crate) fn tasks(&self) -> Tasks {
+    pub fn tasks(&self) -> Tasks {
         self.parts.tasks.clone()
     }
 
     /// The metadata that the handlers of the broker use, or else those of the controller.
-    pub(crate) fn metadata(&self) -> watch::Receiver<PublishedImage> {
+    pub fn metadata(&self) -> watch::Receiver<PublishedImage> {
         match self.broker {
             Some(_) => self.parts.applied.subscribe(),
             None => self.quorum.image(),
@@ -133,10 +133,10 @@ impl Node {
     }
 
     /// Waits until a part of the node has failed, so that the node must stop.
-    pub(crate) async fn wait_for_failure(&self) {
+    pub async fn wait_for_failure(&self) {
         self.parts.tasks.stopped().await;
         match self.quorum.first_fault().borrow().as_deref() {
-            Some(fault @ quorum::Fault::Io { .. }) => error!(
+            Some(fault @ barnabas_quorum::Fault::Io { .. }) => error!(
                 %fault,
                 "the node stops because it cannot write the metadata log; restart it when the \
                  directory of the metadata log is writable again"
@@ -147,7 +147,7 @@ impl Node {
     }
 
     /// Moves leaderships away, sends pending responses, stops listeners and closes the logs.
-    pub(crate) async fn stop(mut self) {
+    pub async fn stop(mut self) {
         self.parts.view.stopping.set(());
         info!("stopping the node");
         self.event_log_tasks.stop_and_wait().await;

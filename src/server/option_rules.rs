@@ -1,19 +1,19 @@
-//! Decides which options the controller accepts, by the tables of [`crate::config`].
+//! Decides which options the controller accepts, by the tables of [`barnabas_config`].
 
 use std::sync::Arc;
 
-use crate::api::text::config_refusal;
-use crate::config::alter::{self, BrokerTarget};
-use crate::config::client_metrics::is_plausible_pattern;
-use crate::config::key::{self, ConfigKey};
-use crate::config::options::Options;
-use crate::config::release::Release;
-use crate::config::value::ConfigType;
-use crate::config::{broker_keys, client_metrics, group, topic};
-use crate::controller::config_rules::ConfigRules;
-use crate::metadata::image::configs::{self, Resource, ResourceType};
-use crate::metadata::names;
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_api::text::config_refusal;
+use barnabas_config::alter::{self, BrokerTarget};
+use barnabas_config::client_metrics::is_plausible_pattern;
+use barnabas_config::key::{self, ConfigKey};
+use barnabas_config::options::Options;
+use barnabas_config::release::Release;
+use barnabas_config::value::ConfigType;
+use barnabas_config::{broker_keys, client_metrics, group, topic};
+use barnabas_controller::config_rules::ConfigRules;
+use barnabas_metadata::image::configs::{self, Resource, ResourceType};
+use barnabas_metadata::names;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// The option tables, with the current options of this node.
 pub(super) struct OptionRules {

@@ -6,26 +6,26 @@ use tokio::sync::watch;
 
 use super::authentication::NodeSasl;
 use super::credentials::UsersOnDisk;
-use crate::api::context::NodeServices;
-use crate::api::state::advertised::AdvertisedAddresses;
-use crate::api::stats::RequestStats;
-use crate::base::{LockId, NodeId, ProducerId, Uuid};
-use crate::config::Membership;
-use crate::config::options::Options;
-use crate::http::NodeView;
-use crate::os::tasks::{Tasks, WorkerPool};
-use crate::quorum::{PublishedImage, QuorumView};
-use crate::router::faults::RequestControls;
-use crate::security::authorizer::Authorizer;
-use crate::security::quota::clients::ClientRates;
-use crate::security::tls::TlsListeners;
+use barnabas_api::context::NodeServices;
+use barnabas_api::state::advertised::AdvertisedAddresses;
+use barnabas_api::stats::RequestStats;
+use barnabas_base::{LockId, NodeId, ProducerId, Uuid};
+use barnabas_config::Membership;
+use barnabas_config::options::Options;
+use barnabas_http::NodeView;
+use barnabas_os::tasks::{Tasks, WorkerPool};
+use barnabas_quorum::{PublishedImage, QuorumView};
+use barnabas_router::faults::RequestControls;
+use barnabas_security::authorizer::Authorizer;
+use barnabas_security::quota::clients::ClientRates;
+use barnabas_security::tls::TlsListeners;
 
 /// What a node of `barnabas dev` gets beyond its options.
-pub(crate) struct DevParts {
+pub struct DevParts {
     /// The first producer id of a new cluster.
-    pub(crate) first_producer_id: ProducerId,
-    pub(crate) advertised: Arc<AdvertisedAddresses>,
-    pub(crate) requests: Arc<RequestControls>,
+    pub first_producer_id: ProducerId,
+    pub advertised: Arc<AdvertisedAddresses>,
+    pub requests: Arc<RequestControls>,
 }
 
 pub(super) struct NodeParts {

@@ -6,17 +6,16 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 use super::membership::{self, DirectoryMarks, likely_cause};
-use crate::base::logging::{info, warn};
-use crate::config::origin::unexpanded_part;
-use crate::config::spelling::Misspelling;
-use crate::config::{BrokerConfig, ConfigError, Membership};
-use crate::log;
-use crate::log::dirs::log_dir::{NodeIdentity, identity_mismatch};
-use crate::log::layout::{META_PROPERTIES, MetaProperties};
-use crate::metadata::record::Record;
-use crate::os::disk::Disk;
-use crate::os::random;
-use crate::quorum::{self, StoredVoters};
+use barnabas_base::logging::{info, warn};
+use barnabas_config::origin::unexpanded_part;
+use barnabas_config::spelling::Misspelling;
+use barnabas_config::{BrokerConfig, ConfigError, Membership};
+use barnabas_log::dirs::log_dir::{NodeIdentity, identity_mismatch};
+use barnabas_log::layout::{META_PROPERTIES, MetaProperties};
+use barnabas_metadata::record::Record;
+use barnabas_os::disk::Disk;
+use barnabas_os::random;
+use barnabas_quorum::StoredVoters;
 
 const LOGGER: &str = "barnabas::server::preflight";
 
@@ -56,19 +55,19 @@ const DURABILITY_OPTIONS: &[&str] = &[
 
 /// Why a node cannot start with these options on these directories.
 #[derive(Debug, Error)]
-pub(crate) enum Fault {
+pub enum Fault {
     #[error(transparent)]
     Membership(#[from] membership::Fault),
     #[error(transparent)]
-    Quorum(#[from] quorum::Fault),
+    Quorum(#[from] barnabas_quorum::Fault),
     #[error("{}", .0.message)]
     Option(ConfigError),
     #[error(transparent)]
-    LogDirectory(log::fault::Fault),
+    LogDirectory(barnabas_log::fault::Fault),
     #[error("Encountered I/O error in metadata log directory {path}. Cannot continue. ({cause})")]
     MetadataDirectory {
         path: PathBuf,
-        cause: log::fault::Fault,
+        cause: barnabas_log::fault::Fault,
     },
     #[error(
         "No `meta.properties` found in {}, where the metadata log should be, but in another log \
@@ -169,17 +168,17 @@ pub(super) fn check(config: &BrokerConfig) -> Result<StartPlan, Fault> {
     found.check_id_of_bitnami_variable(config)?;
     found.check_identities(config.node_id)?;
     if found.is_readable(&metadata_dir) {
-        quorum::check_stored_levels(Disk, &metadata_dir)?;
+        barnabas_quorum::check_stored_levels(Disk, &metadata_dir)?;
     }
     let expected = membership::expected_voters(config);
     let stored = StoredVoters::read(Disk, &metadata_dir, expected.as_ref())?;
     let bootstrap_records = match found.is_readable(&metadata_dir) {
-        true => quorum::read_bootstrap_records(Disk, &metadata_dir)?,
+        true => barnabas_quorum::read_bootstrap_records(Disk, &metadata_dir)?,
         false => None,
     };
     let marks = DirectoryMarks {
         was_formatted: bootstrap_records.is_some(),
-        was_controller: quorum::is_log_of_controller(Disk, &metadata_dir),
+        was_controller: barnabas_quorum::is_log_of_controller(Disk, &metadata_dir),
     };
     let membership = membership::decide(config, &stored, marks)?;
     if stored == StoredVoters::EmptyLog && membership == Membership::Alone {
@@ -293,7 +292,7 @@ impl FoundDirectories {
         for (path, found) in &self.formatted {
             if let Some(message) = identity_mismatch(found, path, &identity) {
                 let path = path.clone();
-                let fault = log::fault::Fault::Foreign { path, message };
+                let fault = barnabas_log::fault::Fault::Foreign { path, message };
                 return Err(Fault::LogDirectory(fault));
             }
         }

@@ -2,12 +2,12 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
 use super::*;
-use crate::base::TopicId;
-use crate::coordinator::testkit::{
+use barnabas_base::TopicId;
+use barnabas_coordinator::testkit::{
     NODE_ID, OFFSETS_TOPIC_ID, TestGroupNode, new_topic_records, remove_topic_record, topic_id,
 };
-use crate::metadata::record::{PartitionChangeRecord, Record};
-use crate::protocol::error::ErrorCode;
+use barnabas_metadata::record::{PartitionChangeRecord, Record};
+use barnabas_protocol::error::ErrorCode;
 
 /// A test node whose parts receive metadata images from a [`Publisher`].
 struct Node {
@@ -33,7 +33,7 @@ impl Node {
                 groups: parts.groups.clone(),
                 transactions: parts.new_txn_coordinator(),
                 share_states: parts.new_share_coordinator(),
-                shares: crate::share::testkit::new_share_manager(&parts),
+                shares: barnabas_share::testkit::new_share_manager(&parts),
             }),
             handler_metadata: handlers,
         };

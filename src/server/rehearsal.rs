@@ -7,16 +7,16 @@ use super::declared::Declarations;
 use super::fault::Fault;
 use super::preflight::{self, StartPlan};
 use super::{authorization, membership, security_hints};
-use crate::config::{BrokerConfig, Membership};
-use crate::log::layout::META_PROPERTIES;
-use crate::metadata::image::MetadataImage;
-use crate::os::disk::Disk;
-use crate::quorum::MetadataCopy;
-use crate::security::tls::TlsListeners;
+use barnabas_config::{BrokerConfig, Membership};
+use barnabas_log::layout::META_PROPERTIES;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_os::disk::Disk;
+use barnabas_quorum::MetadataCopy;
+use barnabas_security::tls::TlsListeners;
 
 /// A step that can refuse a start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub enum Step {
     Authorizer,
     DeclaredResources,
     Directories,
@@ -26,19 +26,19 @@ pub(crate) enum Step {
 
 /// What a start would find. Its warnings go to the log.
 #[derive(Default)]
-pub(crate) struct Rehearsal {
+pub struct Rehearsal {
     /// Each message is the one with which the start would end.
-    pub(crate) refusals: Vec<(Step, String)>,
+    pub refusals: Vec<(Step, String)>,
     /// The metadata in the directories; `None` if these are refused or not formatted.
-    pub(crate) metadata: Option<MetadataImage>,
+    pub metadata: Option<MetadataImage>,
     /// Whether a start would be refused only because the directories are not formatted.
-    pub(crate) cannot_format: bool,
+    pub cannot_format: bool,
     /// The parts of the metadata log that could not be read.
-    pub(crate) damage: Vec<String>,
+    pub damage: Vec<String>,
 }
 
 impl Rehearsal {
-    pub(crate) fn run(config: &BrokerConfig) -> Self {
+    pub fn run(config: &BrokerConfig) -> Self {
         let mut rehearsal = Self::default();
         security_hints::warn_of_ineffective_options(config);
         rehearsal.note(Step::Authorizer, authorization::new_authorizer(config));
@@ -103,7 +103,7 @@ impl Rehearsal {
 }
 
 /// The refusal for misspelled options, which needs neither the files nor the directories of a node.
-pub(crate) fn check_option_names(config: &BrokerConfig) -> Result<(), String> {
+pub fn check_option_names(config: &BrokerConfig) -> Result<(), String> {
     preflight::check_names(config, presumed_membership(config)).map_err(|fault| fault.to_string())
 }
 
@@ -137,10 +137,10 @@ fn is_about_formatting(fault: &preflight::Fault) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::bootstrap::feature_records;
-    use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
-    use crate::os::testkit::TempDir;
-    use crate::quorum::{PARTITION_DIR, write_bootstrap_records};
+    use barnabas_metadata::bootstrap::feature_records;
+    use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
+    use barnabas_os::testkit::TempDir;
+    use barnabas_quorum::{PARTITION_DIR, write_bootstrap_records};
 
     #[test]
     fn the_records_of_format_do_not_stand_in_for_the_metadata_of_partitions() {

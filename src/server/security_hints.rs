@@ -6,11 +6,11 @@ use std::time::Duration;
 use kafka_protocol::messages::DescribeAclsRequest;
 use kafka_protocol::protocol::StrBytes;
 
-use crate::base::logging::warn;
-use crate::client::ControllerChannel;
-use crate::config::alter::is_sasl_option;
-use crate::config::{BrokerConfig, SecurityProtocol};
-use crate::protocol::error::ErrorCode;
+use barnabas_base::logging::warn;
+use barnabas_client::ControllerChannel;
+use barnabas_config::alter::is_sasl_option;
+use barnabas_config::{BrokerConfig, SecurityProtocol};
+use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::server::security_hints";
 
@@ -129,7 +129,7 @@ fn authorizer_hints(config: &BrokerConfig) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::properties::parse_pairs;
+    use barnabas_config::properties::parse_pairs;
 
     #[test]
     fn each_mistake_gets_one_hint_and_right_options_get_none() {

@@ -9,15 +9,14 @@ use super::dirs::OpenedDirectories;
 use super::option_rules::OptionRules;
 use super::parts::NodeParts;
 use super::preflight::StartPlan;
-use crate::base::NodeId;
-use crate::client::{HostAndPort, NodeConnector, TlsSource};
-use crate::config::options::Options;
-use crate::config::{BrokerConfig, SecurityProtocol};
-use crate::os::random;
-use crate::security::tls::TlsListeners;
-use crate::security::tls::outgoing::OutgoingTls;
-use crate::security::token;
-use crate::{controller, quorum};
+use barnabas_base::NodeId;
+use barnabas_client::{HostAndPort, NodeConnector, TlsSource};
+use barnabas_config::options::Options;
+use barnabas_config::{BrokerConfig, SecurityProtocol};
+use barnabas_os::random;
+use barnabas_security::tls::TlsListeners;
+use barnabas_security::tls::outgoing::OutgoingTls;
+use barnabas_security::token;
 
 /// The settings of the quorum.
 pub(super) fn quorum_settings(
@@ -26,7 +25,7 @@ pub(super) fn quorum_settings(
     sasl: &NodeSasl,
     opened: &OpenedDirectories,
     plan: &StartPlan,
-) -> quorum::Settings {
+) -> barnabas_quorum::Settings {
     let config = options.startup_config();
     let me = NodeId(config.node_id);
     let address = |host: &str, port| HostAndPort {
@@ -38,7 +37,7 @@ pub(super) fn quorum_settings(
         voters.push(me);
     }
     let time = |ms: i32| duration_from_ms(ms.max(1).into());
-    quorum::Settings {
+    barnabas_quorum::Settings {
         cluster_id: plan.identity.cluster_id.clone(),
         voters,
         voter_addresses: config
@@ -63,20 +62,20 @@ pub(super) fn quorum_settings(
         )
         .unwrap_or(20 << 20),
         snapshot_interval: duration_from_ms(config.metadata_log_max_snapshot_interval_ms),
-        retention: quorum::Retention {
+        retention: barnabas_quorum::Retention {
             bytes: u64::try_from(config.metadata_max_retention_bytes).ok(),
             age_ms: Some(config.metadata_max_retention_ms).filter(|ms| *ms >= 0),
         },
         fetch_bytes_max: config.controller_quorum_fetch_max_bytes,
         snapshot_fetch_bytes_max: config.controller_quorum_fetch_snapshot_max_bytes,
-        timeouts: quorum::Timeouts {
+        timeouts: barnabas_quorum::Timeouts {
             fetch: time(config.controller_quorum_fetch_timeout_ms),
             election: time(config.controller_quorum_election_timeout_ms),
             election_backoff_max: time(config.controller_quorum_election_backoff_max_ms),
             request: time(config.controller_quorum_request_timeout_ms),
             retry_backoff: time(config.controller_quorum_retry_backoff_ms),
         },
-        ..quorum::Settings::single_voter(me, opened.metadata_id, plan.metadata_dir.clone())
+        ..barnabas_quorum::Settings::single_voter(me, opened.metadata_id, plan.metadata_dir.clone())
     }
 }
 
@@ -121,12 +120,14 @@ pub(super) fn connector_with(
 }
 
 /// The settings of the controller.
-pub(super) fn controller_settings(node: &NodeParts) -> controller::state::ControllerSettings {
+pub(super) fn controller_settings(
+    node: &NodeParts,
+) -> barnabas_controller::state::ControllerSettings {
     let config = node.options.startup_config();
     let balance_interval_ms = config
         .leader_imbalance_check_interval_seconds
         .saturating_mul(1000);
-    controller::state::ControllerSettings {
+    barnabas_controller::state::ControllerSettings {
         node_id: node.id,
         incarnation_id: node.incarnation_id,
         cluster_id: node.cluster_id.clone(),
@@ -141,7 +142,7 @@ pub(super) fn controller_settings(node: &NodeParts) -> controller::state::Contro
             .auto_leader_rebalance_enable
             .then(|| duration_from_ms(balance_interval_ms)),
         unclean_election_interval: duration_from_ms(config.unclean_leader_election_interval_ms),
-        tokens: controller::state::TokenSettings {
+        tokens: barnabas_controller::state::TokenSettings {
             secret: token::secret(config).map(|secret| secret.reveal().to_owned()),
             max_lifetime_ms: config.delegation_token_max_lifetime_ms,
             expiry_time_ms: config.delegation_token_expiry_time_ms,

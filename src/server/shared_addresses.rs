@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::NodeId;
-use crate::base::logging::warn;
-use crate::metadata::image::MetadataImage;
+use barnabas_base::NodeId;
+use barnabas_base::logging::warn;
+use barnabas_metadata::image::MetadataImage;
 
 const LOGGER: &str = "barnabas::server::shared_addresses";
 

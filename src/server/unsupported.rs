@@ -1,11 +1,11 @@
 //! Warnings at the start about requested features that this release does not support, with the
 //! consequences.
 
-use crate::base::logging::warn;
-use crate::config::BrokerConfig;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::configs::{DynamicOptions, Resource, ResourceType};
-use crate::metadata::version::MetadataVersion;
+use barnabas_base::logging::warn;
+use barnabas_config::BrokerConfig;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::configs::{DynamicOptions, Resource, ResourceType};
+use barnabas_metadata::version::MetadataVersion;
 
 const LOGGER: &str = "barnabas::server::unsupported";
 
@@ -95,7 +95,7 @@ fn unsupported_metadata(image: &MetadataImage) -> Vec<String> {
 }
 
 /// Whether a resource is a topic whose old records may be only in remote storage.
-pub(crate) fn is_tiered(resource: &Resource, options: &DynamicOptions) -> bool {
+pub fn is_tiered(resource: &Resource, options: &DynamicOptions) -> bool {
     let enabled = options.get("remote.storage.enable");
     resource.kind == ResourceType::Topic
         && enabled.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
@@ -113,7 +113,7 @@ fn join_names(names: impl ExactSizeIterator<Item = String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::record::{ConfigRecord, Record};
+    use barnabas_metadata::record::{ConfigRecord, Record};
 
     fn image(records: impl IntoIterator<Item = Record>) -> MetadataImage {
         let mut image = MetadataImage::default();

@@ -16,7 +16,7 @@ use futures_util::stream::FuturesUnordered;
 
 use super::loaded::{LoadedPartition, WriteOutcome};
 use super::position::Position;
-use crate::os::clock;
+use barnabas_os::clock;
 
 /// A fetch that has waited for longer needs a new proof.
 const PROOF_AGE_MAX: Duration = Duration::from_secs(2);
@@ -25,7 +25,7 @@ const PROOF_AGE_MAX: Duration = Duration::from_secs(2);
 const SLOW_WRITE_MAX: Duration = Duration::from_secs(10);
 
 /// The writes that prove the leadership of some share partitions.
-pub(crate) struct Confirmations {
+pub struct Confirmations {
     /// The number of partitions, from the first on, for which a proof was requested if necessary.
     pub(super) count: usize,
     writes: Vec<WriteOutcome>,
@@ -33,7 +33,7 @@ pub(crate) struct Confirmations {
 
 impl Confirmations {
     /// Requests a proof for as many of the partitions as are likely to have `max_records`.
-    pub(crate) fn request<'a>(
+    pub fn request<'a>(
         partitions: impl Iterator<Item = &'a Arc<LoadedPartition>>,
         max_records: i64,
         since: Instant,

@@ -10,15 +10,15 @@ use super::loaded::{Job, LoadedPartition, Services};
 use super::partition::{AcquireMode, Demand};
 use super::session::ShareSession;
 use super::testkit::new_dead_letter_writer;
-use crate::base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch};
-use crate::coordinator::share_settings::ShareSettings;
-use crate::coordinator::share_state::StoredState;
-use crate::coordinator::testkit::{NODE_ID, TestGroupNode, topic_id};
-use crate::log::testkit::batch;
-use crate::metadata::record::{PartitionRecord, TopicRecord};
-use crate::os::clock;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::replica::TransactionVerification;
+use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch};
+use barnabas_coordinator::share_settings::ShareSettings;
+use barnabas_coordinator::share_state::StoredState;
+use barnabas_coordinator::testkit::{NODE_ID, TestGroupNode, topic_id};
+use barnabas_log::testkit::batch;
+use barnabas_metadata::record::{PartitionRecord, TopicRecord};
+use barnabas_os::clock;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_replica::TransactionVerification;
 
 /// The time that a write to the share coordinator takes, and its outcome.
 type ScriptedWrite = (Duration, Result<(), ErrorCode>);

@@ -8,15 +8,15 @@ use std::time::Instant;
 
 use super::failure::{self, Failure};
 use super::loaded::{Job, LoadedPartition, RETRY_BACKOFF, RETRY_DELAY_MAX};
-use crate::base::LeaderEpoch;
-use crate::base::logging::warn;
-use crate::coordinator::share_settings::OffsetReset;
-use crate::coordinator::share_state::requests::NO_START_OFFSET;
-use crate::coordinator::share_state::{ReadState, StoredState, WriteState};
-use crate::os::clock;
-use crate::protocol::error::Refusal;
-use crate::replica::fault::PartitionFault;
-use crate::replica::partition::commit::wait_until_committed;
+use barnabas_base::LeaderEpoch;
+use barnabas_base::logging::warn;
+use barnabas_coordinator::share_settings::OffsetReset;
+use barnabas_coordinator::share_state::requests::NO_START_OFFSET;
+use barnabas_coordinator::share_state::{ReadState, StoredState, WriteState};
+use barnabas_os::clock;
+use barnabas_protocol::error::Refusal;
+use barnabas_replica::fault::PartitionFault;
+use barnabas_replica::partition::commit::wait_until_committed;
 
 const LOGGER: &str = "barnabas::share::driver";
 

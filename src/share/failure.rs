@@ -1,11 +1,11 @@
 //! Why a share partition cannot serve a request.
 
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::replica::fault::PartitionFault;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_replica::fault::PartitionFault;
 
 /// The reason for the error of one partition in a response.
 #[derive(Clone, Debug)]
-pub(crate) enum Failure {
+pub enum Failure {
     Partition(PartitionFault),
     Refused(Refusal),
 }

@@ -18,37 +18,37 @@ use super::position::Position;
 use super::queue::Place;
 use super::session::ShareSession;
 use super::stats::Operation;
-use crate::os::clock;
-use crate::os::tasks::Tasks;
-use crate::protocol::chunk::FileSlice;
-use crate::protocol::newer::share_fetch::AcquiredRecords;
-use crate::replica::traffic::Traffic;
+use barnabas_os::clock;
+use barnabas_os::tasks::Tasks;
+use barnabas_protocol::chunk::FileSlice;
+use barnabas_protocol::newer::share_fetch::AcquiredRecords;
+use barnabas_replica::traffic::Traffic;
 
 /// A request for records.
-pub(crate) struct ShareFetch<'a> {
-    pub(crate) session: &'a ShareSession,
-    pub(crate) demand: Demand,
-    pub(crate) min_bytes: u64,
+pub struct ShareFetch<'a> {
+    pub session: &'a ShareSession,
+    pub demand: Demand,
+    pub min_bytes: u64,
     /// Only the first batch of a response may exceed this.
-    pub(crate) max_bytes: u64,
-    pub(crate) arrival: Instant,
-    pub(crate) deadline: Instant,
+    pub max_bytes: u64,
+    pub arrival: Instant,
+    pub deadline: Instant,
     /// Decides whether the client may get this many bytes, before the first record is acquired.
-    pub(crate) admits: &'a mut (dyn FnMut(u64) -> bool + Send + Sync),
-    pub(crate) shutdown: &'a Tasks,
+    pub admits: &'a mut (dyn FnMut(u64) -> bool + Send + Sync),
+    pub shutdown: &'a Tasks,
     /// Becomes true when the client has closed its connection. The waiting fetches of dead consumers
     /// would otherwise use up the deliveries of the next record.
-    pub(crate) has_left: watch::Receiver<bool>,
+    pub has_left: watch::Receiver<bool>,
 }
 
 /// Whole batches, and the offsets in them that the member holds.
-pub(crate) struct Delivery {
-    pub(crate) records: FileSlice,
-    pub(crate) acquired: Vec<AcquiredRecords>,
+pub struct Delivery {
+    pub records: FileSlice,
+    pub acquired: Vec<AcquiredRecords>,
 }
 
 /// What a request gets from one share partition.
-pub(crate) type Outcome = Result<Option<Delivery>, Failure>;
+pub type Outcome = Result<Option<Delivery>, Failure>;
 
 /// The result of one look at all share partitions.
 struct Attempt {
@@ -59,7 +59,7 @@ struct Attempt {
 
 impl ShareFetch<'_> {
     /// Returns one outcome for each share partition. The earlier ones get the records first.
-    pub(crate) async fn run(mut self, partitions: &[Arc<LoadedPartition>]) -> Vec<Outcome> {
+    pub async fn run(mut self, partitions: &[Arc<LoadedPartition>]) -> Vec<Outcome> {
         let is_late = self.deadline <= clock::now();
         let mut attempt = self.attempt(partitions, &[], is_late).await;
         if !attempt.is_final {

@@ -17,17 +17,17 @@ use super::failure::{self, Failure};
 use super::partition::{Acknowledgements, NOT_CACHED, SharePartition, Tally};
 use super::queue::FetchQueue;
 use super::stats::{Operation, OperationCounts, PartitionSnapshot, ShareCounters};
-use crate::base::logging::{info, warn};
-use crate::base::{Backoff, LeaderEpoch};
-use crate::coordinator::dead_letters::DeadLetterWriter;
-use crate::coordinator::share_settings::ShareSettings;
-use crate::coordinator::share_state::{
+use barnabas_base::logging::{info, warn};
+use barnabas_base::{Backoff, LeaderEpoch};
+use barnabas_coordinator::dead_letters::DeadLetterWriter;
+use barnabas_coordinator::share_settings::ShareSettings;
+use barnabas_coordinator::share_state::{
     PendingWrite, Persister, SharePartitionKey, StoredState, WriteState,
 };
-use crate::os::clock;
-use crate::os::log_limit::LogLimit;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::replica::partition::Partition;
+use barnabas_os::clock;
+use barnabas_os::log_limit::LogLimit;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_replica::partition::Partition;
 
 const LOGGER: &str = "barnabas::share::loaded";
 
@@ -47,9 +47,9 @@ pub(super) struct Services {
 }
 
 /// A share partition that this broker serves.
-pub(crate) struct LoadedPartition {
+pub struct LoadedPartition {
     pub(super) key: SharePartitionKey,
-    pub(crate) replica: Arc<Partition>,
+    pub replica: Arc<Partition>,
     /// The epoch of the load, which all requests to the share coordinator have.
     pub(super) leader_epoch: LeaderEpoch,
     led_until: AtomicI32,
@@ -124,7 +124,7 @@ pub(super) enum Job {
 }
 
 /// Acknowledgements that are applied, but perhaps not stored yet.
-pub(crate) struct Unconfirmed {
+pub struct Unconfirmed {
     partition: Arc<LoadedPartition>,
     applied: Result<Tally, Failure>,
     stored: Option<WriteOutcome>,
@@ -132,7 +132,7 @@ pub(crate) struct Unconfirmed {
 
 impl Unconfirmed {
     /// Waits until the share coordinator has the acknowledgements.
-    pub(crate) async fn confirmed(self) -> Result<(), Failure> {
+    pub async fn confirmed(self) -> Result<(), Failure> {
         let stored = match self.stored {
             Some(stored) => stored.await.unwrap_or(Err(Failure::NOT_LEADER)),
             None => Ok(()),
@@ -180,7 +180,7 @@ impl LoadedPartition {
     }
 
     /// Applies the acknowledgements of a member, and begins to store them.
-    pub(crate) fn acknowledge(
+    pub fn acknowledge(
         self: Arc<Self>,
         member: &str,
         acknowledgements: Acknowledgements<'_>,
@@ -336,7 +336,7 @@ impl LoadedPartition {
     /// Has the stored state compared with this one before the next write. The coordinator does not
     /// report that a group was deleted or has got other offsets. Returns a channel that closes
     /// after the check, unless the state is being loaded anyway.
-    pub(crate) fn request_check(&self) -> Option<watch::Receiver<()>> {
+    pub fn request_check(&self) -> Option<watch::Receiver<()>> {
         let requested = self.with_serving(|it| it.next_check.get_or_insert_default().subscribe());
         requested.ok().flatten()
     }

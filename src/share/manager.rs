@@ -15,23 +15,23 @@ use super::failure::Failure;
 use super::loaded::{LoadedPartition, Services};
 use super::session::{PartitionId, ShareSession};
 use super::stats::{OperationCounts, ShareCounters, ShareSnapshot};
-use crate::base::{FastMap, TopicId};
-use crate::config::options::Options;
-use crate::coordinator::dead_letters::DeadLetterWriter;
-use crate::coordinator::share_settings::{ShareSettings, serves_share_groups};
-use crate::coordinator::share_state::Persister;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::changes::Changes;
-use crate::os::clock;
-use crate::os::tasks::Tasks;
-use crate::protocol::error::ErrorCode;
-use crate::replica::partition::Partition;
+use barnabas_base::{FastMap, TopicId};
+use barnabas_config::options::Options;
+use barnabas_coordinator::dead_letters::DeadLetterWriter;
+use barnabas_coordinator::share_settings::{ShareSettings, serves_share_groups};
+use barnabas_coordinator::share_state::Persister;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::changes::Changes;
+use barnabas_os::clock;
+use barnabas_os::tasks::Tasks;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_replica::partition::Partition;
 
 /// Returns a metadata image that is at least as new as that of any request.
 type NewestImage = Arc<dyn Fn() -> Arc<MetadataImage> + Send + Sync>;
 
 /// All share sessions and loaded share partitions of a broker.
-pub(crate) struct ShareManager {
+pub struct ShareManager {
     services: Arc<Services>,
     options: Arc<Options>,
     newest_image: NewestImage,
@@ -53,7 +53,7 @@ struct Group {
 }
 
 impl ShareManager {
-    pub(crate) fn new(
+    pub fn new(
         options: Arc<Options>,
         newest_image: NewestImage,
         persister: Arc<Persister>,
@@ -76,7 +76,7 @@ impl ShareManager {
 
     /// Opens a session that ends when the channel `connection` closes. It replaces an earlier
     /// session of the member, which keeps its records.
-    pub(crate) fn open_session(
+    pub fn open_session(
         self: &Arc<Self>,
         (group, member): (&str, &str),
         mut connection: watch::Receiver<()>,
@@ -120,13 +120,13 @@ impl ShareManager {
         Ok((session, group.settings.clone()))
     }
 
-    pub(crate) fn session(&self, (group, member): (&str, &str)) -> Option<Arc<ShareSession>> {
+    pub fn session(&self, (group, member): (&str, &str)) -> Option<Arc<ShareSession>> {
         let table = self.table.lock();
         table.groups.get(group)?.sessions.get(member).cloned()
     }
 
     /// Returns the session of a request that does not open one, and counts its epoch.
-    pub(crate) fn continue_session(
+    pub fn continue_session(
         &self,
         (group, member): (&str, &str),
         epoch: i32,
@@ -140,7 +140,7 @@ impl ShareManager {
     }
 
     /// Ends a session and releases the records of its member. Returns false if it had ended already.
-    pub(crate) fn close_session(&self, session: &ShareSession) -> bool {
+    pub fn close_session(&self, session: &ShareSession) -> bool {
         let table = &mut *self.table.lock();
         let Some(group) = table.group_of(session) else {
             return false;
@@ -157,18 +157,14 @@ impl ShareManager {
     }
 
     /// The share partition of a session's group, if it is loaded or being loaded.
-    pub(crate) fn find(
-        &self,
-        session: &ShareSession,
-        id: PartitionId,
-    ) -> Option<Arc<LoadedPartition>> {
+    pub fn find(&self, session: &ShareSession, id: PartitionId) -> Option<Arc<LoadedPartition>> {
         let table = self.table.lock();
         let partitions = &table.groups.get(&session.group)?.partitions;
         partitions.get(&id).filter(|it| !it.has_ended()).cloned()
     }
 
     /// Returns the share partition of a session's group, and begins to load it if necessary.
-    pub(crate) fn load(
+    pub fn load(
         self: &Arc<Self>,
         session: &ShareSession,
         replica: Arc<Partition>,
@@ -214,13 +210,13 @@ impl ShareManager {
     }
 
     /// Forgets the counters of deleted topics, after their partitions were removed.
-    pub(crate) fn remove_topics(&self, topics: impl Iterator<Item = TopicId>) {
+    pub fn remove_topics(&self, topics: impl Iterator<Item = TopicId>) {
         let mut table = self.table.lock();
         topics.for_each(|topic| drop(table.topics.remove(&topic)));
     }
 
     /// Applies new options, and ends everything if share groups were switched off.
-    pub(crate) fn apply_metadata_change(&self, changes: &Changes) {
+    pub fn apply_metadata_change(&self, changes: &Changes) {
         if changes.configs.is_empty() && !changes.features {
             return;
         }
@@ -239,11 +235,11 @@ impl ShareManager {
         }
     }
 
-    pub(crate) fn counters(&self) -> &ShareCounters {
+    pub fn counters(&self) -> &ShareCounters {
         &self.services.counters
     }
 
-    pub(crate) fn snapshot(&self) -> ShareSnapshot {
+    pub fn snapshot(&self) -> ShareSnapshot {
         let table = self.table.lock();
         let sessions = table.groups.values().flat_map(|it| it.sessions.values());
         let partitions = table.groups.values().flat_map(|it| it.partitions.values());

@@ -3,8 +3,8 @@
 use super::failure::Failure;
 use super::loaded::LoadedPartition;
 use super::partition::{SharePartition, Wanted};
-use crate::log::batch_list::{BatchList, BatchRange};
-use crate::replica::partition::Partition;
+use barnabas_log::batch_list::{BatchList, BatchRange};
+use barnabas_replica::partition::Partition;
 
 /// The place in the log at which a share partition continues.
 pub(super) struct Position {

@@ -6,22 +6,22 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::base::TopicId;
-use crate::os::tasks::Tasks;
-use crate::protocol::error::ErrorCode;
+use barnabas_base::TopicId;
+use barnabas_os::tasks::Tasks;
+use barnabas_protocol::error::ErrorCode;
 
 /// The epoch of the request that opens a session.
-pub(crate) const INITIAL_EPOCH: i32 = 0;
+pub const INITIAL_EPOCH: i32 = 0;
 /// The epoch of the request that closes it.
-pub(crate) const FINAL_EPOCH: i32 = -1;
+pub const FINAL_EPOCH: i32 = -1;
 
 /// A partition as a request names it. It need not exist.
-pub(crate) type PartitionId = (TopicId, i32);
+pub type PartitionId = (TopicId, i32);
 
 /// The session of one member.
-pub(crate) struct ShareSession {
+pub struct ShareSession {
     pub(crate) group: Arc<str>,
-    pub(crate) member: Arc<str>,
+    pub member: Arc<str>,
     /// Stops when the session is closed or replaced.
     pub(super) lifetime: Tasks,
     contents: Mutex<Contents>,
@@ -60,7 +60,7 @@ impl ShareSession {
     }
 
     /// Adds partitions, and then removes others.
-    pub(crate) fn update(
+    pub fn update(
         &self,
         added: impl IntoIterator<Item = PartitionId>,
         forgotten: impl IntoIterator<Item = PartitionId>,
@@ -76,7 +76,7 @@ impl ShareSession {
 
     /// Each partition, and whether it is new: no fetch of it has succeeded since it was added or had
     /// an error.
-    pub(crate) fn partitions(&self) -> Vec<(PartitionId, bool)> {
+    pub fn partitions(&self) -> Vec<(PartitionId, bool)> {
         let contents = self.contents.lock();
         contents
             .partitions
@@ -91,7 +91,7 @@ impl ShareSession {
 
     /// Rotates the partitions of a fetch, so that each gets the limit of records in its turn. Kafka
     /// rotates by the epoch, which skips partitions if acknowledgements alternate with fetches.
-    pub(crate) fn rotate<T>(&self, partitions: &mut [T]) {
+    pub fn rotate<T>(&self, partitions: &mut [T]) {
         let mut contents = self.contents.lock();
         partitions.rotate_left(contents.fetches % partitions.len().max(1));
         contents.fetches = contents.fetches.wrapping_add(1);
@@ -99,7 +99,7 @@ impl ShareSession {
 
     /// Notes the outcome of a fetch for a partition. Returns whether the response lists it in any
     /// case: when it is new, with an error, and once after an error.
-    pub(crate) fn must_list(&self, id: PartitionId, has_error: bool) -> bool {
+    pub fn must_list(&self, id: PartitionId, has_error: bool) -> bool {
         let mut contents = self.contents.lock();
         let flag = contents.partitions.get_mut(&id);
         flag.is_some_and(|flag| std::mem::replace(flag, has_error)) || has_error

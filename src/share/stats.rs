@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 
 use super::partition::AcknowledgeType;
-use crate::base::TopicPartition;
-use crate::base::histogram::Histogram;
+use barnabas_base::TopicPartition;
+use barnabas_base::histogram::Histogram;
 
 /// What is counted for each topic.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Operation {
+pub enum Operation {
     Fetch,
     FailedFetch,
     Acknowledgement,
@@ -20,46 +20,46 @@ pub(crate) enum Operation {
 
 /// The number of each [`Operation`] on the partitions of a topic, or of all topics.
 #[derive(Debug, Default)]
-pub(crate) struct OperationCounts([AtomicU64; Operation::FailedAcknowledgement as usize + 1]);
+pub struct OperationCounts([AtomicU64; Operation::FailedAcknowledgement as usize + 1]);
 
 impl OperationCounts {
     pub(super) fn add(&self, operation: Operation) {
         self.0[operation as usize].fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(crate) fn of(&self, operation: Operation) -> u64 {
+    pub fn of(&self, operation: Operation) -> u64 {
         self.0[operation as usize].load(Ordering::Relaxed)
     }
 }
 
 /// The counters of a broker.
 #[derive(Debug, Default)]
-pub(crate) struct ShareCounters {
-    pub(crate) operations: OperationCounts,
+pub struct ShareCounters {
+    pub operations: OperationCounts,
     /// The confirmed records of each [`AcknowledgeType`].
-    pub(crate) acknowledged: [AtomicU64; AcknowledgeType::ALL.len()],
+    pub acknowledged: [AtomicU64; AcknowledgeType::ALL.len()],
     /// The sessions that have ended with their connection.
-    pub(crate) evictions: AtomicU64,
-    pub(crate) load_times: Mutex<Histogram>,
+    pub evictions: AtomicU64,
+    pub load_times: Mutex<Histogram>,
 }
 
 /// The sessions and share partitions of a broker at one moment.
 #[derive(Debug, Default)]
-pub(crate) struct ShareSnapshot {
-    pub(crate) sessions: usize,
-    pub(crate) partitions_in_sessions: usize,
-    pub(crate) topics: Vec<(Arc<str>, Arc<OperationCounts>)>,
-    pub(crate) partitions: Vec<PartitionSnapshot>,
+pub struct ShareSnapshot {
+    pub sessions: usize,
+    pub partitions_in_sessions: usize,
+    pub topics: Vec<(Arc<str>, Arc<OperationCounts>)>,
+    pub partitions: Vec<PartitionSnapshot>,
 }
 
 /// One loaded share partition.
 #[derive(Debug)]
-pub(crate) struct PartitionSnapshot {
-    pub(crate) group: Arc<str>,
-    pub(crate) name: TopicPartition,
+pub struct PartitionSnapshot {
+    pub group: Arc<str>,
+    pub name: TopicPartition,
     /// The number of offsets in its window.
-    pub(crate) records: i64,
-    pub(crate) ranges: usize,
+    pub records: i64,
+    pub ranges: usize,
     /// The records whose lock has run out since the load.
-    pub(crate) expired: u64,
+    pub expired: u64,
 }

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use super::manager::ShareManager;
-use crate::client::{ControllerRoute, NodeConnector};
-use crate::coordinator::dead_letters::DeadLetterWriter;
-use crate::coordinator::testkit::{NODE_ID, TestGroupNode};
-use crate::os::tasks::Tasks;
+use barnabas_client::{ControllerRoute, NodeConnector};
+use barnabas_coordinator::dead_letters::DeadLetterWriter;
+use barnabas_coordinator::testkit::{NODE_ID, TestGroupNode};
+use barnabas_os::tasks::Tasks;
 
 /// Creates a manager that sees only the current metadata image of a node, and no controller.
-pub(crate) fn new_share_manager(node: &TestGroupNode) -> Arc<ShareManager> {
+pub fn new_share_manager(node: &TestGroupNode) -> Arc<ShareManager> {
     let image = Arc::new(node.image.clone());
     ShareManager::new(
         node.options.clone(),

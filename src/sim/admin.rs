@@ -29,12 +29,12 @@ use super::node::CONTROLLER_PORT;
 use super::producer;
 use super::topics::{METADATA_TOPIC, PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC};
 use super::world::World;
-use crate::base::logging::info;
-use crate::metadata::image::configs::{Resource, ResourceType};
-use crate::metadata::image::features::KRAFT_VERSION;
-use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
-use crate::os::sim;
-use crate::protocol::error::ErrorCode;
+use barnabas_base::logging::info;
+use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_metadata::image::features::KRAFT_VERSION;
+use barnabas_metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
+use barnabas_os::sim;
+use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::sim::admin";
 

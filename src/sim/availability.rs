@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use super::cluster::Cluster;
-use crate::metadata::image::MetadataImage;
-use crate::os::sim;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_os::sim;
 
 /// The longest time from sending a heartbeat to getting its response on healthy links.
 const ROUND_TRIP_MAX: Duration = Duration::from_millis(100);

@@ -13,11 +13,11 @@ use super::stored::{StoredLog, segments, stored_log};
 use super::topics::{METADATA_TOPIC, PARTITIONS, TOPIC, USED_PARTITIONS};
 use super::world::World;
 use super::{committed_reader, consumer, write_history, writer};
-use crate::base::logging::debug;
-use crate::metadata::names::is_internal_topic;
-use crate::protocol::records::batch::Batch;
-use crate::protocol::records::control::ControlRecord;
-use crate::protocol::records::record::Records;
+use barnabas_base::logging::debug;
+use barnabas_metadata::names::is_internal_topic;
+use barnabas_protocol::records::batch::Batch;
+use barnabas_protocol::records::control::ControlRecord;
+use barnabas_protocol::records::record::Records;
 
 const LOGGER: &str = "barnabas::sim::checks";
 

@@ -12,12 +12,12 @@ use super::cluster::rack_of;
 use super::node::BROKER_PORT;
 use super::topics::TOPIC;
 use super::world::World;
-use crate::base::Backoff;
-use crate::base::logging::{debug, trace};
-use crate::client::Connection;
-use crate::client::Security;
-use crate::os::{clock, sim};
-use crate::protocol::error::ErrorCode;
+use barnabas_base::Backoff;
+use barnabas_base::logging::{debug, trace};
+use barnabas_client::Connection;
+use barnabas_client::Security;
+use barnabas_os::{clock, sim};
+use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::sim::client";
 

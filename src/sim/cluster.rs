@@ -4,9 +4,9 @@ use std::path::Path;
 use std::rc::Rc;
 
 use super::node::{BROKER, CONTROLLER_PORT, JOINING, SimNode};
-use crate::base::logging::info;
-use crate::os::sim::host::Host;
-use crate::os::sim::{self, net};
+use barnabas_base::logging::info;
+use barnabas_os::sim::host::Host;
+use barnabas_os::sim::{self, net};
 
 const LOGGER: &str = "barnabas::sim::cluster";
 

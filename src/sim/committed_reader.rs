@@ -14,11 +14,11 @@ use super::node::BROKER_PORT;
 use super::topics::{PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC};
 use super::transactional_producer::group_of;
 use super::world::World;
-use crate::os::sim;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::records::batch::Batches;
-use crate::protocol::records::control::ControlRecord;
-use crate::protocol::records::record::Records;
+use barnabas_os::sim;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::records::batch::Batches;
+use barnabas_protocol::records::control::ControlRecord;
+use barnabas_protocol::records::record::Records;
 
 /// Follows a partition until the cluster is repaired.
 pub(super) async fn run(world: Rc<World>) {

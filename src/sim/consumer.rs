@@ -19,10 +19,10 @@ use super::cluster::rack_of;
 use super::history::RecordId;
 use super::node::BROKER_PORT;
 use super::topics::TOPIC;
-use crate::os::{clock, sim};
-use crate::protocol::error::ErrorCode;
-use crate::protocol::records::batch::Batches;
-use crate::protocol::records::record::Records;
+use barnabas_os::{clock, sim};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::records::batch::Batches;
+use barnabas_protocol::records::record::Records;
 
 const GROUP: &str = "readers";
 

@@ -13,11 +13,11 @@ use super::cluster::{AllowedCrashes, Cluster};
 use super::node::{BROKER_PORT, CONTROLLER_PORT, SimNode};
 use super::topics::METADATA_TOPIC;
 use super::world::World;
-use crate::base::logging::info;
-use crate::os::sim::host::Crash;
-use crate::os::sim::net::{self, Detour, Link};
-use crate::os::sim_disk::Failure;
-use crate::os::{clock, sim};
+use barnabas_base::logging::info;
+use barnabas_os::sim::host::Crash;
+use barnabas_os::sim::net::{self, Detour, Link};
+use barnabas_os::sim_disk::Failure;
+use barnabas_os::{clock, sim};
 
 const LOGGER: &str = "barnabas::sim::faults";
 

@@ -23,9 +23,9 @@ use super::consumer::{COORDINATOR_ERRORS, OFFSETS_VERSION, find_coordinator};
 use super::node::BROKER_PORT;
 use super::world::World;
 use super::write_history::{PARTITIONS, TOPIC};
-use crate::os::sim;
-use crate::os::sim::process::Process;
-use crate::protocol::error::ErrorCode;
+use barnabas_os::sim;
+use barnabas_os::sim::process::Process;
+use barnabas_protocol::error::ErrorCode;
 
 const CLASSIC_GROUP: &str = "classic";
 const CONSUMER_GROUP: &str = "consumer";

@@ -8,7 +8,7 @@ use tracing_subscriber::fmt::time::FormatTime;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::os::sim::{self, process::Process};
+use barnabas_os::sim::{self, process::Process};
 
 /// Starts logging if `BARNABAS_LOG` names levels.
 pub(super) fn initialize() {

@@ -10,13 +10,13 @@ use super::availability::{Availability, Commit};
 use super::cluster::Cluster;
 use super::stored::has_metadata;
 use super::write_history;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::topics::LeaderRecovery;
-use crate::os::sim;
-use crate::protocol::records::batch::Batch;
-use crate::protocol::records::control::{ControlRecord, Voter};
-use crate::protocol::records::record::Records;
-use crate::quorum::inspection::AppliedMetadata;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::topics::LeaderRecovery;
+use barnabas_os::sim;
+use barnabas_protocol::records::batch::Batch;
+use barnabas_protocol::records::control::{ControlRecord, Voter};
+use barnabas_protocol::records::record::Records;
+use barnabas_quorum::inspection::AppliedMetadata;
 
 #[derive(Default)]
 pub(super) struct MetadataHistory {

@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-use crate::base::Uuid;
-use crate::base::logging::info;
-use crate::config::{BrokerConfig, ConfigError};
-use crate::os::disk::Disk;
-use crate::os::sim::host::{Crash, Host};
-use crate::os::sim::process::Process;
-use crate::os::{clock, sim};
-use crate::server::node::Node;
+use barnabas_base::Uuid;
+use barnabas_base::logging::info;
+use barnabas_config::{BrokerConfig, ConfigError};
+use barnabas_os::disk::Disk;
+use barnabas_os::sim::host::{Crash, Host};
+use barnabas_os::sim::process::Process;
+use barnabas_os::{clock, sim};
+use barnabas_server::node::Node;
 
 const LOGGER: &str = "barnabas::sim::node";
 

@@ -9,10 +9,10 @@ use super::client::{Client, SERVER_TIMEOUT_MS, VERSION_WITH_NAMES, succeeded, te
 use super::history::RecordId;
 use super::node::BROKER_PORT;
 use super::topics::TOPIC;
-use crate::base::logging::debug;
-use crate::os::{clock, sim};
-use crate::protocol::error::ErrorCode;
-use crate::protocol::records::build::BatchBuilder;
+use barnabas_base::logging::debug;
+use barnabas_os::{clock, sim};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::records::build::BatchBuilder;
 
 const LOGGER: &str = "barnabas::sim::producer";
 

@@ -9,9 +9,9 @@ use std::{env, thread};
 use parking_lot::Mutex;
 
 use super::{logging, themes};
-use crate::os::sim::{self, process::Process};
-use crate::os::testkit::TempDir;
-use crate::os::{clock, tasks};
+use barnabas_os::sim::{self, process::Process};
+use barnabas_os::testkit::TempDir;
+use barnabas_os::{clock, tasks};
 
 const SEED: &str = "BARNABAS_CLUSTER_SEED";
 const ACKS: &str = "BARNABAS_CLUSTER_ACKS";
@@ -96,11 +96,7 @@ fn run_in_new_process(seed: u64, variables: &[(&str, &str)]) -> Result<String, S
     // A run that fails leaves its files behind.
     let dir = TempDir::in_memory();
     let output = Command::new(env::current_exe().unwrap())
-        .args([
-            "--exact",
-            "sim::seeds::clusters_lose_nothing",
-            "--nocapture",
-        ])
+        .args(["--exact", "seeds::clusters_lose_nothing", "--nocapture"])
         .env(SEED, seed.to_string())
         .env("TMPDIR", dir.path())
         .env_remove("CLUSTER_ID")

@@ -14,15 +14,15 @@ use super::stored::{StoredLog, stored_log};
 use super::topics::{DEAD_LETTER_TOPIC, PARTITIONS, QUEUES, SHARE_GROUP, TOPIC};
 use super::world::{PROGRESS_TIMEOUT, World, complete_within};
 use super::{admin, committed_reader, consumer, producer, transactional_producer};
-use crate::base::logging::{debug, info};
-use crate::metadata::image::configs::{Resource, ResourceType};
-use crate::metadata::names::{GROUP_METADATA_TOPIC, SHARE_GROUP_STATE_TOPIC};
-use crate::os::sim;
-use crate::protocol::newer::share_offsets::{
+use barnabas_base::logging::{debug, info};
+use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_metadata::names::{GROUP_METADATA_TOPIC, SHARE_GROUP_STATE_TOPIC};
+use barnabas_os::sim;
+use barnabas_protocol::newer::share_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
 };
-use crate::protocol::records::batch::Batch;
-use crate::protocol::records::record::Records;
+use barnabas_protocol::records::batch::Batch;
+use barnabas_protocol::records::record::Records;
 
 const LOGGER: &str = "barnabas::sim::share_checks";
 

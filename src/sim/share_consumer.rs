@@ -13,9 +13,9 @@ use super::share_history::Queue;
 use super::share_session::Session;
 use super::topics::{QUEUES, SHARE_GROUP, TOPIC, TRANSACTIONAL_TOPIC};
 use super::world::World;
-use crate::base::logging::debug;
-use crate::os::{clock, sim};
-use crate::protocol::error::ErrorCode;
+use barnabas_base::logging::debug;
+use barnabas_os::{clock, sim};
+use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::sim::share_consumer";
 

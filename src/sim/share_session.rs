@@ -11,18 +11,18 @@ use super::node::BROKER_PORT;
 use super::share_history::{AckType, Exchange, Outcome, Queue};
 use super::topics::{QUEUES, SHARE_GROUP, TOPIC};
 use super::world::World;
-use crate::base::TopicId;
-use crate::base::logging::debug;
-use crate::os::sim;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::newer::share_acknowledge::{
+use barnabas_base::TopicId;
+use barnabas_base::logging::debug;
+use barnabas_os::sim;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::newer::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
 };
-use crate::protocol::newer::share_fetch::{
+use barnabas_protocol::newer::share_fetch::{
     ForgottenTopic, ShareFetchPartitionResponse, ShareFetchRequest,
 };
-use crate::protocol::records::batch::Batches;
-use crate::protocol::records::record::Records;
+use barnabas_protocol::records::batch::Batches;
+use barnabas_protocol::records::record::Records;
 
 const LOGGER: &str = "barnabas::sim::share_session";
 

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use super::node::SimNode;
 use super::topics::METADATA_TOPIC;
-use crate::os::disk::Disk;
-use crate::protocol::records::batch::{Batch, Batches};
+use barnabas_os::disk::Disk;
+use barnabas_protocol::records::batch::{Batch, Batches};
 
 /// The batch that contains each offset.
 pub(super) type StoredLog = BTreeMap<i64, Vec<u8>>;

@@ -1,6 +1,6 @@
 //! The topics and partitions of the workloads, and the topic of the metadata log.
 
-use crate::metadata::names::{
+use barnabas_metadata::names::{
     GROUP_METADATA_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC,
 };
 

@@ -21,10 +21,10 @@ use super::producer::{PRODUCE_ERRORS, produce_request};
 use super::topics::{PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC};
 use super::transaction_history::Commit;
 use super::world::World;
-use crate::base::logging::debug;
-use crate::os::{clock, sim};
-use crate::protocol::error::ErrorCode;
-use crate::protocol::records::build::BatchBuilder;
+use barnabas_base::logging::debug;
+use barnabas_os::{clock, sim};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::records::build::BatchBuilder;
 
 const LOGGER: &str = "barnabas::sim::transactional_producer";
 

@@ -10,13 +10,13 @@ use super::cluster::Cluster;
 use super::history::History;
 use super::metadata_history::MetadataHistory;
 use super::write_history::{self, InherentLoss, Writes};
-use crate::base::NodeId;
-use crate::base::logging::info;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::topics::Partition;
-use crate::os::sim::process::Process;
-use crate::os::{clock, sim};
-use crate::quorum::inspection;
+use barnabas_base::NodeId;
+use barnabas_base::logging::info;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::topics::Partition;
+use barnabas_os::sim::process::Process;
+use barnabas_os::{clock, sim};
+use barnabas_quorum::inspection;
 
 const LOGGER: &str = "barnabas::sim::world";
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::os::sim;
+use barnabas_os::sim;
 
 pub(super) const TOPIC: &str = "writes";
 pub(super) const PARTITIONS: i32 = 3;

@@ -12,10 +12,10 @@ use super::consumer::{self, Isolation};
 use super::world::World;
 use super::write_history::{PARTITIONS, TOPIC, Write};
 use super::{admin, producer};
-use crate::os::{clock, sim};
-use crate::protocol::records::batch::Batches;
-use crate::protocol::records::build::BatchBuilder;
-use crate::protocol::records::record::Records;
+use barnabas_os::{clock, sim};
+use barnabas_protocol::records::batch::Batches;
+use barnabas_protocol::records::build::BatchBuilder;
+use barnabas_protocol::records::record::Records;
 
 pub(super) async fn create_topic(mut client: Client) {
     let create = async |client: &mut Client| {

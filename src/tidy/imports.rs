@@ -51,25 +51,6 @@ pub(super) fn imports(modules: &Modules) -> Vec<Import> {
     imports
 }
 
-/// Returns each `impl` whose trait and types all belong to other directories of `src`, with its
-/// file. Lower layers can use such an `impl` without importing anything from its directory.
-pub(super) fn foreign_impls(modules: &Modules) -> Vec<(&str, String)> {
-    let mut found = Vec::new();
-    for (path, module) in modules {
-        for header in &module.impls {
-            let homes = header.iter().filter_map(|name| {
-                let target = resolve(modules, path, name).filter(|target| !target.is_module)?;
-                Some((name.join("::"), target.to))
-            });
-            let (names, homes): (Vec<_>, Vec<_>) = homes.unzip();
-            if !homes.is_empty() && homes.iter().all(|home| home.first() != path.first()) {
-                found.push((module.file.as_str(), names.join(", ")));
-            }
-        }
-    }
-    found
-}
-
 /// Where a path leads.
 struct Target {
     through: Path,
@@ -87,7 +68,7 @@ impl Target {
     }
 }
 
-/// Resolves a path in the module `start`. Returns `None` for other crates and for local names.
+/// Resolves a path in the module `start`. Returns `None` for foreign crates and for local names.
 fn resolve(modules: &Modules, start: &[String], path: &[String]) -> Option<Target> {
     let mut resolver = Resolver {
         modules,
@@ -108,10 +89,13 @@ impl Resolver<'_> {
         for (at, name) in path.iter().enumerate() {
             let module = target.to;
             target = match name.as_str() {
-                "crate" => Target::new(&[], true),
+                "crate" => Target::new(self.crate_of(start), true),
                 "self" => Target::new(&module, true),
                 "super" => Target::new(module.split_last()?.1, true),
-                _ if at == 0 => self.look_up(&module, name)?,
+                _ if at == 0 => match name.strip_prefix("barnabas_") {
+                    Some(directory) => self.look_up(&[], directory)?,
+                    None => self.look_up(&module, name)?,
+                },
                 _ => {
                     // A name that is not found comes from a macro or from another crate.
                     let found = self.look_up(&module, name);
@@ -134,6 +118,12 @@ impl Resolver<'_> {
             }
         }
         Some(target)
+    }
+
+    /// Returns the root module of the library or the binary that contains `module`.
+    fn crate_of<'a>(&self, module: &'a [String]) -> &'a [String] {
+        let is_library = |top: &&[String]| self.modules[*top].file.ends_with("/lib.rs");
+        module.get(..1).filter(is_library).unwrap_or_default()
     }
 
     fn look_up(&mut self, path: &[String], name: &str) -> Option<Target> {

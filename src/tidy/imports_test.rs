@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::circles::circles;
-use super::imports::{Import, foreign_impls, imports};
+use super::imports::{Import, imports};
 use super::modules::{Modules, read_modules};
 
 fn modules_in(files: &[(&str, &str)]) -> Modules {
@@ -176,20 +176,18 @@ fn the_simulation_is_read_although_only_tests_compile_it() {
 }
 
 #[test]
-fn an_impl_for_only_the_names_of_other_directories_is_found() {
-    let modules = modules_in(&[
-        ("main.rs", "mod api; mod log;"),
-        ("log.rs", "struct Fault; struct Code;"),
-        ("api/mod.rs", "mod errors; trait Refuse {} struct Failure;"),
+fn paths_lead_to_the_own_crate_and_to_others() {
+    let imports = imports_in(&[
+        ("main.rs", ""),
+        ("os/lib.rs", "mod disk;"),
+        ("os/disk.rs", ""),
+        ("log/lib.rs", "mod disk; mod read;"),
+        ("log/disk.rs", ""),
         (
-            "api/errors.rs",
-            "use super::{Failure, Refuse}; use crate::log::{Code, Fault};
-             impl Refuse for Fault {}
-             impl From<Failure> for Code {}
-             fn codes() -> impl Iterator<Item = Code> {}
-             impl From<&Fault> for Code { fn from(failure: Failure) {} }",
+            "log/read.rs",
+            "use crate::disk::A; use barnabas_os::disk::B;",
         ),
     ]);
-    let found = ("api/errors.rs", "Code, Fault".to_owned());
-    assert_eq!(foreign_impls(&modules), [found]);
+    let imported = Vec::from_iter(imports.iter().map(|import| import.to.join("/")));
+    assert_eq!(imported, ["log/disk", "os/disk"]);
 }

@@ -1,11 +1,11 @@
-//! Reads the tree of modules from `main.rs` downwards, and collects the names and paths in each.
+//! Reads the tree of modules in the binary and in each crate, and collects the names and paths in each.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::tokens::Token::{Group, Literal, Separator, Sign, Word};
 use super::tokens::{Code, Token, tokenize, without_tests};
 
-/// The segments of a path. The path of a module starts below `crate`.
+/// The segments of a path. The path of a module starts with its directory in `src`.
 pub(super) type Path = Vec<String>;
 
 /// The text of each file by its path below `src`, such as `log/read.rs`.
@@ -26,8 +26,6 @@ pub(super) struct Module {
     pub(super) uses: Vec<Use>,
     /// The paths and single names outside of `use` declarations.
     pub(super) mentions: BTreeSet<Path>,
-    /// For each `impl`, the paths before its body.
-    pub(super) impls: Vec<BTreeSet<Path>>,
 }
 
 /// One leaf of a `use` declaration.
@@ -46,6 +44,11 @@ pub(super) fn read_modules(files: &Files, also: &[&str]) -> Modules {
         modules: Modules::new(),
     };
     reader.read_file(&[], "main.rs");
+    for file in files.keys() {
+        if let Some(name) = file.strip_suffix("/lib.rs").filter(|name| *name != "tidy") {
+            reader.read_file(&[name.to_owned()], file);
+        }
+    }
     reader.modules
 }
 
@@ -129,12 +132,6 @@ impl Module {
                     self.collect_use(Path::new(), tree, is_public);
                     at += tree.len();
                 }
-                [keyword, header @ ..] if has_items && keyword.is("impl") && ends_item(before) => {
-                    let mut parts = header.split(|token| matches!(token, Group('{', _)));
-                    let mut names = Self::default();
-                    names.collect(parts.next().unwrap(), false);
-                    self.impls.push(names.mentions);
-                }
                 [Word(keyword), Word(name), ..]
                     if has_items && DEFINING_KEYWORDS.contains(&keyword.as_str()) =>
                 {
@@ -182,11 +179,6 @@ impl Module {
             is_public,
         });
     }
-}
-
-/// Whether an item can start after these tokens.
-fn ends_item(before: &[Token]) -> bool {
-    matches!(before, [] | [.., Sign(';') | Group('{' | '[', _)])
 }
 
 /// Whether the word at the start of `rest` is a field, a method or an associated item.

@@ -116,14 +116,16 @@ fn split_literal(text: &str) -> Option<(&str, &str)> {
     })
 }
 
-/// Removes the items, fields and statements with `#[cfg(test)]`, except the modules in `kept`.
+/// Removes the items, fields and statements that only tests compile, except the modules in `kept`.
 pub(super) fn without_tests(tokens: Vec<Token>, kept: &[&str]) -> Vec<Token> {
     let mut removed_until = 0;
     let mut is_kept = Vec::new();
     for at in 0..tokens.len() {
         if let [Sign('#'), Group('[', attribute), item @ ..] = &tokens[at..]
             && at >= removed_until
-            && Code(attribute).to_string() == "cfg(test)"
+            && ["cfg(test)", "cfg(any(test,"]
+                .iter()
+                .any(|it| Code(attribute).to_string().starts_with(it))
         {
             let item = &item[..item_length(item)];
             let is_kept_module = matches!(item, [.., keyword, Word(name), Sign(';')]

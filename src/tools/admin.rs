@@ -13,9 +13,9 @@ use super::exception::{EXECUTION_EXCEPTION, Exception};
 use super::output::print_error;
 use super::session::{Bootstrap, ClientProperties};
 use super::subcommands::{Argument, Call};
-use crate::client::{ClientError, Cluster, Target};
-use crate::protocol::error::ErrorCode;
-use crate::protocol::newer::unregister_controller::UnregisterControllerRequest;
+use barnabas_client::{ClientError, Cluster, Target};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::newer::unregister_controller::UnregisterControllerRequest;
 
 /// `--bootstrap-server` with a short name, which may be empty.
 pub(super) const fn bootstrap_server(short: &'static str) -> Argument {

@@ -12,10 +12,10 @@ use super::options::{Options, Syntax};
 use super::output::{print_error, print_line};
 use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use super::tool::Tool;
-use crate::client::Cluster;
-use crate::config::release::Release;
-use crate::os::clock;
-use crate::protocol::error::ErrorCode;
+use barnabas_client::Cluster;
+use barnabas_config::release::Release;
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
 
 pub(crate) const TOOL: Tool = Tool::with_options(
     "broker-api-versions",

@@ -11,8 +11,8 @@ use super::output::{Width, print_line, print_table};
 use super::session::ClientProperties;
 use super::subcommands::{Argument, Call, Command, Parser};
 use super::tool::Tool;
-use crate::client::{Cluster, EndpointType};
-use crate::config::release::Release;
+use barnabas_client::{Cluster, EndpointType};
+use barnabas_config::release::Release;
 
 const SERVER: Argument = admin::bootstrap_server("-b");
 const CONTROLLER: Argument = admin::bootstrap_controller("-C");

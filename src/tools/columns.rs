@@ -14,7 +14,7 @@ pub(super) enum Align {
 
 /// Escapes each character that a terminal would execute, hide or merge with its neighbour.
 /// Different texts stay different.
-pub(crate) fn printable(text: &str) -> String {
+pub fn printable(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for (at, c) in text.char_indices() {
         let is_at_edge = at == 0 || at + 1 == text.len();

@@ -15,13 +15,13 @@ use super::options::{OptionSpec, Options, Syntax, key_values};
 use super::output::print_error;
 use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, invalid_value};
 use super::tool::Tool;
-use crate::base::logging::error;
-use crate::client::{
+use barnabas_base::logging::error;
+use barnabas_client::{
     Cluster, Consumer, ConsumerError, ConsumerOptions, EARLIEST, GroupError, GroupMember,
     GroupOptions, IsolationLevel, LATEST, NextOffset, ReceivedRecord, Subscription,
 };
-use crate::os::{clock, random};
-use crate::protocol::error::ErrorCode;
+use barnabas_os::{clock, random};
+use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::tools::console_consumer";
 

@@ -12,9 +12,9 @@ use super::options::{OptionSpec, Options, key_values};
 use super::output::{print_error, print_line};
 use super::record_format::RecordFormat;
 use super::session::ClientProperties;
-use crate::base::logging::error;
-use crate::client::ReceivedRecord;
-use crate::os::clock;
+use barnabas_base::logging::error;
+use barnabas_client::ReceivedRecord;
+use barnabas_os::clock;
 
 const LOGGER: &str = "barnabas::tools::console_printer";
 

@@ -13,11 +13,11 @@ use super::options::{OptionSpec, Options, Syntax, key_values};
 use super::output::print_error;
 use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, invalid_value};
 use super::tool::Tool;
-use crate::base::logging::error;
-use crate::client::{Cluster, FailedBatch, Headers, NewRecord, Producer, ProducerOptions};
-use crate::os::tasks;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::records::compress::{Codec, Compression};
+use barnabas_base::logging::error;
+use barnabas_client::{Cluster, FailedBatch, Headers, NewRecord, Producer, ProducerOptions};
+use barnabas_os::tasks;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::records::compress::{Codec, Compression};
 
 const LOGGER: &str = "barnabas::tools::console_producer";
 

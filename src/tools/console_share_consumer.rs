@@ -13,12 +13,12 @@ use super::options::{OptionSpec, Options, Syntax, key_values};
 use super::output::print_line;
 use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, invalid_value};
 use super::tool::Tool;
-use crate::base::logging::error;
-use crate::client::{
+use barnabas_base::logging::error;
+use barnabas_client::{
     Acknowledgement, Cluster, ConsumerError, ConsumerOptions, GroupError, ReceivedRecord,
     ShareConsumer, ShareError, ShareOptions,
 };
-use crate::protocol::error::ErrorCode;
+use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::tools::console_share_consumer";
 

@@ -20,9 +20,9 @@ use super::options::{OptionSpec, Options, Syntax};
 use super::output::{print_error, print_line};
 use super::session::{self, BOOTSTRAP_SERVER, COMMAND_CONFIG};
 use super::tool::Tool;
-use crate::base::logging::warn;
-use crate::config::encoding;
-use crate::os::disk::Disk;
+use barnabas_base::logging::warn;
+use barnabas_config::encoding;
+use barnabas_os::disk::Disk;
 
 const LOGGER: &str = "barnabas::tools::delete_records";
 

@@ -5,8 +5,8 @@ use std::fmt;
 
 use kafka_protocol::messages::ApiKey;
 
-use crate::client::ClientError;
-use crate::protocol::error::ErrorCode;
+use barnabas_client::ClientError;
+use barnabas_protocol::error::ErrorCode;
 
 /// An error as a Java exception: the name of its class and its message.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use super::options::{OptionSpec, Options, Syntax};
 use super::output::{print_error, print_line};
 use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use super::tool::Tool;
-use crate::protocol::subscription::PROTOCOL_TYPE;
+use barnabas_protocol::subscription::PROTOCOL_TYPE;
 
 pub(crate) const TOOL: Tool = Tool::with_options(
     "groups",

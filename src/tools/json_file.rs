@@ -5,8 +5,8 @@ use serde_json::Value;
 
 use super::exception::Exception;
 use super::session::read_text;
-use crate::base::TopicPartition;
-use crate::base::logging::warn;
+use barnabas_base::TopicPartition;
+use barnabas_base::logging::warn;
 
 const LOGGER: &str = "barnabas::tools::json_file";
 

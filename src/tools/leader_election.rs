@@ -14,8 +14,8 @@ use super::options::{OptionSpec, Options, Syntax};
 use super::output::print_line;
 use super::session::{BOOTSTRAP_SERVER, Bootstrap, COMMAND_CONFIG, ClientProperties};
 use super::tool::Tool;
-use crate::base::TopicPartition;
-use crate::protocol::error::ErrorCode;
+use barnabas_base::TopicPartition;
+use barnabas_protocol::error::ErrorCode;
 
 pub(crate) const TOOL: Tool = Tool::with_options(
     "leader-election",

@@ -7,8 +7,8 @@ use kafka_protocol::protocol::Request;
 
 use super::exception::Exception;
 use super::names::topic_name;
-use crate::client::{Cluster, Target};
-use crate::protocol::error::ErrorCode;
+use barnabas_client::{Cluster, Target};
+use barnabas_protocol::error::ErrorCode;
 
 /// The name of a topic and the index of a partition.
 pub(super) type Partition = (String, i32);

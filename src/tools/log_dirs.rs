@@ -13,8 +13,8 @@ use super::options::{OptionSpec, Options, Syntax};
 use super::output::{print_error, print_line};
 use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use super::tool::Tool;
-use crate::client::{Cluster, Target};
-use crate::protocol::error::ErrorCode;
+use barnabas_client::{Cluster, Target};
+use barnabas_protocol::error::ErrorCode;
 
 pub(crate) const TOOL: Tool = Tool::with_options(
     "log-dirs",
@@ -186,7 +186,7 @@ fn directory(result: &DescribeLogDirsResult, topics: &BTreeSet<&str>) -> Directo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tools::names::string;
+    use crate::names::string;
 
     #[test]
     fn a_failed_directory_has_the_class_of_its_error() {

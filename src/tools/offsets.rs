@@ -7,9 +7,9 @@ use super::exception::Exception;
 pub(super) use super::leaders::Partition;
 use super::leaders::{Results, by_topic, call_leaders};
 use super::session;
-use crate::client::Cluster;
-pub(super) use crate::client::{EARLIEST, LATEST};
-use crate::protocol::newer::list_offsets as newer;
+use barnabas_client::Cluster;
+pub(super) use barnabas_client::{EARLIEST, LATEST};
+use barnabas_protocol::newer::list_offsets as newer;
 
 /// The id that clients send in place of a replica's.
 const NO_REPLICA: BrokerId = BrokerId(-1);

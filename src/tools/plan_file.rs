@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::exception::Exception;
 use super::json_file::{self, Json};
 use super::lists::{duplicates, join};
-use crate::base::TopicPartition;
+use barnabas_base::TopicPartition;
 
 /// The log directory that leaves the choice to the broker.
 const ANY_DIRECTORY: &str = "any";

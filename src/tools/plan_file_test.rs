@@ -1,8 +1,8 @@
 use serde_json::Value;
 
 use super::plan_file::{Assignment, Plan, to_json};
-use crate::base::TopicPartition;
-use crate::os::random::TestRng;
+use barnabas_base::TopicPartition;
+use barnabas_os::random::TestRng;
 
 const PLAN: &str = r#"{"version":1,"partitions":[{"topic":"a","partition":0,"replicas":[1,2],
     "log_dirs":["any","/d"]},{"topic":"b","partition":7,"replicas":[3]}]}"#;

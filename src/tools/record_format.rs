@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 use std::io::{self, Write};
 
-use crate::client::ReceivedRecord;
-use crate::protocol::records::batch::TimestampType;
+use barnabas_client::ReceivedRecord;
+use barnabas_protocol::records::batch::TimestampType;
 
 /// What to print of a record, in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use super::exception::{Exception, NO_SUCH_FILE};
 use super::options::{OptionSpec, Options};
-use crate::client::{ClientError, Cluster, ClusterOptions, EndpointType, Security};
-use crate::config::listeners::SecurityProtocol;
-use crate::config::sasl::SaslOptions;
-use crate::config::tls::TlsOptions;
-use crate::config::{ConfigError, encoding, properties, system_properties};
-use crate::os::disk::Disk;
-use crate::security::sasl::java;
-use crate::security::sasl::login::Login;
-use crate::security::tls;
+use barnabas_client::{ClientError, Cluster, ClusterOptions, EndpointType, Security};
+use barnabas_config::listeners::SecurityProtocol;
+use barnabas_config::sasl::SaslOptions;
+use barnabas_config::tls::TlsOptions;
+use barnabas_config::{ConfigError, encoding, properties, system_properties};
+use barnabas_os::disk::Disk;
+use barnabas_security::sasl::java;
+use barnabas_security::sasl::login::Login;
+use barnabas_security::tls;
 
 pub(super) const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::with_value(
     "bootstrap-server",

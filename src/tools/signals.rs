@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use futures_util::future::select_all;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::os::signals::is_hangup_ignored;
+use barnabas_os::signals::is_hangup_ignored;
 
 /// Installs the handlers at once. The future returns the exit code that shells use for the signal.
 pub(super) fn stop_signal() -> Result<impl Future<Output = ExitCode>, String> {

@@ -14,27 +14,27 @@ use super::output::{print_error, print_line};
 
 /// The arguments and sub-commands of one tool.
 #[derive(Debug)]
-pub(crate) struct Parser {
+pub struct Parser {
     /// The name of the tool in errors, such as `kafka-storage`.
-    pub(crate) program: &'static str,
-    pub(crate) text: &'static str,
+    pub program: &'static str,
+    pub text: &'static str,
     /// The arguments before the sub-command.
-    pub(crate) arguments: &'static [Argument],
-    pub(crate) commands: &'static [Command],
+    pub arguments: &'static [Argument],
+    pub commands: &'static [Command],
 }
 
 /// A sub-command.
 #[derive(Debug)]
-pub(crate) struct Command {
-    pub(crate) name: &'static str,
-    pub(crate) text: &'static str,
-    pub(crate) arguments: &'static [Argument],
+pub struct Command {
+    pub name: &'static str,
+    pub text: &'static str,
+    pub arguments: &'static [Argument],
 }
 
 /// An argument of a tool or of a sub-command.
 #[derive(Debug)]
-pub(crate) struct Argument {
-    pub(crate) long: &'static str,
+pub struct Argument {
+    pub long: &'static str,
     /// Empty for an argument without a short name.
     short: &'static str,
     /// What the value is; `None` for an argument without value.
@@ -79,7 +79,7 @@ pub(crate) const VERSION: Argument = Argument::flag("--version", "-v", "Display 
 
 impl Argument {
     /// An argument without value. `short` may be empty.
-    pub(crate) const fn flag(long: &'static str, short: &'static str, text: &'static str) -> Self {
+    pub const fn flag(long: &'static str, short: &'static str, text: &'static str) -> Self {
         Self {
             long,
             short,
@@ -91,7 +91,7 @@ impl Argument {
     }
 
     /// An argument with a value, which `value` names in the help text. `short` may be empty.
-    pub(crate) const fn with_value(
+    pub const fn with_value(
         long: &'static str,
         short: &'static str,
         value: &'static str,
@@ -109,13 +109,13 @@ impl Argument {
         self
     }
 
-    pub(crate) const fn required(mut self) -> Self {
+    pub const fn required(mut self) -> Self {
         self.presence = Presence::Required;
         self
     }
 
     /// Allows at most one of the exclusive arguments of a list.
-    pub(crate) const fn exclusive(mut self) -> Self {
+    pub const fn exclusive(mut self) -> Self {
         self.presence = Presence::Exclusive;
         self
     }
@@ -157,20 +157,20 @@ fn check_number<N: Number>(text: &str) -> Result<(), String> {
 
 /// A sub-command with the values of its arguments and of those of the tool.
 #[derive(Debug)]
-pub(crate) struct Call {
-    pub(crate) command: &'static Command,
+pub struct Call {
+    pub command: &'static Command,
     given: Given,
 }
 
 type Given = Vec<(&'static Argument, String)>;
 
 impl Call {
-    pub(crate) fn has(&self, long: &str) -> bool {
+    pub fn has(&self, long: &str) -> bool {
         self.value(long).is_some()
     }
 
     /// The last value of an argument.
-    pub(crate) fn value(&self, long: &str) -> Option<&str> {
+    pub fn value(&self, long: &str) -> Option<&str> {
         self.values(long).last().copied()
     }
 
@@ -180,7 +180,7 @@ impl Call {
     }
 
     /// All values of an argument that can be repeated.
-    pub(crate) fn values(&self, long: &str) -> Vec<&str> {
+    pub fn values(&self, long: &str) -> Vec<&str> {
         let given = self.given.iter().filter(|(known, _)| known.long == long);
         given.map(|(_, value)| value.as_str()).collect()
     }
@@ -197,7 +197,7 @@ enum Stop {
 impl Parser {
     /// Parses arguments. Prints the help text or an error and returns the exit code if the tool must
     /// not run.
-    pub(crate) fn parse(&self, words: &[String]) -> Result<Call, ExitCode> {
+    pub fn parse(&self, words: &[String]) -> Result<Call, ExitCode> {
         self.read(words).map_err(|(command, stop)| {
             match stop {
                 Stop::Help => print_line(self.help(command)),
@@ -259,7 +259,7 @@ impl Parser {
     }
 
     /// The help text of a sub-command, or of the tool.
-    pub(crate) fn help(&self, command: Option<&Command>) -> String {
+    pub fn help(&self, command: Option<&Command>) -> String {
         let text = command.map_or(self.text, |command| command.text);
         let mut out = format!("{}\n\n{text}\n\n", self.usage(command));
         for argument in command.map_or(self.arguments, |command| command.arguments) {

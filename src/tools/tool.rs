@@ -9,9 +9,9 @@ use super::output;
 use super::subcommands::{Call, Parser};
 
 /// One of Kafka's tools.
-pub(crate) struct Tool {
+pub struct Tool {
     /// The name of the sub-command, such as `topics`.
-    pub(crate) name: &'static str,
+    pub name: &'static str,
     entry: Entry,
 }
 
@@ -44,7 +44,7 @@ impl Tool {
         Self { name, entry }
     }
 
-    pub(crate) fn help(&self) -> String {
+    pub fn help(&self) -> String {
         match &self.entry {
             Entry::Options(syntax, _) => {
                 format!("{}\n{}", syntax.purpose, syntax.help().trim_end())
@@ -54,7 +54,7 @@ impl Tool {
     }
 
     /// Parses the arguments of the tool, runs it and returns its exit code.
-    pub(crate) fn run(&'static self, arguments: &[String]) -> ExitCode {
+    pub fn run(&'static self, arguments: &[String]) -> ExitCode {
         let command = match &self.entry {
             Entry::Options(syntax, main) => syntax.parse(arguments).map(main),
             Entry::Subcommands(parser, main) => parser.parse(arguments).map(main),
@@ -64,7 +64,7 @@ impl Tool {
 }
 
 /// Runs a command on a new runtime, and returns its exit code.
-pub(crate) fn run_to_end(command: impl Future<Output = ExitCode>) -> ExitCode {
+pub fn run_to_end(command: impl Future<Output = ExitCode>) -> ExitCode {
     // One thread is sufficient, and a broker in the same container keeps the other processors.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

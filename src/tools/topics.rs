@@ -32,9 +32,9 @@ use super::options::{OptionSpec, Options, Syntax};
 use super::output::{print_error, print_line};
 use super::session::{self, BOOTSTRAP_SERVER, COMMAND_CONFIG};
 use super::tool::Tool;
-use crate::base::logging::error;
-use crate::client::{Cluster, Target};
-use crate::protocol::error::ErrorCode;
+use barnabas_base::logging::error;
+use barnabas_client::{Cluster, Target};
+use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::tools::topics";
 

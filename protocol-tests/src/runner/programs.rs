@@ -32,7 +32,10 @@ fn tests_of(artifact: &Value) -> Vec<Test> {
     let program = match target.as_str() {
         "protocol_tests" => "harness",
         name if artifact["target"]["kind"][0] == "test" => name,
-        _ => "unit",
+        name => &match name.strip_prefix("barnabas_") {
+            Some(layer) => format!("unit::{layer}"),
+            None => "unit".to_owned(),
+        },
     };
     let executable = PathBuf::from(text(&artifact["executable"]));
     let manifest = text(&artifact["manifest_path"]);

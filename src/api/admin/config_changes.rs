@@ -15,21 +15,21 @@ use kafka_protocol::messages::{
 
 use super::configs::authorize_options;
 use super::loggers;
-use crate::api::context::{NodeContext, RequestContext};
-use crate::api::controller::{ControllerContext, RequestOrigin};
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{config_refusal, invalid_request, specific_error_message};
-use crate::config::alter::{self, BrokerTarget, ConfigChange, ConfigOp, ResourceKind};
-use crate::config::describe::ConfigLayers;
-use crate::config::{BrokerConfig, ConfigError, OptionValues};
-use crate::controller::configs::{DUPLICATE_CONFIG, DUPLICATE_RESOURCE};
-use crate::controller::requests::{AlterConfigs, IncrementalAlterConfigs, NamedValues};
-use crate::metadata::image::configs::{Resource, ResourceType};
-use crate::os::tasks;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::acl::{self, Operation};
-use crate::security::config_providers;
-use crate::security::session::ListenerKind;
+use crate::context::{NodeContext, RequestContext};
+use crate::controller::{ControllerContext, RequestOrigin};
+use crate::serve::{Refuse, Reply};
+use crate::text::{config_refusal, invalid_request, specific_error_message};
+use barnabas_config::alter::{self, BrokerTarget, ConfigChange, ConfigOp, ResourceKind};
+use barnabas_config::describe::ConfigLayers;
+use barnabas_config::{BrokerConfig, ConfigError, OptionValues};
+use barnabas_controller::configs::{DUPLICATE_CONFIG, DUPLICATE_RESOURCE};
+use barnabas_controller::requests::{AlterConfigs, IncrementalAlterConfigs, NamedValues};
+use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_os::tasks;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::acl::{self, Operation};
+use barnabas_security::config_providers;
+use barnabas_security::session::ListenerKind;
 
 type Outcome = Result<(), Refusal>;
 
@@ -64,7 +64,7 @@ struct CheckedRequest<'a, T> {
 /// the same fields, but different types.
 macro_rules! handlers {
     ($request:ident, $response:ident, $module:ident, $create:ident, $check:ident, $forward:ident, $execute:ident, $event:ident) => {
-        pub(crate) async fn $forward(
+        pub async fn $forward(
             ctx: RequestContext,
             request: Arc<$request>,
         ) -> Result<Reply<$response>, Refusal> {
@@ -89,7 +89,7 @@ macro_rules! handlers {
             Ok($create(&request, outcomes).into())
         }
 
-        pub(crate) async fn $execute(
+        pub async fn $execute(
             ctx: ControllerContext,
             request: Arc<$request>,
         ) -> Result<Reply<$response>, Refusal> {

@@ -18,16 +18,16 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::loggers;
-use crate::api::context::NodeContext;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{error_message, invalid_request};
-use crate::config::OptionValues;
-use crate::config::describe::{self, ConfigEntry};
-use crate::config::options::EffectiveOptions;
-use crate::metadata::image::configs::{Resource, ResourceType};
-use crate::metadata::names;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::acl::{self, Operation};
+use crate::context::NodeContext;
+use crate::serve::{Refuse, Reply};
+use crate::text::{error_message, invalid_request};
+use barnabas_config::OptionValues;
+use barnabas_config::describe::{self, ConfigEntry};
+use barnabas_config::options::EffectiveOptions;
+use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_metadata::names;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::acl::{self, Operation};
 
 impl Refuse for DescribeConfigsRequest {
     type Response = DescribeConfigsResponse;
@@ -39,7 +39,7 @@ impl Refuse for DescribeConfigsRequest {
     }
 }
 
-pub(crate) async fn describe(
+pub async fn describe(
     ctx: NodeContext,
     request: Arc<DescribeConfigsRequest>,
 ) -> Result<Reply<DescribeConfigsResponse>, Refusal> {
@@ -203,7 +203,7 @@ const ALL_RESOURCE_TYPES: [ResourceType; 5] = [
     ResourceType::Group,
 ];
 
-pub(crate) async fn list_resources(
+pub async fn list_resources(
     ctx: NodeContext,
     request: Arc<ListConfigResourcesRequest>,
 ) -> Result<Reply<ListConfigResourcesResponse>, Refusal> {

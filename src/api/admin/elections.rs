@@ -9,12 +9,12 @@ use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 
-use crate::api::controller::{ControllerContext, check_timeout};
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{error_message, invalid_request, specific_error_message, topic_name};
-use crate::controller::requests::{ElectLeaders, Election};
-use crate::protocol::error::Refusal;
-use crate::security::acl::Operation;
+use crate::controller::{ControllerContext, check_timeout};
+use crate::serve::{Refuse, Reply};
+use crate::text::{error_message, invalid_request, specific_error_message, topic_name};
+use barnabas_controller::requests::{ElectLeaders, Election};
+use barnabas_protocol::error::Refusal;
+use barnabas_security::acl::Operation;
 
 impl Refuse for ElectLeadersRequest {
     type Response = ElectLeadersResponse;
@@ -38,7 +38,7 @@ impl Refuse for ElectLeadersRequest {
     }
 }
 
-pub(crate) async fn elect(
+pub async fn elect(
     ctx: ControllerContext,
     request: Arc<ElectLeadersRequest>,
 ) -> Result<Reply<ElectLeadersResponse>, Refusal> {

@@ -12,21 +12,21 @@ use kafka_protocol::messages::alter_replica_log_dirs_response::{
 };
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
 
-use crate::api::context::RequestContext;
-use crate::api::errors::dir_move_error;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::topic_name;
-use crate::base::{DirectoryId, TopicPartition};
-use crate::log::dirs::log_dir::LogDir;
-use crate::metadata::version::MetadataVersion;
-use crate::os::tasks;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::log_dirs::{
+use crate::context::RequestContext;
+use crate::errors::dir_move_error;
+use crate::serve::{Refuse, Reply};
+use crate::text::topic_name;
+use barnabas_base::{DirectoryId, TopicPartition};
+use barnabas_log::dirs::log_dir::LogDir;
+use barnabas_metadata::version::MetadataVersion;
+use barnabas_os::tasks;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::log_dirs::{
     DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
     DescribeLogDirsResult, DescribeLogDirsTopic,
 };
-use crate::security::acl::{Operation, Resource};
-use crate::security::audit::Change;
+use barnabas_security::acl::{Operation, Resource};
+use barnabas_security::audit::Change;
 
 impl Refuse for DescribeLogDirsRequest {
     type Response = DescribeLogDirsResponse;
@@ -40,7 +40,7 @@ impl Refuse for DescribeLogDirsRequest {
 }
 
 /// Describes the log directories, with the size and the lag of each replica.
-pub(crate) async fn describe(
+pub async fn describe(
     ctx: RequestContext,
     request: Arc<DescribeLogDirsRequest>,
 ) -> Result<Reply<DescribeLogDirsResponse>, Refusal> {
@@ -173,7 +173,7 @@ impl Refuse for AlterReplicaLogDirsRequest {
 }
 
 /// Starts to move replicas to other log directories. They are copied in the background.
-pub(crate) async fn alter(
+pub async fn alter(
     ctx: RequestContext,
     request: Arc<AlterReplicaLogDirsRequest>,
 ) -> Result<Reply<AlterReplicaLogDirsResponse>, Refusal> {
@@ -243,7 +243,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::api::text::to_str_bytes;
+    use crate::text::to_str_bytes;
 
     #[test]
     fn a_replica_that_is_named_twice_moves_to_the_last_directory() {

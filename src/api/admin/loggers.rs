@@ -12,13 +12,13 @@ use std::sync::LazyLock;
 use parking_lot::Mutex;
 
 use self::names::LOGGER_NAMES;
-use crate::api::context::NodeContext;
-use crate::api::text::invalid_request;
-use crate::config::describe::{ConfigEntry, ConfigSource};
-use crate::config::value::ConfigType;
-use crate::os::log_levels::{self, LogLevel};
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::audit::{self, Change};
+use crate::context::NodeContext;
+use crate::text::invalid_request;
+use barnabas_config::describe::{ConfigEntry, ConfigSource};
+use barnabas_config::value::ConfigType;
+use barnabas_os::log_levels::{self, LogLevel};
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::audit::{self, Change};
 
 /// The name of the root logger, the parent of all others.
 const ROOT: &str = "root";

@@ -9,11 +9,11 @@
 //! - `reassignments`: moves replicas between brokers.
 //! - `log_dirs`: describes log directories, and moves replicas between them.
 
-pub(crate) mod config_changes;
-pub(crate) mod configs;
-pub(crate) mod elections;
-pub(crate) mod log_dirs;
+pub mod config_changes;
+pub mod configs;
+pub mod elections;
+pub mod log_dirs;
 pub(crate) mod loggers;
-pub(crate) mod reassignments;
-pub(crate) mod records;
-pub(crate) mod topics;
+pub mod reassignments;
+pub mod records;
+pub mod topics;

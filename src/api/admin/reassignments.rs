@@ -17,14 +17,14 @@ use kafka_protocol::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
 
-use crate::api::controller::{ControllerContext, check_timeout};
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{specific_error_message, topic_name};
-use crate::base::NodeId;
-use crate::controller::requests::{AlterReassignments, Reassignment};
-use crate::metadata::image::topics::{Partition, Topic};
-use crate::protocol::error::Refusal;
-use crate::security::acl::Operation;
+use crate::controller::{ControllerContext, check_timeout};
+use crate::serve::{Refuse, Reply};
+use crate::text::{specific_error_message, topic_name};
+use barnabas_base::NodeId;
+use barnabas_controller::requests::{AlterReassignments, Reassignment};
+use barnabas_metadata::image::topics::{Partition, Topic};
+use barnabas_protocol::error::Refusal;
+use barnabas_security::acl::Operation;
 
 impl Refuse for ListPartitionReassignmentsRequest {
     type Response = ListPartitionReassignmentsResponse;
@@ -47,7 +47,7 @@ impl Refuse for ListPartitionReassignmentsRequest {
 }
 
 /// Lists the partitions that are being reassigned.
-pub(crate) async fn list(
+pub async fn list(
     ctx: ControllerContext,
     request: Arc<ListPartitionReassignmentsRequest>,
 ) -> Result<Reply<ListPartitionReassignmentsResponse>, Refusal> {
@@ -120,7 +120,7 @@ impl Refuse for AlterPartitionReassignmentsRequest {
 }
 
 /// Starts, replaces or cancels the reassignment of partitions.
-pub(crate) async fn alter(
+pub async fn alter(
     ctx: ControllerContext,
     request: Arc<AlterPartitionReassignmentsRequest>,
 ) -> Result<Reply<AlterPartitionReassignmentsResponse>, Refusal> {

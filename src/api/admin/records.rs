@@ -15,19 +15,19 @@ use kafka_protocol::messages::delete_records_response::{
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 
 use super::configs::own_options;
-use crate::api::context::RequestContext;
-use crate::api::errors::partition_error;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::topic_name;
-use crate::config::{ConfigError, TopicConfig};
-use crate::metadata::image::configs::Resource;
-use crate::metadata::names;
-use crate::os::clock;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::replica::partition::Partition;
-use crate::replica::partition::commit;
-use crate::security::acl::{self, Operation};
-use crate::security::audit::Change;
+use crate::context::RequestContext;
+use crate::errors::partition_error;
+use crate::serve::{Refuse, Reply};
+use crate::text::topic_name;
+use barnabas_config::{ConfigError, TopicConfig};
+use barnabas_metadata::image::configs::Resource;
+use barnabas_metadata::names;
+use barnabas_os::clock;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_replica::partition::Partition;
+use barnabas_replica::partition::commit;
+use barnabas_security::acl::{self, Operation};
+use barnabas_security::audit::Change;
 
 impl Refuse for DeleteRecordsRequest {
     type Response = DeleteRecordsResponse;
@@ -44,7 +44,7 @@ impl Refuse for DeleteRecordsRequest {
     }
 }
 
-pub(crate) async fn delete(
+pub async fn delete(
     ctx: RequestContext,
     request: Arc<DeleteRecordsRequest>,
 ) -> Result<Reply<DeleteRecordsResponse>, Refusal> {

@@ -26,23 +26,23 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::context::wait_until_applied;
-use crate::api::controller::{ControllerContext, RequestOrigin, check_timeout};
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{error_message, invalid_request, specific_error_message, topic_name};
-use crate::api::throttle::throttle_time_ms;
-use crate::base::{NodeId, TopicId};
-use crate::config::describe;
-use crate::controller::requests::{
+use crate::context::wait_until_applied;
+use crate::controller::{ControllerContext, RequestOrigin, check_timeout};
+use crate::serve::{Refuse, Reply};
+use crate::text::{error_message, invalid_request, specific_error_message, topic_name};
+use crate::throttle::throttle_time_ms;
+use barnabas_base::{NodeId, TopicId};
+use barnabas_config::describe;
+use barnabas_controller::requests::{
     CreatePartitions, CreateTopics, CreatedTopic, DeleteTopicResult, DeleteTopics, NewPartitions,
     NewTopic, ReplicaAssignment, TopicNameOrId,
 };
-use crate::metadata::image::MetadataImage;
-use crate::metadata::names;
-use crate::os::clock;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::acl::{Operation, Resource};
-use crate::security::quota::mutations::MutationQuota;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::names;
+use barnabas_os::clock;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::acl::{Operation, Resource};
+use barnabas_security::quota::mutations::MutationQuota;
 
 fn carries_created_topic(version: i16) -> bool {
     version >= 5
@@ -84,7 +84,7 @@ impl Refuse for CreateTopicsRequest {
     }
 }
 
-pub(crate) async fn create(
+pub async fn create(
     ctx: ControllerContext,
     request: Arc<CreateTopicsRequest>,
 ) -> Result<Reply<CreateTopicsResponse>, Refusal> {
@@ -225,7 +225,7 @@ impl Refuse for DeleteTopicsRequest {
     }
 }
 
-pub(crate) async fn delete(
+pub async fn delete(
     ctx: ControllerContext,
     request: Arc<DeleteTopicsRequest>,
 ) -> Result<Reply<DeleteTopicsResponse>, Refusal> {
@@ -367,7 +367,7 @@ impl Refuse for CreatePartitionsRequest {
     }
 }
 
-pub(crate) async fn create_partitions(
+pub async fn create_partitions(
     ctx: ControllerContext,
     request: Arc<CreatePartitionsRequest>,
 ) -> Result<Reply<CreatePartitionsResponse>, Refusal> {

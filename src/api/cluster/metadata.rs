@@ -22,19 +22,19 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::auto_creation;
-use crate::api::context::{NodeAddress, NodeContext, RequestContext};
-use crate::api::serve::{Refuse, Reply};
-use crate::api::state::reachability;
-use crate::api::text::{to_str_bytes, topic_name};
-use crate::base::{NodeId, TopicId};
-use crate::metadata::image::topics::{Partition, Topic};
-use crate::metadata::names;
-use crate::metadata::view::NoLeader;
-use crate::os::random;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::acl::{Operation, Resource};
-use crate::security::session::ListenerKind;
+use crate::auto_creation;
+use crate::context::{NodeAddress, NodeContext, RequestContext};
+use crate::serve::{Refuse, Reply};
+use crate::state::reachability;
+use crate::text::{to_str_bytes, topic_name};
+use barnabas_base::{NodeId, TopicId};
+use barnabas_metadata::image::topics::{Partition, Topic};
+use barnabas_metadata::names;
+use barnabas_metadata::view::NoLeader;
+use barnabas_os::random;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::acl::{Operation, Resource};
+use barnabas_security::session::ListenerKind;
 
 /// The endpoint types of DescribeCluster (org.apache.kafka.common.requests, EndpointType).
 const ENDPOINT_BROKER: i8 = 1;
@@ -314,7 +314,7 @@ impl Refuse for DescribeTopicPartitionsRequest {
 }
 
 /// Describes topics and their partitions, one page for each request.
-pub(crate) async fn describe_topic_partitions(
+pub async fn describe_topic_partitions(
     ctx: RequestContext,
     request: Arc<DescribeTopicPartitionsRequest>,
 ) -> Result<Reply<DescribeTopicPartitionsResponse>, Refusal> {
@@ -439,7 +439,7 @@ fn cursor_at(name: &str, partition: i32) -> Cursor {
         .with_partition_index(partition)
 }
 
-pub(crate) async fn describe_cluster(
+pub async fn describe_cluster(
     ctx: NodeContext,
     request: Arc<DescribeClusterRequest>,
 ) -> Result<Reply<DescribeClusterResponse>, Refusal> {

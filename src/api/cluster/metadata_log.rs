@@ -22,22 +22,22 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::buf::ByteBuf;
 use kafka_protocol::protocol::{Decodable, StrBytes};
 
-use crate::api::controller::ControllerContext;
-use crate::api::serve::{Refuse, Reply};
-use crate::base::logging::error;
-use crate::base::{DirectoryId, NodeId, Uuid};
-use crate::metadata::names::CLUSTER_METADATA_TOPIC;
-use crate::os::{clock, tasks};
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::tags;
-use crate::protocol::voter::{VoterMessageRequest, VoterMessageResponse};
-use crate::quorum::{self, FETCH_BYTES_MAX, FetchedLog, QuorumView, SnapshotId};
+use crate::controller::ControllerContext;
+use crate::serve::{Refuse, Reply};
+use barnabas_base::logging::error;
+use barnabas_base::{DirectoryId, NodeId, Uuid};
+use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
+use barnabas_os::{clock, tasks};
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::tags;
+use barnabas_protocol::voter::{VoterMessageRequest, VoterMessageResponse};
+use barnabas_quorum::{FETCH_BYTES_MAX, FetchedLog, QuorumView, SnapshotId};
 
 const LOGGER: &str = "barnabas::api::cluster::metadata_log";
 
 /// A Fetch request to a controller. Its response holds records, while that of a broker refers to
 /// files.
-pub(crate) struct MetadataFetchRequest(FetchRequest);
+pub struct MetadataFetchRequest(FetchRequest);
 
 impl Decodable for MetadataFetchRequest {
     fn decode<B: ByteBuf>(bytes: &mut B, version: i16) -> anyhow::Result<Self> {
@@ -53,7 +53,7 @@ impl Refuse for MetadataFetchRequest {
     }
 }
 
-pub(crate) async fn fetch(
+pub async fn fetch(
     ctx: ControllerContext,
     request: Arc<MetadataFetchRequest>,
 ) -> Result<Reply<FetchResponse>, Refusal> {
@@ -213,7 +213,7 @@ fn partition_with(fetched: FetchedLog) -> PartitionData {
     partition
 }
 
-pub(crate) async fn fetch_snapshot(
+pub async fn fetch_snapshot(
     ctx: ControllerContext,
     request: Arc<FetchSnapshotRequest>,
 ) -> Result<Reply<FetchSnapshotResponse>, Refusal> {
@@ -289,7 +289,7 @@ impl Refuse for VoterMessageRequest {
     }
 }
 
-pub(crate) async fn voter_message(
+pub async fn voter_message(
     ctx: ControllerContext,
     request: Arc<VoterMessageRequest>,
 ) -> Result<Reply<VoterMessageResponse>, Refusal> {
@@ -359,12 +359,12 @@ fn current_leader(
 
 async fn read_from_disk<T: Send + 'static>(
     ctx: &ControllerContext,
-    read: impl FnOnce(&QuorumView) -> Result<T, quorum::Fault> + Send + 'static,
+    read: impl FnOnce(&QuorumView) -> Result<T, barnabas_quorum::Fault> + Send + 'static,
 ) -> Result<T, ErrorCode> {
     let quorum = ctx.node.quorum.clone();
     let result = tasks::spawn_blocking(move || read(&quorum)).await;
     result
-        .unwrap_or(Err(quorum::Fault::Ended))
+        .unwrap_or(Err(barnabas_quorum::Fault::Ended))
         .map_err(|fault| {
             error!(%fault, "the metadata log cannot be read for a broker");
             ErrorCode::UnknownServerError

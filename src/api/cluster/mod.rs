@@ -7,9 +7,9 @@
 //! - `replica_changes`: brokers report ISR changes and the directories of their replicas.
 //! - `metadata_log`: replicates the metadata log.
 
-pub(crate) mod metadata;
-pub(crate) mod metadata_log;
-pub(crate) mod quorum;
-pub(crate) mod registration;
-pub(crate) mod replica_changes;
-pub(crate) mod voters;
+pub mod metadata;
+pub mod metadata_log;
+pub mod quorum;
+pub mod registration;
+pub mod replica_changes;
+pub mod voters;

@@ -18,17 +18,17 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::context::RequestContext;
-use crate::api::controller::{ControllerContext, RequestOrigin};
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{error_message, to_str_bytes};
-use crate::base::NodeId;
-use crate::controller::requests::{FeatureUpdate, UnregisterBroker, UpdateFeatures, UpgradeType};
-use crate::metadata::names::CLUSTER_METADATA_TOPIC;
-use crate::os::tasks;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::quorum::{QuorumDescription, ReplicaProgress};
-use crate::security::acl::{Operation, Resource};
+use crate::context::RequestContext;
+use crate::controller::{ControllerContext, RequestOrigin};
+use crate::serve::{Refuse, Reply};
+use crate::text::{error_message, to_str_bytes};
+use barnabas_base::NodeId;
+use barnabas_controller::requests::{FeatureUpdate, UnregisterBroker, UpdateFeatures, UpgradeType};
+use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
+use barnabas_os::tasks;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_quorum::{QuorumDescription, ReplicaProgress};
+use barnabas_security::acl::{Operation, Resource};
 
 impl Refuse for DescribeQuorumRequest {
     type Response = DescribeQuorumResponse;
@@ -45,7 +45,7 @@ impl Refuse for DescribeQuorumRequest {
 
 /// Forwards the request. A single node without an advertised host reports the address that the
 /// client connected to, which only the broker knows.
-pub(crate) async fn forward_describe_quorum(
+pub async fn forward_describe_quorum(
     ctx: RequestContext,
     request: Arc<DescribeQuorumRequest>,
 ) -> Result<Reply<DescribeQuorumResponse>, Refusal> {
@@ -61,7 +61,7 @@ pub(crate) async fn forward_describe_quorum(
 }
 
 /// Describes the voters of the metadata quorum and their log end offsets.
-pub(crate) async fn describe_quorum(
+pub async fn describe_quorum(
     ctx: ControllerContext,
     request: Arc<DescribeQuorumRequest>,
 ) -> Result<Reply<DescribeQuorumResponse>, Refusal> {
@@ -191,7 +191,7 @@ fn voter_node(ctx: &ControllerContext, quorum: &QuorumDescription, id: NodeId) -
 }
 
 /// Changes the finalized levels of features. If one change is invalid, none is applied.
-pub(crate) async fn update_features(
+pub async fn update_features(
     ctx: ControllerContext,
     request: Arc<UpdateFeaturesRequest>,
 ) -> Result<Reply<UpdateFeaturesResponse>, Refusal> {
@@ -234,7 +234,7 @@ fn to_feature_update(version: i16, requested: &FeatureUpdateKey) -> FeatureUpdat
     }
 }
 
-pub(crate) async fn unregister_broker(
+pub async fn unregister_broker(
     ctx: ControllerContext,
     request: Arc<UnregisterBrokerRequest>,
 ) -> Result<Reply<UnregisterBrokerResponse>, Refusal> {

@@ -12,22 +12,22 @@ use kafka_protocol::messages::{
     ControllerRegistrationResponse,
 };
 
-use crate::api::controller::ControllerContext;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::error_message;
-use crate::base::logging::warn;
-use crate::base::{DirectoryId, LockId, NodeId};
-use crate::controller::requests::{
+use crate::controller::ControllerContext;
+use crate::serve::{Refuse, Reply};
+use crate::text::error_message;
+use barnabas_base::logging::warn;
+use barnabas_base::{DirectoryId, LockId, NodeId};
+use barnabas_controller::requests::{
     Heartbeat, RegisterBroker, RegisterController, UnregisterController,
 };
-use crate::metadata::record::{Endpoint, FeatureRange};
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
-use crate::protocol::newer::unregister_controller::{
+use barnabas_metadata::record::{Endpoint, FeatureRange};
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use barnabas_protocol::newer::unregister_controller::{
     UnregisterControllerRequest, UnregisterControllerResponse,
 };
-use crate::protocol::tags;
-use crate::security::acl::Operation;
+use barnabas_protocol::tags;
+use barnabas_security::acl::Operation;
 
 const LOGGER: &str = "barnabas::api::cluster::registration";
 
@@ -50,7 +50,7 @@ macro_rules! endpoints_and_features {
     }};
 }
 
-pub(crate) async fn register_broker(
+pub async fn register_broker(
     ctx: ControllerContext,
     request: Arc<BrokerRegistrationRequest>,
 ) -> Result<Reply<BrokerRegistrationResponse>, Refusal> {
@@ -86,7 +86,7 @@ pub(crate) async fn register_broker(
         .into())
 }
 
-pub(crate) async fn register_controller(
+pub async fn register_controller(
     ctx: ControllerContext,
     request: Arc<ControllerRegistrationRequest>,
 ) -> Result<Reply<ControllerRegistrationResponse>, Refusal> {
@@ -115,7 +115,7 @@ impl Refuse for UnregisterControllerRequest {
     }
 }
 
-pub(crate) async fn unregister_controller(
+pub async fn unregister_controller(
     ctx: ControllerContext,
     request: Arc<UnregisterControllerRequest>,
 ) -> Result<Reply<UnregisterControllerResponse>, Refusal> {
@@ -137,7 +137,7 @@ impl Refuse for BrokerHeartbeatRequest {
     }
 }
 
-pub(crate) async fn heartbeat(
+pub async fn heartbeat(
     ctx: ControllerContext,
     request: Arc<BrokerHeartbeatRequest>,
 ) -> Result<Reply<BrokerHeartbeatResponse>, Refusal> {

@@ -11,13 +11,13 @@ use kafka_protocol::messages::{
     alter_partition_response as altered, assign_replicas_to_dirs_response as assigned,
 };
 
-use crate::api::controller::ControllerContext;
-use crate::api::serve::Reply;
-use crate::base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, TopicId};
-use crate::controller::requests::{AlterPartition, AssignReplicas, NewIsr, PartitionState};
-use crate::protocol::error::{ErrorCode, Refusal};
+use crate::controller::ControllerContext;
+use crate::serve::Reply;
+use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, TopicId};
+use barnabas_controller::requests::{AlterPartition, AssignReplicas, NewIsr, PartitionState};
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
-pub(crate) async fn alter_partition(
+pub async fn alter_partition(
     ctx: ControllerContext,
     request: Arc<AlterPartitionRequest>,
 ) -> Result<Reply<AlterPartitionResponse>, Refusal> {
@@ -75,7 +75,7 @@ fn altered_partition(
     }
 }
 
-pub(crate) async fn assign_to_dirs(
+pub async fn assign_to_dirs(
     ctx: ControllerContext,
     request: Arc<AssignReplicasToDirsRequest>,
 ) -> Result<Reply<AssignReplicasToDirsResponse>, Refusal> {

@@ -9,17 +9,17 @@ use std::sync::Arc;
 use kafka_protocol::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::context::RequestContext;
-use crate::api::controller::{ControllerContext, RequestOrigin};
-use crate::api::serve::{Refuse, Reply};
-use crate::base::NodeId;
-use crate::controller::requests::WriteRecords;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::add_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
-use crate::protocol::records::control::VoterEndpoint;
-use crate::quorum::{ChangeOutcome, VoterChange, VoterKey};
-use crate::security::acl::Operation;
-use crate::security::audit::Change;
+use crate::context::RequestContext;
+use crate::controller::{ControllerContext, RequestOrigin};
+use crate::serve::{Refuse, Reply};
+use barnabas_base::NodeId;
+use barnabas_controller::requests::WriteRecords;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::add_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
+use barnabas_protocol::records::control::VoterEndpoint;
+use barnabas_quorum::{ChangeOutcome, VoterChange, VoterKey};
+use barnabas_security::acl::Operation;
+use barnabas_security::audit::Change;
 
 /// The most characters of a wrong cluster id that a response repeats.
 const QUOTED_CHARS_MAX: usize = 255;
@@ -41,7 +41,7 @@ impl Refuse for AddRaftVoterRequest {
 
 /// Forwards the request in the oldest version that can express it, since the controller may be older
 /// than this broker.
-pub(crate) async fn forward_add_voter(
+pub async fn forward_add_voter(
     ctx: RequestContext,
     request: Arc<AddRaftVoterRequest>,
 ) -> Result<Reply<AddRaftVoterResponse>, Refusal> {
@@ -49,7 +49,7 @@ pub(crate) async fn forward_add_voter(
     Ok(ctx.forward(&*request, version).await?.into())
 }
 
-pub(crate) async fn add_voter(
+pub async fn add_voter(
     ctx: ControllerContext,
     request: Arc<AddRaftVoterRequest>,
 ) -> Result<Reply<AddRaftVoterResponse>, Refusal> {
@@ -71,7 +71,7 @@ pub(crate) async fn add_voter(
     Ok(response.into())
 }
 
-pub(crate) async fn remove_voter(
+pub async fn remove_voter(
     ctx: ControllerContext,
     request: Arc<RemoveRaftVoterRequest>,
 ) -> Result<Reply<RemoveRaftVoterResponse>, Refusal> {

@@ -19,17 +19,17 @@ use kafka_protocol::messages::offset_for_leader_epoch_response::{
 };
 use kafka_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 
-use crate::api::context::RequestContext;
-use crate::api::errors::partition_error;
-use crate::api::serve::{Refuse, Reply};
-use crate::base::LeaderEpoch;
-use crate::log::leader_epochs::EpochEnd;
-use crate::os::clock;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
-use crate::protocol::tags::{self, RECORD_TIMESTAMPS, RECORD_TIMESTAMPS_MAX};
-use crate::replica::partition::{FetchIsolation, Partition};
-use crate::security::acl::{Operation, Resource};
+use crate::context::RequestContext;
+use crate::errors::partition_error;
+use crate::serve::{Refuse, Reply};
+use barnabas_base::LeaderEpoch;
+use barnabas_log::leader_epochs::EpochEnd;
+use barnabas_os::clock;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
+use barnabas_protocol::tags::{self, RECORD_TIMESTAMPS, RECORD_TIMESTAMPS_MAX};
+use barnabas_replica::partition::{FetchIsolation, Partition};
+use barnabas_security::acl::{Operation, Resource};
 
 /// Special timestamps, which request a certain offset instead of a time (ListOffsetsRequest).
 const LATEST_TIMESTAMP: i64 = -1;
@@ -278,7 +278,7 @@ impl Refuse for OffsetForLeaderEpochRequest {
     }
 }
 
-pub(crate) async fn offset_for_leader_epoch(
+pub async fn offset_for_leader_epoch(
     ctx: RequestContext,
     request: Arc<OffsetForLeaderEpochRequest>,
 ) -> Result<Reply<OffsetForLeaderEpochResponse>, Refusal> {

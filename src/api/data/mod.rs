@@ -11,7 +11,7 @@
 //! - `traffic`: counts writes and reads for metrics.
 
 pub(crate) mod fetch;
-pub(crate) mod list_offsets;
+pub mod list_offsets;
 pub(crate) mod produce;
 mod produce_outcomes;
 pub(crate) mod share;

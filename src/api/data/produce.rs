@@ -16,22 +16,22 @@ use kafka_protocol::messages::{ProduceRequest, ProduceResponse};
 use super::produce_outcomes::{
     AppendedBatch, Outcomes, PartitionFailure, carries_topic_ids, failure_response,
 };
-use crate::api::context::RequestContext;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::transactions::producers::producer_epoch;
-use crate::api::transactions::verification::{ProducerProtocol, WritingTransaction};
-use crate::base::{FastMap, TopicId};
-use crate::log::producers::TransactionVerification;
-use crate::log::validator;
-use crate::metadata::image::topics::Topic;
-use crate::metadata::names;
-use crate::os::clock;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::produce::ProduceResponseFrame;
-use crate::protocol::records::batch::{self, BatchHeader};
-use crate::protocol::records::compress::Codec;
-use crate::replica::partition::Partition;
-use crate::security::acl::{Operation, Resource};
+use crate::context::RequestContext;
+use crate::serve::{Refuse, Reply};
+use crate::transactions::producers::producer_epoch;
+use crate::transactions::verification::{ProducerProtocol, WritingTransaction};
+use barnabas_base::{FastMap, TopicId};
+use barnabas_log::producers::TransactionVerification;
+use barnabas_log::validator;
+use barnabas_metadata::image::topics::Topic;
+use barnabas_metadata::names;
+use barnabas_os::clock;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::produce::ProduceResponseFrame;
+use barnabas_protocol::records::batch::{self, BatchHeader};
+use barnabas_protocol::records::compress::Codec;
+use barnabas_replica::partition::Partition;
+use barnabas_security::acl::{Operation, Resource};
 
 fn allows_zstd(version: i16) -> bool {
     version >= 7

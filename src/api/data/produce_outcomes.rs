@@ -12,19 +12,19 @@ use kafka_protocol::messages::{BrokerId, ProduceResponse};
 use kafka_protocol::protocol::StrBytes;
 
 use super::traffic;
-use crate::api::context::RequestContext;
-use crate::api::errors::partition_error;
-use crate::api::serve::Reply;
-use crate::api::text::{to_str_bytes, topic_name};
-use crate::base::{LeaderEpoch, TopicId};
-use crate::log::log::LogAppendInfo;
-use crate::log::refusal::rejected_batch;
-use crate::log::rejection::{RecordError, Rejection};
-use crate::metadata::image::topics::Topic;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::produce::ProduceResponseFrame;
-use crate::replica::fault::PartitionFault;
-use crate::replica::partition::{LeaderAppendError, Partition, commit};
+use crate::context::RequestContext;
+use crate::errors::partition_error;
+use crate::serve::Reply;
+use crate::text::{to_str_bytes, topic_name};
+use barnabas_base::{LeaderEpoch, TopicId};
+use barnabas_log::log::LogAppendInfo;
+use barnabas_log::refusal::rejected_batch;
+use barnabas_log::rejection::{RecordError, Rejection};
+use barnabas_metadata::image::topics::Topic;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::produce::ProduceResponseFrame;
+use barnabas_replica::fault::PartitionFault;
+use barnabas_replica::partition::{LeaderAppendError, Partition, commit};
 
 pub(super) fn carries_topic_ids(version: i16) -> bool {
     version >= 13

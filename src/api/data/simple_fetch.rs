@@ -8,16 +8,16 @@ use kafka_protocol::messages::FetchRequest;
 
 use super::simple_requests::find_permitted_partition;
 use super::traffic;
-use crate::api::context::RequestContext;
-use crate::api::serve::{Execution, RequestFacts};
-use crate::log::read::{LogSlice, LookupResult, ReadRange};
-use crate::net::Replies;
-use crate::os::clock;
-use crate::protocol::chunk::FileSlice;
-use crate::protocol::frame::SIZE_LEN;
-use crate::protocol::simple_fetch::{FETCH_KEY, SimpleFetch, SimpleFetchResponse};
-use crate::replica::partition::{FetchIsolation, LogOffsetSnapshot, Partition};
-use crate::security::acl::{Operation, Resource};
+use crate::context::RequestContext;
+use crate::serve::{Execution, RequestFacts};
+use barnabas_log::read::{LogSlice, LookupResult, ReadRange};
+use barnabas_net::Replies;
+use barnabas_os::clock;
+use barnabas_protocol::chunk::FileSlice;
+use barnabas_protocol::frame::SIZE_LEN;
+use barnabas_protocol::simple_fetch::{FETCH_KEY, SimpleFetch, SimpleFetchResponse};
+use barnabas_replica::partition::{FetchIsolation, LogOffsetSnapshot, Partition};
+use barnabas_security::acl::{Operation, Resource};
 
 /// Executes the request if it can be answered at once, and returns the bytes of its frame.
 pub(crate) fn fetch_immediately(

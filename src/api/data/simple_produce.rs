@@ -10,17 +10,17 @@ use kafka_protocol::messages::produce_response::TopicProduceResponse;
 use super::produce;
 use super::produce_outcomes::{AppendedBatch, Outcomes};
 use super::simple_requests::find_permitted_partition;
-use crate::api::context::RequestContext;
-use crate::api::serve::{Execution, RequestFacts};
-use crate::api::text::topic_name;
-use crate::log::validator;
-use crate::net::Replies;
-use crate::os::clock;
-use crate::protocol::frame::SIZE_LEN;
-use crate::protocol::produce::ProduceResponseFrame;
-use crate::protocol::simple_fields::RequestedTopic;
-use crate::protocol::simple_produce::{PRODUCE_KEY, ProduceTarget, SimpleProduce};
-use crate::security::acl::{Operation, Resource};
+use crate::context::RequestContext;
+use crate::serve::{Execution, RequestFacts};
+use crate::text::topic_name;
+use barnabas_log::validator;
+use barnabas_net::Replies;
+use barnabas_os::clock;
+use barnabas_protocol::frame::SIZE_LEN;
+use barnabas_protocol::produce::ProduceResponseFrame;
+use barnabas_protocol::simple_fields::RequestedTopic;
+use barnabas_protocol::simple_produce::{PRODUCE_KEY, ProduceTarget, SimpleProduce};
+use barnabas_security::acl::{Operation, Resource};
 
 /// Executes some of the leading `requests`, and returns the bytes of their frames.
 pub(crate) fn produce_immediately<'a>(

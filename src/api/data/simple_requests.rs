@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::api::context::RequestContext;
-use crate::base::TopicId;
-use crate::metadata::image::topics::Topic;
-use crate::protocol::simple_fields::RequestedTopic;
-use crate::replica::partition::Partition;
-use crate::security::acl::{Operation, Resource};
+use crate::context::RequestContext;
+use barnabas_base::TopicId;
+use barnabas_metadata::image::topics::Topic;
+use barnabas_protocol::simple_fields::RequestedTopic;
+use barnabas_replica::partition::Partition;
+use barnabas_security::acl::{Operation, Resource};
 
 /// The replica on this node, if the client has the permission for it. The decision is not logged.
 pub(super) fn find_permitted_partition<'a>(

@@ -1,9 +1,9 @@
 //! Counts writes and reads in the traffic of their partitions.
 
-use crate::log::log::LogAppendInfo;
-use crate::protocol::error::ErrorCode;
-use crate::replica::partition::Partition;
-use crate::replica::traffic::Traffic;
+use barnabas_log::log::LogAppendInfo;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_replica::partition::Partition;
+use barnabas_replica::traffic::Traffic;
 
 /// These errors send a client to another broker, which is no failure.
 const REDIRECTIONS: [ErrorCode; 4] = [

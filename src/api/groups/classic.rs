@@ -33,19 +33,19 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::context::RequestContext;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{specific_error_message, to_arc_str, to_str_bytes};
-use crate::coordinator::group::requests::{
+use crate::context::RequestContext;
+use crate::serve::{Refuse, Reply};
+use crate::text::{specific_error_message, to_arc_str, to_str_bytes};
+use barnabas_coordinator::group::requests::{
     DeleteGroups, DeleteShareGroup, DescribeGroups, DescribedGroup, Heartbeat, JoinGroup,
     JoinResult, LeaveGroup, LeavingMember, ListGroups, SyncGroup, SyncResult,
 };
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::delete_groups::{
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::delete_groups::{
     DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
 };
-use crate::security::acl::{Operation, Resource};
-use crate::security::audit::Change;
+use barnabas_security::acl::{Operation, Resource};
+use barnabas_security::audit::Change;
 
 /// Copies a name and its data out of a request, so that the request's buffer can be freed.
 fn copy_pair(name: &StrBytes, data: &Bytes) -> (Arc<str>, Bytes) {
@@ -64,7 +64,7 @@ impl Refuse for JoinGroupRequest {
 }
 
 /// Adds a member to a group. The response is sent once all members have joined.
-pub(crate) async fn join(
+pub async fn join(
     ctx: RequestContext,
     request: Arc<JoinGroupRequest>,
 ) -> Result<Reply<JoinGroupResponse>, Refusal> {
@@ -140,7 +140,7 @@ fn join_response(version: i16, joined: &JoinResult) -> JoinGroupResponse {
 }
 
 /// Returns the assignment of a member, once the group's leader has sent the assignments of all.
-pub(crate) async fn sync(
+pub async fn sync(
     ctx: RequestContext,
     request: Arc<SyncGroupRequest>,
 ) -> Result<Reply<SyncGroupResponse>, Refusal> {
@@ -196,7 +196,7 @@ pub(crate) async fn heartbeat(
     Ok(HeartbeatResponse::default().into())
 }
 
-pub(crate) async fn leave(
+pub async fn leave(
     ctx: RequestContext,
     request: Arc<LeaveGroupRequest>,
 ) -> Result<Reply<LeaveGroupResponse>, Refusal> {
@@ -244,7 +244,7 @@ pub(crate) async fn leave(
 // APIs for operators.
 
 /// Lists the groups that this broker coordinates.
-pub(crate) async fn list(
+pub async fn list(
     ctx: RequestContext,
     request: Arc<ListGroupsRequest>,
 ) -> Result<Reply<ListGroupsResponse>, Refusal> {
@@ -285,7 +285,7 @@ impl Refuse for DescribeGroupsRequest {
 }
 
 /// Describes classic groups and their members.
-pub(crate) async fn describe(
+pub async fn describe(
     ctx: RequestContext,
     request: Arc<DescribeGroupsRequest>,
 ) -> Result<Reply<DescribeGroupsResponse>, Refusal> {
@@ -360,7 +360,7 @@ impl Refuse for DeleteGroupsRequest {
 }
 
 /// Deletes groups without members, with their committed offsets or share states.
-pub(crate) async fn delete(
+pub async fn delete(
     ctx: RequestContext,
     request: Arc<DeleteGroupsRequest>,
 ) -> Result<Reply<DeleteGroupsResponse>, Refusal> {

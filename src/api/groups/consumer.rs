@@ -23,18 +23,18 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::described::{authorize_assigned_topics, describe_groups};
-use crate::api::context::RequestContext;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{specific_error_message, to_arc_str, to_str_bytes, topic_name};
-use crate::base::TopicId;
-use crate::coordinator::group::requests::{
+use crate::context::RequestContext;
+use crate::serve::{Refuse, Reply};
+use crate::text::{specific_error_message, to_arc_str, to_str_bytes, topic_name};
+use barnabas_base::TopicId;
+use barnabas_coordinator::group::requests::{
     ConsumerHeartbeat, ConsumerHeartbeatResult, DescribeConsumerGroups, DescribedConsumer,
     DescribedConsumerGroup,
 };
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::features::GROUP_VERSION;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::acl::{Operation, Resource};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::features::GROUP_VERSION;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::acl::{Operation, Resource};
 
 /// Refuses a request while the consumer group protocol is disabled.
 fn check_protocol_enabled(ctx: &RequestContext) -> Result<(), Refusal> {
@@ -107,7 +107,7 @@ impl Refuse for ConsumerGroupDescribeRequest {
     }
 }
 
-pub(crate) async fn describe(
+pub async fn describe(
     ctx: RequestContext,
     request: Arc<ConsumerGroupDescribeRequest>,
 ) -> Result<Reply<ConsumerGroupDescribeResponse>, Refusal> {

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use kafka_protocol::messages::GroupId;
 
-use crate::api::context::RequestContext;
-use crate::base::TopicId;
-use crate::coordinator::group::GroupMachine;
-use crate::machine::request::Request;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::acl::{Operation, Resource};
+use crate::context::RequestContext;
+use barnabas_base::TopicId;
+use barnabas_coordinator::group::GroupMachine;
+use barnabas_machine::request::Request;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::acl::{Operation, Resource};
 
 /// Asks for the descriptions of the groups that the client may describe. The other groups come
 /// first in the result.

@@ -12,18 +12,18 @@ use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::auto_creation;
-use crate::api::context::{NodeAddress, RequestContext};
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::error_message;
-use crate::coordinator::shards;
-use crate::coordinator::share_state::SharePartitionKey;
-use crate::metadata::names::{
+use crate::auto_creation;
+use crate::context::{NodeAddress, RequestContext};
+use crate::serve::{Refuse, Reply};
+use crate::text::error_message;
+use barnabas_coordinator::shards;
+use barnabas_coordinator::share_state::SharePartitionKey;
+use barnabas_metadata::names::{
     GROUP_METADATA_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC,
 };
-use crate::os::per_worker::WorkerRef;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::acl::{Operation, Resource};
+use barnabas_os::per_worker::WorkerRef;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::acl::{Operation, Resource};
 
 /// The types of coordinator keys (FindCoordinatorRequest.CoordinatorType).
 const KEY_TYPE_GROUP: i8 = 0;
@@ -51,7 +51,7 @@ impl Refuse for FindCoordinatorRequest {
     }
 }
 
-pub(crate) async fn find(
+pub async fn find(
     ctx: RequestContext,
     request: Arc<FindCoordinatorRequest>,
 ) -> Result<Reply<FindCoordinatorResponse>, Refusal> {

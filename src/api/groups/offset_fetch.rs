@@ -12,16 +12,16 @@ use kafka_protocol::messages::offset_fetch_response::{
 };
 
 use super::offsets::TopicsBy;
-use crate::api::context::RequestContext;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{to_arc_str, to_str_bytes, topic_name};
-use crate::base::TopicId;
-use crate::coordinator::group::requests::{
+use crate::context::RequestContext;
+use crate::serve::{Refuse, Reply};
+use crate::text::{to_arc_str, to_str_bytes, topic_name};
+use barnabas_base::TopicId;
+use barnabas_coordinator::group::requests::{
     FetchOffsets, FetchedOffset, FetchedTopic, RequestedTopic,
 };
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::offsets::{OffsetFetchRequest, OffsetFetchRequestTopic};
-use crate::security::acl::{Operation, Resource};
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::offsets::{OffsetFetchRequest, OffsetFetchRequestTopic};
+use barnabas_security::acl::{Operation, Resource};
 
 fn carries_many_groups(version: i16) -> bool {
     version >= 8
@@ -59,7 +59,7 @@ impl Refuse for OffsetFetchRequest {
     }
 }
 
-pub(crate) async fn fetch(
+pub async fn fetch(
     ctx: RequestContext,
     request: Arc<OffsetFetchRequest>,
 ) -> Result<Reply<OffsetFetchResponse>, Refusal> {

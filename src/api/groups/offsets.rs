@@ -15,23 +15,23 @@ use kafka_protocol::messages::offset_delete_response::{
 };
 use kafka_protocol::messages::{OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse};
 
-use crate::api::context::RequestContext;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::to_arc_str;
-use crate::base::TopicId;
-use crate::config::release::Release;
-use crate::coordinator::entry::Producer;
-use crate::coordinator::group::requests::{
+use crate::context::RequestContext;
+use crate::serve::{Refuse, Reply};
+use crate::text::to_arc_str;
+use barnabas_base::TopicId;
+use barnabas_config::release::Release;
+use barnabas_coordinator::entry::Producer;
+use barnabas_coordinator::group::requests::{
     CommitOffsets, CommittedPartition, CommittedTopic, DeleteOffsets,
 };
-use crate::metadata::image::topics::Topic;
-use crate::os::clock;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::offsets::{
+use barnabas_metadata::image::topics::Topic;
+use barnabas_os::clock;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::offsets::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use crate::security::acl::{Operation, Resource};
-use crate::security::audit::Change;
+use barnabas_security::acl::{Operation, Resource};
+use barnabas_security::audit::Change;
 
 /// The value of a retention time that the request does not set.
 const NOT_GIVEN: i64 = -1;
@@ -217,7 +217,7 @@ fn commit_response(
 
 // OffsetDelete.
 
-pub(crate) async fn delete(
+pub async fn delete(
     ctx: RequestContext,
     request: Arc<OffsetDeleteRequest>,
 ) -> Result<Reply<OffsetDeleteResponse>, Refusal> {

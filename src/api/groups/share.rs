@@ -16,16 +16,16 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::classic::distinct_groups;
 use super::described::{authorize_assigned_topics, describe_groups};
-use crate::api::context::RequestContext;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{specific_error_message, to_arc_str, to_str_bytes, topic_name};
-use crate::coordinator::group::requests::{
+use crate::context::RequestContext;
+use crate::serve::{Refuse, Reply};
+use crate::text::{specific_error_message, to_arc_str, to_str_bytes, topic_name};
+use barnabas_coordinator::group::requests::{
     DescribeShareGroups, DescribedShareGroup, DescribedShareMember, ShareHeartbeat,
 };
-use crate::coordinator::share_settings::serves_share_groups;
-use crate::metadata::image::MetadataImage;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::acl::{Operation, Resource};
+use barnabas_coordinator::share_settings::serves_share_groups;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::acl::{Operation, Resource};
 
 /// The length of a UUID with hyphens.
 const MEMBER_ID_LENGTH_MAX: usize = 36;
@@ -89,7 +89,7 @@ impl Refuse for ShareGroupDescribeRequest {
     }
 }
 
-pub(crate) async fn describe(
+pub async fn describe(
     ctx: RequestContext,
     request: Arc<ShareGroupDescribeRequest>,
 ) -> Result<Reply<ShareGroupDescribeResponse>, Refusal> {

@@ -17,27 +17,27 @@ use kafka_protocol::messages::{
 };
 
 use super::share::check_enabled;
-use crate::api::context::RequestContext;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{error_message, to_arc_str};
-use crate::base::TopicId;
-use crate::coordinator::group::modern::assignment::Assignment;
-use crate::coordinator::group::requests::{
+use crate::context::RequestContext;
+use crate::serve::{Refuse, Reply};
+use crate::text::{error_message, to_arc_str};
+use barnabas_base::TopicId;
+use barnabas_coordinator::group::modern::assignment::Assignment;
+use barnabas_coordinator::group::requests::{
     AlterShareOffsets, DeleteShareOffsets, ListSharePartitions,
 };
-use crate::coordinator::share_progress::{self, Progress};
-use crate::coordinator::share_state::requests::NO_START_OFFSET;
-use crate::metadata::image::topics::Topic;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::share_offsets::{
+use barnabas_coordinator::share_progress::{self, Progress};
+use barnabas_coordinator::share_state::requests::NO_START_OFFSET;
+use barnabas_metadata::image::topics::Topic;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::share_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup as RequestedGroup,
     DescribeShareGroupOffsetsRequestTopic as RequestedTopic, DescribeShareGroupOffsetsResponse,
     DescribeShareGroupOffsetsResponseGroup as DescribedGroup,
     DescribeShareGroupOffsetsResponsePartition as DescribedPartition,
     DescribeShareGroupOffsetsResponseTopic as DescribedTopic,
 };
-use crate::security::acl::{Operation, Resource};
-use crate::security::audit::Change;
+use barnabas_security::acl::{Operation, Resource};
+use barnabas_security::audit::Change;
 
 impl Refuse for DescribeShareGroupOffsetsRequest {
     type Response = DescribeShareGroupOffsetsResponse;
@@ -61,7 +61,7 @@ fn refused_group(group: &RequestedGroup, refusal: &Refusal) -> DescribedGroup {
 }
 
 /// Returns start offsets and lags. Any broker can do that for named partitions.
-pub(crate) async fn describe(
+pub async fn describe(
     ctx: RequestContext,
     request: Arc<DescribeShareGroupOffsetsRequest>,
 ) -> Result<Reply<DescribeShareGroupOffsetsResponse>, Refusal> {
@@ -196,7 +196,7 @@ fn check_group(ctx: &RequestContext, operation: Operation, id: &str) -> Result<(
 }
 
 /// Sets start offsets of a group without members. Delivery counts and acknowledgements are forgotten.
-pub(crate) async fn alter(
+pub async fn alter(
     ctx: RequestContext,
     request: Arc<AlterShareGroupOffsetsRequest>,
 ) -> Result<Reply<AlterShareGroupOffsetsResponse>, Refusal> {
@@ -260,7 +260,7 @@ pub(crate) async fn alter(
 }
 
 /// Deletes the states of topics in a group without members.
-pub(crate) async fn delete(
+pub async fn delete(
     ctx: RequestContext,
     request: Arc<DeleteShareGroupOffsetsRequest>,
 ) -> Result<Reply<DeleteShareGroupOffsetsResponse>, Refusal> {

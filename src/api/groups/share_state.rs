@@ -13,24 +13,24 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::Request;
 
-use crate::api::context::RequestContext;
-use crate::api::response_errors::ResponseErrors;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::throttle::ThrottledResponse;
-use crate::coordinator::share_state::{
+use crate::context::RequestContext;
+use crate::response_errors::ResponseErrors;
+use crate::serve::{Refuse, Reply};
+use crate::throttle::ThrottledResponse;
+use barnabas_coordinator::share_state::{
     DeleteState, InitializeState, ReadState, ReadSummary, StateCall, WriteState,
 };
-use crate::protocol::error::Refusal;
-use crate::protocol::newer::share_state::{
+use barnabas_protocol::error::Refusal;
+use barnabas_protocol::newer::share_state::{
     ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse,
     WriteShareGroupStateRequest, WriteShareGroupStateResponse,
 };
-use crate::security::acl::{Operation, Resource};
+use barnabas_security::acl::{Operation, Resource};
 
 /// The most share partitions of a request that wait for their coordinators at once.
 const WAITING_CALLS_MAX: usize = 1000;
 
-pub(crate) async fn serve<C: StateCall>(
+pub async fn serve<C: StateCall>(
     ctx: RequestContext,
     request: Arc<C::Message>,
 ) -> Result<Reply<<C::Message as Request>::Response>, Refusal> {

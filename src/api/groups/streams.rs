@@ -14,24 +14,24 @@ use super::classic::distinct_groups;
 use super::described::describe_groups;
 use super::streams_level::{self, check_enabled};
 use super::streams_topics;
-use crate::api::context::RequestContext;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{to_arc_str, to_str_bytes};
-use crate::coordinator::group::requests::{DescribeStreamsGroups, StreamsHeartbeat};
-use crate::coordinator::group::streams::check_heartbeat;
-use crate::metadata::names::{is_internal_topic, validate_topic_name};
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::streams::Topology;
-use crate::protocol::newer::streams_describe::{
+use crate::context::RequestContext;
+use crate::serve::{Refuse, Reply};
+use crate::text::{to_arc_str, to_str_bytes};
+use barnabas_coordinator::group::requests::{DescribeStreamsGroups, StreamsHeartbeat};
+use barnabas_coordinator::group::streams::check_heartbeat;
+use barnabas_metadata::names::{is_internal_topic, validate_topic_name};
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::streams::Topology;
+use barnabas_protocol::newer::streams_describe::{
     DESCRIPTION_NOT_STORED, DescribedGroup, StreamsGroupDescribeRequest,
     StreamsGroupDescribeResponse, StreamsGroupTopologyDescriptionUpdateRequest,
     StreamsGroupTopologyDescriptionUpdateResponse,
 };
-use crate::protocol::newer::streams_heartbeat::{
+use barnabas_protocol::newer::streams_heartbeat::{
     StatusCode, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
 };
-use crate::protocol::text::STRING_BYTES_MAX;
-use crate::security::acl::{Operation, Resource};
+use barnabas_protocol::text::STRING_BYTES_MAX;
+use barnabas_security::acl::{Operation, Resource};
 
 impl Refuse for StreamsGroupHeartbeatRequest {
     type Response = StreamsGroupHeartbeatResponse;
@@ -46,7 +46,7 @@ impl Refuse for StreamsGroupHeartbeatRequest {
 }
 
 /// Handles the heartbeat of a member, which also joins and leaves the group this way.
-pub(crate) async fn heartbeat(
+pub async fn heartbeat(
     ctx: RequestContext,
     request: Arc<StreamsGroupHeartbeatRequest>,
 ) -> Result<Reply<StreamsGroupHeartbeatResponse>, Refusal> {
@@ -112,7 +112,7 @@ impl Refuse for StreamsGroupDescribeRequest {
     }
 }
 
-pub(crate) async fn describe(
+pub async fn describe(
     ctx: RequestContext,
     request: Arc<StreamsGroupDescribeRequest>,
 ) -> Result<Reply<StreamsGroupDescribeResponse>, Refusal> {
@@ -186,7 +186,7 @@ impl Refuse for StreamsGroupTopologyDescriptionUpdateRequest {
 }
 
 /// Members send a description only if a heartbeat asks for one, which never happens here.
-pub(crate) async fn update_description(
+pub async fn update_description(
     ctx: RequestContext,
     request: Arc<StreamsGroupTopologyDescriptionUpdateRequest>,
 ) -> Result<Reply<StreamsGroupTopologyDescriptionUpdateResponse>, Refusal> {

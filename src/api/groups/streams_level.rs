@@ -10,14 +10,14 @@ use kafka_protocol::messages::UpdateFeaturesRequest;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::context::RequestContext;
-use crate::base::logging::warn;
-use crate::config::Membership;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::features::STREAMS_VERSION;
-use crate::os::clock;
-use crate::os::node_denial::NodeDenialLog;
-use crate::protocol::error::ErrorCode;
+use crate::context::RequestContext;
+use barnabas_base::logging::warn;
+use barnabas_config::Membership;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::features::STREAMS_VERSION;
+use barnabas_os::clock;
+use barnabas_os::node_denial::NodeDenialLog;
+use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::api::groups::streams_level";
 

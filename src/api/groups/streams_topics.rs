@@ -8,12 +8,12 @@ use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::protocol::Message;
 
-use crate::api::context::RequestContext;
-use crate::api::text::{to_str_bytes, topic_name};
-use crate::os::clock;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::newer::streams::TopicInfo;
-use crate::security::acl::{Operation, Resource};
+use crate::context::RequestContext;
+use crate::text::{to_str_bytes, topic_name};
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::newer::streams::TopicInfo;
+use barnabas_security::acl::{Operation, Resource};
 
 const TIMEOUT_MS: i32 = 30_000;
 

@@ -18,17 +18,17 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::Request;
 
-use crate::api::context::{NodeContext, RequestContext};
-use crate::api::controller::ControllerContext;
-use crate::api::forward;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{invalid_request, specific_error_message, to_str_bytes};
-use crate::base::logging::warn;
-use crate::controller::requests::{CreateAcls, DeleteAcls};
-use crate::os::log_limit::LogLimit;
-use crate::os::tasks;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::acl::{
+use crate::context::{NodeContext, RequestContext};
+use crate::controller::ControllerContext;
+use crate::forward;
+use crate::serve::{Refuse, Reply};
+use crate::text::{invalid_request, specific_error_message, to_str_bytes};
+use barnabas_base::logging::warn;
+use barnabas_controller::requests::{CreateAcls, DeleteAcls};
+use barnabas_os::log_limit::LogLimit;
+use barnabas_os::tasks;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::acl::{
     Acl, AclFilter, AclIndex, CLUSTER_NAME, Operation, OperationCode, PatternType, Permission,
     ResourceType,
 };
@@ -51,7 +51,7 @@ macro_rules! acl_filter {
 }
 
 /// A request with codes of ACLs.
-pub(crate) trait AclRequest: Request {
+pub trait AclRequest: Request {
     /// The types of resource and pattern, the operation and the permission of each entry.
     fn codes(&self) -> impl Iterator<Item = [i8; 4]>;
 
@@ -107,7 +107,7 @@ impl Refuse for DeleteAclsRequest {
 }
 
 /// Lists the ACLs that a filter selects, sorted by resource.
-pub(crate) async fn describe(
+pub async fn describe(
     ctx: NodeContext,
     request: Arc<DescribeAclsRequest>,
 ) -> Result<Reply<DescribeAclsResponse>, Refusal> {
@@ -152,7 +152,7 @@ fn described_resources(acls: &AclIndex, filter: &AclFilter) -> Vec<DescribeAclsR
 }
 
 /// The handler of CreateAcls and DeleteAcls on a broker.
-pub(crate) async fn forward<R: AclRequest>(
+pub async fn forward<R: AclRequest>(
     ctx: RequestContext,
     request: Arc<R>,
 ) -> Result<Reply<R::Response>, Refusal> {
@@ -163,7 +163,7 @@ pub(crate) async fn forward<R: AclRequest>(
 }
 
 /// Creates ACLs. One that exists already counts as created.
-pub(crate) async fn create(
+pub async fn create(
     ctx: ControllerContext,
     request: Arc<CreateAclsRequest>,
 ) -> Result<Reply<CreateAclsResponse>, Refusal> {
@@ -239,7 +239,7 @@ fn refused_creation(refusal: &Refusal) -> AclCreationResult {
 }
 
 /// Deletes the ACLs that filters select, and lists them for each filter.
-pub(crate) async fn delete(
+pub async fn delete(
     ctx: ControllerContext,
     request: Arc<DeleteAclsRequest>,
 ) -> Result<Reply<DeleteAclsResponse>, Refusal> {

@@ -14,16 +14,16 @@ use kafka_protocol::messages::{
     DescribeClientQuotasResponse,
 };
 
-use crate::api::context::RequestContext;
-use crate::api::controller::ControllerContext;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{error_message, invalid_request, specific_error_message, to_str_bytes};
-use crate::controller::requests::{AlterClientQuotas, QuotaAlteration};
-use crate::metadata::image::quotas::QuotaEntity;
-use crate::os::net;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::acl::{Operation, Resource};
-use crate::security::quota::limits::{CLIENT_ID, IP, USER, parse_address};
+use crate::context::RequestContext;
+use crate::controller::ControllerContext;
+use crate::serve::{Refuse, Reply};
+use crate::text::{error_message, invalid_request, specific_error_message, to_str_bytes};
+use barnabas_controller::requests::{AlterClientQuotas, QuotaAlteration};
+use barnabas_metadata::image::quotas::QuotaEntity;
+use barnabas_os::net;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::acl::{Operation, Resource};
+use barnabas_security::quota::limits::{CLIENT_ID, IP, USER, parse_address};
 
 impl Refuse for DescribeClientQuotasRequest {
     type Response = DescribeClientQuotasResponse;
@@ -37,7 +37,7 @@ impl Refuse for DescribeClientQuotasRequest {
 }
 
 /// Lists the quotas of all entities that match the request's filter.
-pub(crate) async fn describe(
+pub async fn describe(
     ctx: RequestContext,
     request: Arc<DescribeClientQuotasRequest>,
 ) -> Result<Reply<DescribeClientQuotasResponse>, Refusal> {
@@ -169,7 +169,7 @@ impl Refuse for AlterClientQuotasRequest {
 }
 
 /// Sets and removes quotas. The response has one entry for each distinct entity.
-pub(crate) async fn alter(
+pub async fn alter(
     ctx: ControllerContext,
     request: Arc<AlterClientQuotasRequest>,
 ) -> Result<Reply<AlterClientQuotasResponse>, Refusal> {
@@ -233,7 +233,7 @@ async fn is_address_or_host(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::testkit::{CLEAN_LOG, replay_hex_log};
+    use barnabas_metadata::testkit::{CLEAN_LOG, replay_hex_log};
 
     fn request(
         components: &[(&str, i8, Option<&str>)],

@@ -12,16 +12,16 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::Decodable;
 
-use crate::api::context::NodeContext;
-use crate::api::serve::{Refuse, Reply};
-use crate::protocol::chunk::Chunks;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::header::RequestPrefix;
-use crate::protocol::request;
-use crate::protocol::response::EncodeResponse;
+use crate::context::NodeContext;
+use crate::serve::{Refuse, Reply};
+use barnabas_protocol::chunk::Chunks;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::header::RequestPrefix;
+use barnabas_protocol::request;
+use barnabas_protocol::response::EncodeResponse;
 
 /// Refuses to choose a SASL mechanism outside of a login.
-pub(crate) async fn handshake(
+pub async fn handshake(
     _: NodeContext,
     _: Arc<SaslHandshakeRequest>,
 ) -> Result<Reply<SaslHandshakeResponse>, Refusal> {
@@ -29,7 +29,7 @@ pub(crate) async fn handshake(
 }
 
 /// Refuses to check credentials outside of a login.
-pub(crate) async fn authenticate(
+pub async fn authenticate(
     _: NodeContext,
     _: Arc<SaslAuthenticateRequest>,
 ) -> Result<Reply<SaslAuthenticateResponse>, Refusal> {
@@ -38,11 +38,7 @@ pub(crate) async fn authenticate(
 }
 
 /// Encodes the refusal of a request that has arrived in the middle of a login.
-pub(crate) fn encode_refusal<R>(
-    prefix: RequestPrefix,
-    body: &Bytes,
-    refusal: &Refusal,
-) -> Option<Chunks>
+pub fn encode_refusal<R>(prefix: RequestPrefix, body: &Bytes, refusal: &Refusal) -> Option<Chunks>
 where
     R: Decodable + Refuse<Response: EncodeResponse>,
 {

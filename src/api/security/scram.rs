@@ -15,14 +15,14 @@ use kafka_protocol::messages::{
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
 };
 
-use crate::api::context::NodeContext;
-use crate::api::controller::ControllerContext;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{error_message, specific_error_message, to_str_bytes};
-use crate::controller::requests::{AlterCredentials, CredentialChange, NewCredential};
-use crate::metadata::image::security::Scram;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::acl::{Operation, Resource};
+use crate::context::NodeContext;
+use crate::controller::ControllerContext;
+use crate::serve::{Refuse, Reply};
+use crate::text::{error_message, specific_error_message, to_str_bytes};
+use barnabas_controller::requests::{AlterCredentials, CredentialChange, NewCredential};
+use barnabas_metadata::image::security::Scram;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::acl::{Operation, Resource};
 
 impl Refuse for DescribeUserScramCredentialsRequest {
     type Response = DescribeUserScramCredentialsResponse;
@@ -41,7 +41,7 @@ impl Refuse for DescribeUserScramCredentialsRequest {
 }
 
 /// Describes the SCRAM credentials of the requested users, or of all users.
-pub(crate) async fn describe(
+pub async fn describe(
     ctx: NodeContext,
     request: Arc<DescribeUserScramCredentialsRequest>,
 ) -> Result<Reply<DescribeUserScramCredentialsResponse>, Refusal> {
@@ -117,7 +117,7 @@ impl Refuse for AlterUserScramCredentialsRequest {
 }
 
 /// Sets and deletes SCRAM credentials.
-pub(crate) async fn alter(
+pub async fn alter(
     ctx: ControllerContext,
     request: Arc<AlterUserScramCredentialsRequest>,
 ) -> Result<Reply<AlterUserScramCredentialsResponse>, Refusal> {
@@ -155,7 +155,7 @@ fn change_result(user: &str, refusal: Option<&Refusal>) -> AlterUserScramCredent
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::testkit::{CLEAN_LOG, replay_hex_log};
+    use barnabas_metadata::testkit::{CLEAN_LOG, replay_hex_log};
 
     /// A user, the error code, and the mechanism and iterations of each credential.
     type UserDescription = (String, i16, Vec<(i8, i32)>);

@@ -20,20 +20,20 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::context::{NodeContext, RequestContext};
-use crate::api::controller::{ControllerContext, RequestOrigin};
-use crate::api::forward::forward;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::to_str_bytes;
-use crate::base::logging::info;
-use crate::config::SecurityProtocol;
-use crate::controller::requests::{CreateToken, ExpireToken, RenewToken};
-use crate::metadata::record::DelegationTokenRecord;
-use crate::os::log_limit::LogLimit;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::acl::{Operation, Resource};
-use crate::security::principal::Principal;
-use crate::security::token;
+use crate::context::{NodeContext, RequestContext};
+use crate::controller::{ControllerContext, RequestOrigin};
+use crate::forward::forward;
+use crate::serve::{Refuse, Reply};
+use crate::text::to_str_bytes;
+use barnabas_base::logging::info;
+use barnabas_config::SecurityProtocol;
+use barnabas_controller::requests::{CreateToken, ExpireToken, RenewToken};
+use barnabas_metadata::record::DelegationTokenRecord;
+use barnabas_os::log_limit::LogLimit;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::acl::{Operation, Resource};
+use barnabas_security::principal::Principal;
+use barnabas_security::token;
 
 const LOGGER: &str = "barnabas::api::security::tokens";
 
@@ -52,7 +52,7 @@ impl Refuse for CreateDelegationTokenRequest {
 }
 
 /// Forwards the request for a new token, if the client may have it.
-pub(crate) async fn forward_create(
+pub async fn forward_create(
     ctx: RequestContext,
     request: Arc<CreateDelegationTokenRequest>,
 ) -> Result<Reply<CreateDelegationTokenResponse>, Refusal> {
@@ -70,7 +70,7 @@ pub(crate) async fn forward_create(
 }
 
 /// Creates a token, and returns it with its HMAC.
-pub(crate) async fn create(
+pub async fn create(
     ctx: ControllerContext,
     request: Arc<CreateDelegationTokenRequest>,
 ) -> Result<Reply<CreateDelegationTokenResponse>, Refusal> {
@@ -161,7 +161,7 @@ fn refused_creation(
 macro_rules! expiry_handlers {
     ($forward:ident, $execute:ident: $request:ident.$period:ident => $event:ident
      => $response:ident) => {
-        pub(crate) async fn $forward(
+        pub async fn $forward(
             ctx: RequestContext,
             request: Arc<$request>,
         ) -> Result<Reply<$response>, Refusal> {
@@ -174,7 +174,7 @@ macro_rules! expiry_handlers {
             }
         }
 
-        pub(crate) async fn $execute(
+        pub async fn $execute(
             ctx: ControllerContext,
             request: Arc<$request>,
         ) -> Result<Reply<$response>, Refusal> {
@@ -214,7 +214,7 @@ expiry_handlers! {
 
 /// Returns the tokens that the client may see, with their HMACs. The "owners" of a request also
 /// select the tokens that they have requested or may renew (DelegationTokenManager.filterToken).
-pub(crate) async fn describe(
+pub async fn describe(
     ctx: NodeContext,
     request: Arc<DescribeDelegationTokenRequest>,
 ) -> Result<Reply<DescribeDelegationTokenResponse>, Refusal> {

@@ -6,35 +6,35 @@ use std::collections::BTreeMap;
 use parking_lot::Mutex;
 
 use super::reachability;
-use crate::base::NodeId;
-use crate::security::session::Session;
+use barnabas_base::NodeId;
+use barnabas_security::session::Session;
 
 /// The addresses of all nodes on one listener, in place of the registered ones.
 #[derive(Debug)]
-pub(crate) struct AdvertisedAddresses {
+pub struct AdvertisedAddresses {
     listener: &'static str,
     current: Mutex<HostAndPorts>,
 }
 
 /// The addresses of nodes that share a host.
 #[derive(Clone, Debug)]
-pub(crate) struct HostAndPorts {
+pub struct HostAndPorts {
     /// Without a host, a client gets the one that it has reached.
-    pub(crate) host: Option<String>,
-    pub(crate) ports: BTreeMap<NodeId, u16>,
+    pub host: Option<String>,
+    pub ports: BTreeMap<NodeId, u16>,
 }
 
 impl AdvertisedAddresses {
-    pub(crate) fn new(listener: &'static str, addresses: HostAndPorts) -> Self {
+    pub fn new(listener: &'static str, addresses: HostAndPorts) -> Self {
         let current = Mutex::new(addresses);
         Self { listener, current }
     }
 
-    pub(crate) fn current(&self) -> HostAndPorts {
+    pub fn current(&self) -> HostAndPorts {
         self.current.lock().clone()
     }
 
-    pub(crate) fn update(&self, change: impl FnOnce(&mut HostAndPorts)) {
+    pub fn update(&self, change: impl FnOnce(&mut HostAndPorts)) {
         change(&mut self.current.lock());
     }
 

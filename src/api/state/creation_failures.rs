@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::base::logging::{info, warn};
-use crate::metadata::names;
-use crate::os::clock;
-use crate::protocol::error::ErrorCode;
+use barnabas_base::logging::{info, warn};
+use barnabas_metadata::names;
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::api::state::creation_failures";
 
@@ -17,7 +17,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The time of the last warning about each internal topic.
 #[derive(Default)]
-pub(crate) struct CreationFailures(Mutex<BTreeMap<&'static str, Instant>>);
+pub struct CreationFailures(Mutex<BTreeMap<&'static str, Instant>>);
 
 impl CreationFailures {
     /// Logs a failure; that of an internal topic as a warning, since it blocks all its users.

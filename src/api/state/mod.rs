@@ -8,10 +8,10 @@
 //! - `streams_topics`: the internal topics of streams groups that are being created.
 //! - `client_metrics`: the metrics that clients push.
 
-pub(crate) mod advertised;
-pub(crate) mod client_metrics;
+pub mod advertised;
+pub mod client_metrics;
 pub(crate) mod creation_failures;
-pub(crate) mod fetch_session;
+pub mod fetch_session;
 pub(crate) mod producer_ids;
 pub(crate) mod reachability;
 pub(crate) mod streams_topics;

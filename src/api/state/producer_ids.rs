@@ -4,14 +4,14 @@ use std::ops::Range;
 
 use parking_lot::Mutex;
 
-use crate::base::ProducerId;
-use crate::controller::requests::ProducerIdBlock;
-use crate::os::node_denial::NodeDenialLog;
-use crate::protocol::error::Refusal;
+use barnabas_base::ProducerId;
+use barnabas_controller::requests::ProducerIdBlock;
+use barnabas_os::node_denial::NodeDenialLog;
+use barnabas_protocol::error::Refusal;
 
 /// The unused producer ids of this broker. The controller assigns them in blocks.
 #[derive(Debug, Default)]
-pub(crate) struct ProducerIdPool {
+pub struct ProducerIdPool {
     block: Mutex<Range<i64>>,
     /// Locked while one task requests a new block, so that the others wait for it.
     refill: tokio::sync::Mutex<()>,

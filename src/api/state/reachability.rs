@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::base::logging::{info, warn};
-use crate::os::clock;
-use crate::os::container::{self, Origin};
-use crate::os::tasks::Tasks;
-use crate::security::session::Session;
+use barnabas_base::logging::{info, warn};
+use barnabas_os::clock;
+use barnabas_os::container::{self, Origin};
+use barnabas_os::tasks::Tasks;
+use barnabas_security::session::Session;
 
 const LOGGER: &str = "barnabas::api::state::reachability";
 
@@ -43,7 +43,7 @@ pub(crate) fn ip_to_string(ip: IpAddr) -> String {
 /// | `UNKNOWN` | `WAITING` when a client of a published port gets an address |
 /// | `WAITING` | `DONE` when the client uses an address, or after the hint |
 #[derive(Default)]
-pub(crate) struct ReachabilityHints {
+pub struct ReachabilityHints {
     published_port: AtomicU8,
     /// The client whose first request after Metadata is awaited.
     awaited: Mutex<Option<IpAddr>>,

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
-use crate::protocol::newer::streams::TopicInfo;
+use barnabas_protocol::newer::streams::TopicInfo;
 
 /// The most topics that are being created, and the most failures that are remembered.
 const TOPICS_MAX: usize = 1000;
@@ -17,7 +17,7 @@ const TOPICS_MAX: usize = 1000;
 const REASON_CHARS_MAX: usize = 1000;
 
 #[derive(Default)]
-pub(crate) struct StreamsTopics(Mutex<Creations>);
+pub struct StreamsTopics(Mutex<Creations>);
 
 #[derive(Default)]
 struct Creations {
@@ -67,7 +67,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::os::clock;
+    use barnabas_os::clock;
 
     fn topics(count: usize) -> Vec<TopicInfo> {
         let topics = (0..count).map(|number| TopicInfo {

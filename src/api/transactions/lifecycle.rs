@@ -25,17 +25,17 @@ use kafka_protocol::messages::{
 };
 
 use super::producers::{fencing_code, producer_epoch};
-use crate::api::context::RequestContext;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{to_arc_str, topic_name};
-use crate::base::TopicPartition;
-use crate::coordinator::shards;
-use crate::coordinator::txn::requests::{AddMode, AddPartitions, EndTransaction, Marker};
-use crate::metadata::names::{GROUP_METADATA_TOPIC, is_internal_topic};
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::txn_markers::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
-use crate::security::acl::{Operation, Resource};
-use crate::security::audit::Change;
+use crate::context::RequestContext;
+use crate::serve::{Refuse, Reply};
+use crate::text::{to_arc_str, topic_name};
+use barnabas_base::TopicPartition;
+use barnabas_coordinator::shards;
+use barnabas_coordinator::txn::requests::{AddMode, AddPartitions, EndTransaction, Marker};
+use barnabas_metadata::names::{GROUP_METADATA_TOPIC, is_internal_topic};
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::txn_markers::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
+use barnabas_security::acl::{Operation, Resource};
+use barnabas_security::audit::Change;
 
 /// The most transactions or markers of one request that wait for their commit at the same time.
 const CONCURRENT_MAX: usize = 256;

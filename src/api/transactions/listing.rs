@@ -12,15 +12,15 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::context::RequestContext;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{to_arc_str, to_str_bytes, topic_name};
-use crate::base::re2::TopicRegex;
-use crate::coordinator::txn::records::TxnState;
-use crate::coordinator::txn::requests::{DescribeTransaction, ListedTransaction};
-use crate::os::{clock, clock_jumps, tasks};
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::acl::{Operation, Resource};
+use crate::context::RequestContext;
+use crate::serve::{Refuse, Reply};
+use crate::text::{to_arc_str, to_str_bytes, topic_name};
+use barnabas_base::re2::TopicRegex;
+use barnabas_coordinator::txn::records::TxnState;
+use barnabas_coordinator::txn::requests::{DescribeTransaction, ListedTransaction};
+use barnabas_os::{clock, clock_jumps, tasks};
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::acl::{Operation, Resource};
 
 impl Refuse for DescribeTransactionsRequest {
     type Response = DescribeTransactionsResponse;
@@ -35,7 +35,7 @@ impl Refuse for DescribeTransactionsRequest {
 }
 
 /// Describes each id once, so that a short request cannot ask for many copies of a large state.
-pub(crate) async fn describe(
+pub async fn describe(
     ctx: RequestContext,
     request: Arc<DescribeTransactionsRequest>,
 ) -> Result<Reply<DescribeTransactionsResponse>, Refusal> {
@@ -92,7 +92,7 @@ fn refused_state(id: &TransactionalId, code: ErrorCode) -> TransactionState {
         .with_error_code(code.code())
 }
 
-pub(crate) async fn list(
+pub async fn list(
     ctx: RequestContext,
     request: Arc<ListTransactionsRequest>,
 ) -> Result<Reply<ListTransactionsResponse>, Refusal> {

@@ -7,7 +7,7 @@
 //! - `listing`: lists and describes transactions.
 
 pub(crate) mod lifecycle;
-pub(crate) mod listing;
+pub mod listing;
 pub(crate) mod offsets;
-pub(crate) mod producers;
+pub mod producers;
 pub(crate) mod verification;

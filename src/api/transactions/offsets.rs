@@ -9,19 +9,19 @@ use std::sync::Arc;
 
 use super::producers::producer_epoch;
 use super::verification::{ProducerProtocol, WritingTransaction};
-use crate::api::context::RequestContext;
-use crate::api::groups::offsets::{TopicsBy, commit_offsets};
-use crate::api::serve::{Refuse, Reply};
-use crate::coordinator::entry::Producer;
-use crate::coordinator::shards;
-use crate::metadata::names::GROUP_METADATA_TOPIC;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::offsets::{
+use crate::context::RequestContext;
+use crate::groups::offsets::{TopicsBy, commit_offsets};
+use crate::serve::{Refuse, Reply};
+use barnabas_coordinator::entry::Producer;
+use barnabas_coordinator::shards;
+use barnabas_metadata::names::GROUP_METADATA_TOPIC;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::offsets::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     TxnOffsetCommitRequest, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
     TxnOffsetCommitResponseTopic,
 };
-use crate::security::acl::{Operation, Resource};
+use barnabas_security::acl::{Operation, Resource};
 
 impl Refuse for TxnOffsetCommitRequest {
     type Response = TxnOffsetCommitResponse;

@@ -17,21 +17,21 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::context::RequestContext;
-use crate::api::controller::ControllerContext;
-use crate::api::errors::partition_error;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::text::{error_message, to_arc_str};
-use crate::base::{NodeId, ProducerId};
-use crate::controller::requests::{AllocateProducerIds, ProducerIdBlock};
-use crate::coordinator::txn::TxnMachine;
-use crate::coordinator::txn::requests::{InitProducer, NotBumped, ProducerEpoch};
-use crate::log::producers::ActiveProducer;
-use crate::machine::request::Request;
-use crate::metadata::names;
-use crate::os::{clock, tasks};
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::security::acl::{Operation, Resource};
+use crate::context::RequestContext;
+use crate::controller::ControllerContext;
+use crate::errors::partition_error;
+use crate::serve::{Refuse, Reply};
+use crate::text::{error_message, to_arc_str};
+use barnabas_base::{NodeId, ProducerId};
+use barnabas_controller::requests::{AllocateProducerIds, ProducerIdBlock};
+use barnabas_coordinator::txn::TxnMachine;
+use barnabas_coordinator::txn::requests::{InitProducer, NotBumped, ProducerEpoch};
+use barnabas_log::producers::ActiveProducer;
+use barnabas_machine::request::Request;
+use barnabas_metadata::names;
+use barnabas_os::{clock, tasks};
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::acl::{Operation, Resource};
 
 /// The value of a producer id or producer epoch that is not set.
 const NO_PRODUCER_ID: i64 = -1;
@@ -119,7 +119,7 @@ impl RequestContext {
 }
 
 /// Assigns the next block of producer ids to a broker.
-pub(crate) async fn allocate_producer_ids(
+pub async fn allocate_producer_ids(
     ctx: ControllerContext,
     request: Arc<AllocateProducerIdsRequest>,
 ) -> Result<Reply<AllocateProducerIdsResponse>, Refusal> {
@@ -146,7 +146,7 @@ impl Refuse for InitProducerIdRequest {
     }
 }
 
-pub(crate) async fn init_producer_id(
+pub async fn init_producer_id(
     ctx: RequestContext,
     request: Arc<InitProducerIdRequest>,
 ) -> Result<Reply<InitProducerIdResponse>, Refusal> {
@@ -216,7 +216,7 @@ impl Refuse for DescribeProducersRequest {
     }
 }
 
-pub(crate) async fn describe_producers(
+pub async fn describe_producers(
     ctx: RequestContext,
     request: Arc<DescribeProducersRequest>,
 ) -> Result<Reply<DescribeProducersResponse>, Refusal> {

@@ -4,12 +4,12 @@
 
 use std::sync::Arc;
 
-use crate::api::context::RequestContext;
-use crate::api::errors::partition_error;
-use crate::coordinator::txn::requests::{AddMode, AddPartitions, ProducerEpoch};
-use crate::log::producers::{TransactionVerification, TransactionalWrite};
-use crate::protocol::error::ErrorCode;
-use crate::replica::partition::Partition;
+use crate::context::RequestContext;
+use crate::errors::partition_error;
+use barnabas_coordinator::txn::requests::{AddMode, AddPartitions, ProducerEpoch};
+use barnabas_log::producers::{TransactionVerification, TransactionalWrite};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_replica::partition::Partition;
 
 /// What the version of a request shows about its producer.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::log::layout::{LOCK, PartitionDirName};
-use crate::os::disk::Disk;
+use barnabas_log::layout::{LOCK, PartitionDirName};
+use barnabas_os::disk::Disk;
 
 /// The first path that is write-protected: the data directory, its lock, a partition or a file of
 /// one. The other files of the directory are replaced by a rename, and need no permission.

@@ -1,7 +1,7 @@
 //! What an operator can do about an option that is refused or has no effect.
 
-use crate::config::broker::find_option;
-use crate::config::key::{ConfigKey, Flag};
+use barnabas_config::broker::find_option;
+use barnabas_config::key::{ConfigKey, Flag};
 
 pub(super) const KERBEROS: &str = "Move clients and nodes to SCRAM, OAUTHBEARER, PLAIN or TLS \
     certificates while Apache Kafka still runs, then remove GSSAPI from the options.";
@@ -96,7 +96,7 @@ const REMOVE: &str = "Make sure that the cluster can do without it, and remove t
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::broker_keys::BROKER_KEYS;
+    use barnabas_config::broker_keys::BROKER_KEYS;
 
     #[test]
     fn every_entry_matches_an_option() {

@@ -16,16 +16,16 @@ use kafka_protocol::protocol::StrBytes;
 use super::metadata;
 use super::options::{self, CORRECT, NodeOptions};
 use super::report::{Report, Severity};
-use crate::client::{ClientError, Cluster, EndpointType, Target, api_versions_request};
-use crate::config::describe::ConfigSource;
-use crate::config::{BrokerConfig, OptionValues};
-use crate::metadata::image::configs::{Resource, ResourceType};
-use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
-use crate::protocol::error::ErrorCode;
-use crate::protocol::tags;
-use crate::security::acl::{self, OperationCode, PatternType, Permission};
-use crate::server::rehearsal::check_option_names;
-use crate::tools::Access;
+use barnabas_client::{ClientError, Cluster, EndpointType, Target, api_versions_request};
+use barnabas_config::describe::ConfigSource;
+use barnabas_config::{BrokerConfig, OptionValues};
+use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::tags;
+use barnabas_security::acl::{self, OperationCode, PatternType, Permission};
+use barnabas_server::rehearsal::check_option_names;
+use barnabas_tools::Access;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The response for one topic has about 2 KB.

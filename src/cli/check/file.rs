@@ -8,18 +8,18 @@ use super::access::first_protected_path;
 use super::metadata;
 use super::options::{self, CORRECT, NodeOptions};
 use super::report::{Report, Severity};
-use crate::base::NodeId;
 use crate::cli::logging::collect_warnings;
 use crate::cli::settings::{self, StartArgs};
-use crate::config::alter::without_placeholders;
-use crate::config::origin::{self, Setting};
-use crate::config::{BrokerConfig, OptionValues, properties};
-use crate::log::layout::{META_PROPERTIES, MetaProperties};
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::configs::{Resource, ResourceType};
-use crate::metadata::version::MetadataVersion;
-use crate::os::disk::Disk;
-use crate::server::rehearsal::{Rehearsal, Step};
+use barnabas_base::NodeId;
+use barnabas_config::alter::without_placeholders;
+use barnabas_config::origin::{self, Setting};
+use barnabas_config::{BrokerConfig, OptionValues, properties};
+use barnabas_log::layout::{META_PROPERTIES, MetaProperties};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_metadata::version::MetadataVersion;
+use barnabas_os::disk::Disk;
+use barnabas_server::rehearsal::{Rehearsal, Step};
 
 /// The file of every node has at least one of these options.
 const OPTIONS_OF_A_NODE: [&str; 5] = [
@@ -263,9 +263,9 @@ fn compare_with_file(dynamic: &OptionValues, file: &OptionValues, node: &str, re
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::Uuid;
-    use crate::metadata::record::{FeatureLevelRecord, Record};
-    use crate::security::acl::Acl;
+    use barnabas_base::Uuid;
+    use barnabas_metadata::record::{FeatureLevelRecord, Record};
+    use barnabas_security::acl::Acl;
 
     #[test]
     fn a_stored_range_in_an_acl_is_reported_below_its_level() {

@@ -3,16 +3,16 @@
 
 use super::advice;
 use super::report::{Report, Severity};
-use crate::config::OptionValues;
-use crate::config::client_metrics::CLIENT_METRICS_KEYS;
-use crate::config::group::GROUP_KEYS;
-use crate::config::key;
-use crate::config::topic::TOPIC_KEYS;
-use crate::metadata::image::configs::{Resource, ResourceType};
-use crate::metadata::support;
-use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
-use crate::security::acl::Network;
-use crate::server::is_tiered;
+use barnabas_config::OptionValues;
+use barnabas_config::client_metrics::CLIENT_METRICS_KEYS;
+use barnabas_config::group::GROUP_KEYS;
+use barnabas_config::key;
+use barnabas_config::topic::TOPIC_KEYS;
+use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_metadata::support;
+use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
+use barnabas_security::acl::Network;
+use barnabas_server::is_tiered;
 
 /// Reports the finalized levels that this release does not support.
 pub(super) fn check_levels(levels: &[(&str, i16)], place: &str, report: &mut Report) {
@@ -100,7 +100,7 @@ pub(super) fn check_resource(resource: &Resource, own: &OptionValues, report: &m
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::properties::{last_values, parse_pairs};
+    use barnabas_config::properties::{last_values, parse_pairs};
 
     fn checked(kind: ResourceType, options: &str) -> (u8, String) {
         let mut report = Report::default();

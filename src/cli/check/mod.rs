@@ -29,8 +29,7 @@ use clap::{ArgGroup, Args};
 
 use self::report::Report;
 use super::settings::{StartArgs, parse_override};
-use crate::client::EndpointType;
-use crate::tools;
+use barnabas_client::EndpointType;
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("subject").required(true).multiple(true)))]
@@ -70,7 +69,7 @@ pub(super) fn run(args: CheckArgs) -> ExitCode {
         report.has_file = true;
         file::check(&start, &mut report);
     }
-    tools::run_to_end(async {
+    barnabas_tools::run_to_end(async {
         for (kind, addresses) in [
             (EndpointType::Broker, &args.bootstrap_server),
             (EndpointType::Controller, &args.bootstrap_controller),

@@ -7,15 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::advice;
 use super::report::{Report, Severity};
-use crate::config::alter::is_sasl_option;
-use crate::config::broker::{find_option, find_warnings};
-use crate::config::describe::find_definition;
-use crate::config::key::Flag;
-use crate::config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
-use crate::config::value::{ConfigType, parse_list};
-use crate::config::{BrokerConfig, OptionValues, SecurityProtocol, foreign, origin};
-use crate::security::config_providers::Providers;
-use crate::server::STANDARD_AUTHORIZER;
+use barnabas_config::alter::is_sasl_option;
+use barnabas_config::broker::{find_option, find_warnings};
+use barnabas_config::describe::find_definition;
+use barnabas_config::key::Flag;
+use barnabas_config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
+use barnabas_config::value::{ConfigType, parse_list};
+use barnabas_config::{BrokerConfig, OptionValues, SecurityProtocol, foreign, origin};
+use barnabas_security::config_providers::Providers;
+use barnabas_server::STANDARD_AUTHORIZER;
 
 pub(super) const CORRECT: &str = "Correct the options as the message says, and check again.";
 

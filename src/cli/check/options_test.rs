@@ -2,11 +2,11 @@
 
 use super::options::NodeOptions;
 use super::report::Report;
-use crate::config::broker_keys::BROKER_KEYS;
-use crate::config::key::Flag;
-use crate::config::properties::{last_values, parse_pairs};
-use crate::config::value::ConfigType;
-use crate::config::{BrokerConfig, OptionValues};
+use barnabas_config::broker_keys::BROKER_KEYS;
+use barnabas_config::key::Flag;
+use barnabas_config::properties::{last_values, parse_pairs};
+use barnabas_config::value::ConfigType;
+use barnabas_config::{BrokerConfig, OptionValues};
 
 const SASL: &str = "listeners=SASL_PLAINTEXT://a:1\ninter.broker.listener.name=SASL_PLAINTEXT\n\
                     sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.inter.broker.protocol=PLAIN\n";

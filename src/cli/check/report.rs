@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
-use crate::base::examples::Examples;
-use crate::base::version::RELEASE;
-use crate::tools::printable;
+use barnabas_base::examples::Examples;
+use barnabas_base::version::RELEASE;
+use barnabas_tools::printable;
 
 /// The kinds of findings, in the order of the report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

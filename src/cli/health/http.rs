@@ -10,9 +10,9 @@ use hyper::Request;
 use hyper::header::{CONNECTION, HOST};
 use hyper_util::rt::TokioIo;
 
-use crate::config::listeners::HttpAddress;
-use crate::http::{ACCEPT_UNAVOIDABLE, Answer, Question};
-use crate::os::{clock, net};
+use barnabas_config::listeners::HttpAddress;
+use barnabas_http::{ACCEPT_UNAVOIDABLE, Answer, Question};
+use barnabas_os::{clock, net};
 
 /// The time limit of a request, which is below that of the image's health check.
 const TIMEOUT: Duration = Duration::from_secs(4);

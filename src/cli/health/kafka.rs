@@ -6,16 +6,15 @@ use std::time::Duration;
 
 use kafka_protocol::messages::{BrokerId, DescribeLogDirsRequest, MetadataRequest};
 
-use crate::client::{ClientError, Connection, Security, api_versions_request};
-use crate::config::listeners::SecurityProtocol;
-use crate::config::{BrokerConfig, Endpoint};
-use crate::http::{Answer, FREE_BYTES_MIN, Question};
-use crate::protocol::error::ErrorCode;
-use crate::protocol::tags;
-use crate::security::sasl::java;
-use crate::security::sasl::login::Login;
-use crate::security::tls::{self, TlsError, failure};
-use crate::server;
+use barnabas_client::{ClientError, Connection, Security, api_versions_request};
+use barnabas_config::listeners::SecurityProtocol;
+use barnabas_config::{BrokerConfig, Endpoint};
+use barnabas_http::{Answer, FREE_BYTES_MIN, Question};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::tags;
+use barnabas_security::sasl::java;
+use barnabas_security::sasl::login::Login;
+use barnabas_security::tls::{self, TlsError, failure};
 
 /// The limit for connecting and for each request.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -172,7 +171,7 @@ fn login(config: &BrokerConfig, listener: &str) -> Option<Arc<Login>> {
         false => "sasl.mechanism.controller.protocol",
     };
     let java = java::read_environment(config.system_properties.clone()).ok()?;
-    let login = server::load_login(config, &java, listener, option);
+    let login = barnabas_server::load_login(config, &java, listener, option);
     login
         .ok()
         .filter(|it| it.missing_credentials().is_none())

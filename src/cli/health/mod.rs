@@ -14,10 +14,10 @@ use clap::Args;
 use futures_util::future::join_all;
 
 use super::settings::{self, StartArgs, parse_override};
-use crate::config::listeners::{HttpAddress, print_endpoints};
-use crate::config::{BrokerConfig, Endpoint};
-use crate::http::{Answer, Question};
-use crate::os::{clock, net};
+use barnabas_config::listeners::{HttpAddress, print_endpoints};
+use barnabas_config::{BrokerConfig, Endpoint};
+use barnabas_http::{Answer, Question};
+use barnabas_os::{clock, net};
 
 /// The delay between two attempts of `--wait`.
 const RETRY_DELAY: Duration = Duration::from_millis(250);

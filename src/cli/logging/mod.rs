@@ -27,8 +27,8 @@ use self::line::{Format, Line};
 pub(crate) use self::output::Stream;
 use self::output::{NodeOutput, ToolOutput, write_line};
 use super::logger_aliases::with_aliases;
-use crate::base::logging::warn;
-use crate::os::log_levels;
+use barnabas_base::logging::warn;
+use barnabas_os::log_levels;
 
 const LOGGER: &str = "barnabas::cli::logging";
 
@@ -185,10 +185,10 @@ mod tests {
     use tokio::sync::oneshot;
 
     use super::*;
-    use crate::base::NodeId;
-    use crate::base::logging::error;
-    use crate::os::node_threads::NodeThreads;
-    use crate::os::tasks;
+    use barnabas_base::NodeId;
+    use barnabas_base::logging::error;
+    use barnabas_os::node_threads::NodeThreads;
+    use barnabas_os::tasks;
 
     #[test]
     fn the_former_path_of_a_module_sets_its_level() {

@@ -12,8 +12,8 @@ use tracing_subscriber::layer::Context;
 
 use super::line::{Format, Line, Value};
 use super::summaries::{Summaries, subject_of};
-use crate::os::stderr::ImpatientStderr;
-use crate::os::{clock, node_threads};
+use barnabas_os::stderr::ImpatientStderr;
+use barnabas_os::{clock, node_threads};
 
 const LOGGER: &str = "barnabas::cli::logging::output";
 

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use tracing::Level;
 
 use super::line::{Line, Value};
-use crate::base::examples::{Examples, complete_lists};
+use barnabas_base::examples::{Examples, complete_lists};
 
 const PERIOD: Duration = Duration::from_secs(5);
 
@@ -112,7 +112,7 @@ impl Summaries {
 mod tests {
     use super::*;
     use crate::cli::logging::line::Format;
-    use crate::os::clock;
+    use barnabas_os::clock;
 
     fn line(message: &str, field: &'static str, index: usize) -> Line {
         Line {

@@ -10,13 +10,13 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 
 use super::settings::{self, StartArgs, parse_override};
-use crate::base::NodeId;
-use crate::config::BrokerConfig;
-use crate::log::dirs::log_dir::{LockedDir, NodeIdentity};
-use crate::log::layout::MetaProperties;
-use crate::metadata::names::CLUSTER_METADATA_TOPIC;
-use crate::os::disk::Disk;
-use crate::quorum::{MetadataCopy, Rebuild};
+use barnabas_base::NodeId;
+use barnabas_config::BrokerConfig;
+use barnabas_log::dirs::log_dir::{LockedDir, NodeIdentity};
+use barnabas_log::layout::MetaProperties;
+use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
+use barnabas_os::disk::Disk;
+use barnabas_quorum::{MetadataCopy, Rebuild};
 
 use report::NamedCopy;
 

@@ -3,13 +3,13 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-use crate::base::NodeId;
-use crate::log::layout::MetaProperties;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::changes::Changes;
-use crate::metadata::image::configs::{Resource, ResourceType};
-use crate::os::clock;
-use crate::quorum::{MetadataCopy, Rebuild};
+use barnabas_base::NodeId;
+use barnabas_log::layout::MetaProperties;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::changes::Changes;
+use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_os::clock;
+use barnabas_quorum::{MetadataCopy, Rebuild};
 
 /// A copy of the metadata with the directory that holds it.
 pub(super) struct NamedCopy {

@@ -6,19 +6,18 @@ use std::path::Path;
 use super::commands::RELEASE_VERSION;
 use super::output::print_line;
 use super::scram;
-use crate::base::{DirectoryId, Uuid};
-use crate::config::BrokerConfig;
-use crate::config::origin::unexpanded_part;
-use crate::log::layout::MetaProperties;
-use crate::metadata::bootstrap::feature_records;
-use crate::metadata::image::features::KRAFT_VERSION;
-use crate::metadata::releases::FEATURES;
-use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
-use crate::os::disk::Disk;
-use crate::os::random;
-use crate::protocol::records::control::{Voter, VoterEndpoint};
-use crate::quorum;
-use crate::tools::subcommands::Call;
+use barnabas_base::{DirectoryId, Uuid};
+use barnabas_config::BrokerConfig;
+use barnabas_config::origin::unexpanded_part;
+use barnabas_log::layout::MetaProperties;
+use barnabas_metadata::bootstrap::feature_records;
+use barnabas_metadata::image::features::KRAFT_VERSION;
+use barnabas_metadata::releases::FEATURES;
+use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
+use barnabas_os::disk::Disk;
+use barnabas_os::random;
+use barnabas_protocol::records::control::{Voter, VoterEndpoint};
+use barnabas_tools::subcommands::Call;
 
 /// The directory of the metadata log in the metadata directory.
 const METADATA_LOG_DIR: &str = "__cluster_metadata-0";
@@ -71,10 +70,10 @@ pub(super) fn run(config: &BrokerConfig, call: &Call) -> Result<(), String> {
             format!("Error while writing meta.properties file {directory}: {why}")
         };
         Disk.create_dir_all(path).map_err(|why| failed(&why))?;
-        quorum::write_bootstrap_records(Disk, path, version, &records)
+        barnabas_quorum::write_bootstrap_records(Disk, path, version, &records)
             .map_err(|why| failed(&why))?;
         if holds_metadata && !voters.is_empty() {
-            quorum::write_initial_voters(Disk, &path.join(METADATA_LOG_DIR), &voters)
+            barnabas_quorum::write_initial_voters(Disk, &path.join(METADATA_LOG_DIR), &voters)
                 .map_err(|why| failed(&why))?;
         }
         // A directory with this file counts as formatted, so the file is written last.

@@ -7,9 +7,9 @@ use std::num::NonZeroU32;
 use base64::Engine;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 
-use crate::metadata::record::{Record, UserScramCredentialRecord};
-use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
-use crate::security::scram::{ITERATIONS, Mechanism, new_salt};
+use barnabas_metadata::record::{Record, UserScramCredentialRecord};
+use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
+use barnabas_security::scram::{ITERATIONS, Mechanism, new_salt};
 
 /// Java's decoder, which needs no padding and ignores the unused bits of the last character.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -124,7 +124,7 @@ fn check_iterations(given: Option<i32>, mechanism: Mechanism) -> Result<NonZeroU
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::random::TestRng;
+    use barnabas_os::random::TestRng;
 
     #[test]
     fn a_credential_without_a_salt_gets_a_random_one() {

@@ -6,23 +6,23 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::base::TopicPartition;
-use crate::protocol::records::any_batch::{AnyBatch, AnyBatches};
-use crate::protocol::records::build::BatchBuilder;
-use crate::protocol::records::record::Records;
+use barnabas_base::TopicPartition;
+use barnabas_protocol::records::any_batch::{AnyBatch, AnyBatches};
+use barnabas_protocol::records::build::BatchBuilder;
+use barnabas_protocol::records::record::Records;
 
 /// Offsets that have the same delivery count and cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct DeadRange {
-    pub(crate) first_offset: i64,
-    pub(crate) last_offset: i64,
-    pub(crate) delivery_count: i16,
-    pub(crate) cause: Cause,
+pub struct DeadRange {
+    pub first_offset: i64,
+    pub last_offset: i64,
+    pub delivery_count: i16,
+    pub cause: Cause,
 }
 
 /// Why a record is not delivered again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cause {
+pub enum Cause {
     Rejected,
     DeliveryLimit,
 }
@@ -213,8 +213,8 @@ impl<'a, I: Iterator<Item = (i64, &'a DeadRange)>> Builder<'a, I> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::records::batch::Batch;
-    use crate::protocol::records::compress::Codec;
+    use barnabas_protocol::records::batch::Batch;
+    use barnabas_protocol::records::compress::Codec;
 
     fn letters(ranges: &[(i64, i64)]) -> Letters {
         let range = |&(first_offset, last_offset): &(i64, i64)| DeadRange {

@@ -6,5 +6,5 @@
 mod batch;
 mod writer;
 
-pub(crate) use batch::{Cause, DeadRange};
-pub(crate) use writer::DeadLetterWriter;
+pub use batch::{Cause, DeadRange};
+pub use writer::DeadLetterWriter;

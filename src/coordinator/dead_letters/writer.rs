@@ -15,21 +15,21 @@ use kafka_protocol::messages::{CreateTopicsRequest, ProduceRequest, TopicName};
 use tokio::sync::Semaphore;
 
 use super::batch::{BATCH_BYTES, DeadRange, LetterBatch, Letters, Originals};
-use crate::base::logging::{info, warn};
-use crate::base::{Backoff, NodeId, TopicId, TopicPartition};
-use crate::client::{ConnectionPool, ControllerChannel, NodeConnector};
-use crate::config::options::Options;
-use crate::config::share::{ACCEPTS_DEAD_LETTERS, is_true};
-use crate::coordinator::leaders::{ImageSource, LeaderConnections};
-use crate::coordinator::share_settings::ShareSettings;
-use crate::coordinator::share_state::SharePartitionKey;
-use crate::metadata::image::configs::Resource;
-use crate::os::clock;
-use crate::os::node_denial::NodeDenialLog;
-use crate::protocol::error::ErrorCode;
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::{LeaderAppendError, commit};
-use crate::replica::{RejectionReason, TransactionVerification};
+use crate::leaders::{ImageSource, LeaderConnections};
+use crate::share_settings::ShareSettings;
+use crate::share_state::SharePartitionKey;
+use barnabas_base::logging::{info, warn};
+use barnabas_base::{Backoff, NodeId, TopicId, TopicPartition};
+use barnabas_client::{ConnectionPool, ControllerChannel, NodeConnector};
+use barnabas_config::options::Options;
+use barnabas_config::share::{ACCEPTS_DEAD_LETTERS, is_true};
+use barnabas_metadata::image::configs::Resource;
+use barnabas_os::clock;
+use barnabas_os::node_denial::NodeDenialLog;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_replica::manager::ReplicaManager;
+use barnabas_replica::partition::{LeaderAppendError, commit};
+use barnabas_replica::{RejectionReason, TransactionVerification};
 
 const LOGGER: &str = "barnabas::coordinator::dead_letters::writer";
 
@@ -44,7 +44,7 @@ const BATCHES_MAX: usize = 32;
 const READS_MAX: usize = 2;
 
 /// Writes the dead letters of the share partitions that this broker leads.
-pub(crate) struct DeadLetterWriter {
+pub struct DeadLetterWriter {
     node: NodeId,
     options: Arc<Options>,
     replicas: Arc<ReplicaManager>,
@@ -59,9 +59,9 @@ pub(crate) struct DeadLetterWriter {
 
 /// Some letters are not written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct NotWritten {
+pub struct NotWritten {
     /// The letters for lower offsets are written.
-    pub(crate) first_missing: i64,
+    pub first_missing: i64,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -93,7 +93,7 @@ struct Target {
 }
 
 impl DeadLetterWriter {
-    pub(crate) fn new(
+    pub fn new(
         options: Arc<Options>,
         replicas: Arc<ReplicaManager>,
         (connector, controller): (&NodeConnector, ControllerChannel),
@@ -122,7 +122,7 @@ impl DeadLetterWriter {
 
     /// Writes a letter for each offset in ascending ranges. Succeeds without any if the group has no
     /// dead-letter topic, or if the topic of the records is deleted.
-    pub(crate) async fn write(
+    pub async fn write(
         &self,
         key: &SharePartitionKey,
         ranges: &[DeadRange],
@@ -165,7 +165,7 @@ impl DeadLetterWriter {
     }
 
     /// The numbers of written records, of attempts, and of failed attempts.
-    pub(crate) fn counts(&self) -> [u64; 3] {
+    pub fn counts(&self) -> [u64; 3] {
         self.counts.each_ref().map(|it| it.load(Ordering::Relaxed))
     }
 

@@ -7,8 +7,8 @@ use super::requests::{
     DeleteGroups, DescribeGroups, DescribedGroup, GroupSummary, ListGroups, ListedGroup,
 };
 use super::state::group::Group;
-use crate::base::TopicPartition;
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_base::TopicPartition;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 impl GroupMachine {
     pub(super) fn list(&self, req: &ListGroups) -> Vec<ListedGroup> {

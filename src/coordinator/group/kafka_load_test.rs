@@ -15,8 +15,8 @@ use super::records::{
     OwnedTopicPartitions, consumer_records, share_records, streams_records,
 };
 use super::scenario::new_group;
-use crate::base::TopicId;
-use crate::coordinator::entry::StoredRecord as _;
+use crate::entry::StoredRecord as _;
+use barnabas_base::TopicId;
 
 /// Panics if Kafka could not load these records.
 pub(super) fn assert_kafka_loads(entries: &[JournalEntry]) {

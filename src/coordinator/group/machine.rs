@@ -10,14 +10,14 @@ use super::state::consumer::RefreshState;
 use super::state::group::Group;
 use super::state::offsets::Offsets;
 use super::state::rebalance::Rebalance;
-use crate::base::timers::Timers;
-use crate::base::{FastMap, TopicId, Uuid};
-use crate::config::options::Options;
-use crate::coordinator::entry;
-use crate::coordinator::share_state::{InitializeState, SharePartitionKey};
-use crate::machine::{Now, Outcome, RequestId};
-use crate::metadata::image::MetadataImage;
-use crate::protocol::error::{ErrorCode, Refusal};
+use crate::entry;
+use crate::share_state::{InitializeState, SharePartitionKey};
+use barnabas_base::timers::Timers;
+use barnabas_base::{FastMap, TopicId, Uuid};
+use barnabas_config::options::Options;
+use barnabas_machine::{Now, Outcome, RequestId};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// How long an expired timer waits after the log refused its records
 /// (`CoordinatorRuntime.EventBasedCoordinatorTimer`).
@@ -25,10 +25,10 @@ pub(super) const TIMER_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The metadata image of this broker and its version.
 #[derive(Clone, Debug)]
-pub(crate) struct MetadataView {
-    pub(crate) image: Arc<MetadataImage>,
+pub struct MetadataView {
+    pub image: Arc<MetadataImage>,
     /// The offset of the last metadata record in the image.
-    pub(crate) version: i64,
+    pub version: i64,
 }
 
 /// The configuration and the functions that a group state machine gets from outside.
@@ -43,7 +43,7 @@ pub(crate) struct Settings {
 }
 
 /// The groups of one partition of `__consumer_offsets`.
-pub(crate) struct GroupMachine {
+pub struct GroupMachine {
     pub(super) groups: BTreeMap<Arc<str>, Group>,
     pub(super) offsets: Offsets,
     pub(super) timers: Timers<Deadline>,
@@ -122,7 +122,7 @@ pub(super) fn member_deadlines(group: &Arc<str>, member: &Arc<str>) -> [Deadline
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Effect {
+pub enum Effect {
     /// Resolves regular expressions to topics and sends `StoreResolvedRegexes`.
     ResolveRegexes {
         group: Arc<str>,
@@ -138,7 +138,7 @@ pub(crate) enum Effect {
 
 /// A change of the states that the share coordinator stores for one group.
 #[derive(Clone, Debug)]
-pub(crate) enum StateChange {
+pub enum StateChange {
     Initialize(Vec<InitializeState>),
     Delete(Vec<SharePartitionKey>),
 }
@@ -254,7 +254,7 @@ impl GroupMachine {
     }
 
     /// The current broker configuration.
-    pub(super) fn config(&self) -> &crate::config::BrokerConfig {
+    pub(super) fn config(&self) -> &barnabas_config::BrokerConfig {
         self.settings.options.startup_config()
     }
 }

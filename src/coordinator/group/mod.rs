@@ -26,20 +26,21 @@ mod events;
 #[cfg(test)]
 mod kafka_load_test;
 mod machine;
-pub(crate) mod modern;
+pub mod modern;
 mod offsets;
 #[cfg(test)]
 mod offsets_test;
 mod rebalance_log;
-pub(crate) mod records;
+pub mod records;
 #[cfg(test)]
 mod refusal_test;
-pub(crate) mod requests;
+pub mod requests;
 #[cfg(test)]
 pub(super) mod scenario;
 mod share;
 mod state;
-pub(crate) mod streams;
+pub mod streams;
 mod streams_schemas;
 
-pub(crate) use self::machine::{Effect, GroupMachine, MetadataView, Settings, StateChange};
+pub(crate) use self::machine::{Effect, Settings, StateChange};
+pub use self::machine::{GroupMachine, MetadataView};

@@ -15,8 +15,8 @@ use super::requests::{
 };
 use super::state::classic::{ClassicGroup, ClassicGroupState};
 use super::state::group::OffsetCommitter;
-use crate::base::{LeaderEpoch, ProducerId, TopicId};
-use crate::protocol::error::ErrorCode;
+use barnabas_base::{LeaderEpoch, ProducerId, TopicId};
+use barnabas_protocol::error::ErrorCode;
 
 fn key(group: &Arc<str>, topic: &Arc<str>, partition: i32) -> OffsetCommitKey {
     OffsetCommitKey {

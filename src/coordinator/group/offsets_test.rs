@@ -6,9 +6,9 @@ use std::time::Duration;
 use super::records::{GroupRecord, NO_EXPIRY};
 use super::requests::{DeleteOffsets, DeleteTopicOffsets, ExpireOffsets};
 use super::scenario::{GroupScenario, JoinOptions, TOPIC, arc, new_group, secs, stable_group};
-use crate::base::{LeaderEpoch, TopicId, Uuid};
-use crate::machine::Machine;
-use crate::protocol::error::ErrorCode::{
+use barnabas_base::{LeaderEpoch, TopicId, Uuid};
+use barnabas_machine::Machine;
+use barnabas_protocol::error::ErrorCode::{
     FencedInstanceId, GroupIdNotFound, GroupSubscribedToTopic, IllegalGeneration, NonEmptyGroup,
     OffsetMetadataTooLarge, RebalanceInProgress, UnknownMemberId, UnstableOffsetCommit,
 };

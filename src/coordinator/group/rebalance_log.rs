@@ -11,8 +11,8 @@ use super::machine::{EventContext, GroupMachine};
 use super::requests::LeavingMember;
 use super::state::group::Group;
 use super::state::rebalance::{Cause, Reason, Rebalance};
-use crate::base::examples::Examples;
-use crate::base::logging::{debug, info};
+use barnabas_base::examples::Examples;
+use barnabas_base::logging::{debug, info};
 
 const LOGGER: &str = "barnabas::coordinator::group::rebalance_log";
 

@@ -13,12 +13,12 @@ use super::streams_schemas::{
     StreamsGroupCurrentMemberAssignmentValue, StreamsGroupMemberMetadataValue,
     StreamsGroupMetadataValue, StreamsGroupTargetAssignmentMetadataValue,
 };
-use crate::base::{LeaderEpoch, TopicId};
-use crate::coordinator::entry::StoredRecord;
-use crate::protocol::codec::{self, Field, Malformed, Reader, Writer, message};
-use crate::protocol::inspect::{Content, Inspect};
-use crate::protocol::newer::streams::Topology;
-use crate::protocol::newer::streams_describe::Assignment;
+use crate::entry::StoredRecord;
+use barnabas_base::{LeaderEpoch, TopicId};
+use barnabas_protocol::codec::{self, Field, Malformed, Reader, Writer, message};
+use barnabas_protocol::inspect::{Content, Inspect};
+use barnabas_protocol::newer::streams::Topology;
+use barnabas_protocol::newer::streams_describe::Assignment;
 
 /// The oldest type of offset commit records. Its layout equals version 0 of the current type.
 const LEGACY_OFFSET_COMMIT: i16 = 0;
@@ -41,7 +41,7 @@ macro_rules! records {
     )*) => {
         /// A group record: its key, and its value or `None` for a tombstone.
         #[derive(Clone, Debug, PartialEq)]
-        pub(crate) enum GroupRecord {
+        pub enum GroupRecord {
             $($(#[$doc])* $variant($key, Option<$value>),)*
         }
 
@@ -51,7 +51,7 @@ macro_rules! records {
                 match self { $(Self::$variant(..) => $kind,)* }
             }
 
-            pub(crate) fn group(&self) -> &Arc<str> {
+            pub fn group(&self) -> &Arc<str> {
                 match self { $(Self::$variant(key, _) => &key.group,)* }
             }
 
@@ -61,7 +61,7 @@ macro_rules! records {
             }
 
             /// The fields of the key, and of the value unless the record is a tombstone.
-            pub(crate) fn key_and_value(&self) -> (&dyn Inspect, Option<&dyn Inspect>) {
+            pub fn key_and_value(&self) -> (&dyn Inspect, Option<&dyn Inspect>) {
                 match self {
                     $(Self::$variant(key, value) => {
                         (key, value.as_ref().map(|value| value as &dyn Inspect))
@@ -237,20 +237,20 @@ impl GroupRecord {
 }
 
 /// Splits the leading int16 from the rest of the input.
-pub(crate) fn split_version(input: &[u8]) -> Result<(i16, &[u8]), Malformed> {
+pub fn split_version(input: &[u8]) -> Result<(i16, &[u8]), Malformed> {
     let (number, rest) = input.split_first_chunk().ok_or(Malformed::Short)?;
     Ok((i16::from_be_bytes(*number), rest))
 }
 
 message! {
-    pub(crate) struct OffsetCommitKey {
+    pub struct OffsetCommitKey {
         group: Arc<str>,
         topic: Arc<str>,
         partition: i32,
     }
 
     /// A committed offset.
-    pub(crate) struct OffsetCommitValue {
+    pub struct OffsetCommitValue {
         offset: i64,
         [3..] leader_epoch: LeaderEpoch = LeaderEpoch(-1),
         metadata: Arc<str>,
@@ -261,17 +261,17 @@ message! {
     }
 
     /// The key of records that concern a whole group.
-    pub(crate) struct GroupKey {
+    pub struct GroupKey {
         group: Arc<str>,
     }
 
-    pub(crate) struct MemberKey {
+    pub struct MemberKey {
         group: Arc<str>,
         member: Arc<str>,
     }
 
     /// The state of a classic group.
-    pub(crate) struct GroupMetadataValue {
+    pub struct GroupMetadataValue {
         protocol_type: Arc<str>,
         generation: i32,
         protocol: Option<Arc<str>>,
@@ -280,7 +280,7 @@ message! {
         members: Vec<ClassicMember>,
     }
 
-    pub(crate) struct ClassicMember {
+    pub struct ClassicMember {
         member_id: Arc<str>,
         [3..] group_instance_id: Option<Arc<str>>,
         client_id: Arc<str>,
@@ -292,31 +292,31 @@ message! {
     }
 
     /// The epoch of a consumer group and the hash of its topics at that epoch.
-    pub(crate) struct ConsumerGroupMetadataValue {
+    pub struct ConsumerGroupMetadataValue {
         epoch: i32,
     } tagged {
         0 metadata_hash: i64,
     }
 
     /// The topic metadata of a consumer group in Kafka 3.7 to 4.0.
-    pub(crate) struct ConsumerGroupPartitionMetadataValue {
+    pub struct ConsumerGroupPartitionMetadataValue {
         topics: Vec<TopicMetadata>,
     }
 
     /// The metadata of one topic in Kafka 3.7 to 4.0.
-    pub(crate) struct TopicMetadata {
+    pub struct TopicMetadata {
         topic_id: TopicId = TopicId::ZERO,
         topic_name: String,
         num_partitions: i32,
         partition_metadata: Vec<PartitionRacks>,
     }
 
-    pub(crate) struct PartitionRacks {
+    pub struct PartitionRacks {
         partition: i32,
         racks: Vec<String>,
     }
 
-    pub(crate) struct ConsumerGroupMemberMetadataValue {
+    pub struct ConsumerGroupMemberMetadataValue {
         instance_id: Option<Arc<str>>,
         rack_id: Option<Arc<str>>,
         client_id: Arc<str>,
@@ -333,35 +333,35 @@ message! {
     }
 
     /// The session timeout and protocols of a classic member in a consumer group.
-    pub(crate) struct ClassicMemberMetadata {
+    pub struct ClassicMemberMetadata {
         session_timeout_ms: i32,
         supported_protocols: Vec<ClassicProtocol>,
     }
 
     /// A protocol that a classic member supports, with its metadata.
-    pub(crate) struct ClassicProtocol {
+    pub struct ClassicProtocol {
         name: Arc<str>,
         metadata: Bytes,
     }
 
     /// Kafka before 4.3 ignores the timestamp.
-    pub(crate) struct ConsumerGroupTargetAssignmentMetadataValue {
+    pub struct ConsumerGroupTargetAssignmentMetadataValue {
         assignment_epoch: i32,
     } tagged {
         0 assignment_timestamp: i64,
     }
 
-    pub(crate) struct ConsumerGroupTargetAssignmentMemberValue {
+    pub struct ConsumerGroupTargetAssignmentMemberValue {
         topic_partitions: Vec<TopicPartitions>,
     }
 
-    pub(crate) struct TopicPartitions {
+    pub struct TopicPartitions {
         topic_id: TopicId = TopicId::ZERO,
         partitions: Vec<i32>,
     }
 
     /// The epoch, state and current assignment of a member.
-    pub(crate) struct ConsumerGroupCurrentMemberAssignmentValue {
+    pub struct ConsumerGroupCurrentMemberAssignmentValue {
         member_epoch: i32,
         previous_member_epoch: i32,
         state: i8,
@@ -370,20 +370,20 @@ message! {
     }
 
     /// Partitions with the member epoch at which each was assigned. Kafka before 4.3 ignores these.
-    pub(crate) struct OwnedTopicPartitions {
+    pub struct OwnedTopicPartitions {
         topic_id: TopicId = TopicId::ZERO,
         partitions: Vec<i32>,
     } tagged {
         0 assignment_epochs: Option<Vec<i32>>,
     }
 
-    pub(crate) struct ConsumerGroupRegularExpressionKey {
+    pub struct ConsumerGroupRegularExpressionKey {
         group: Arc<str>,
         regex: Arc<str>,
     }
 
     /// The topics that a regular expression resolved to in a version of the metadata.
-    pub(crate) struct ConsumerGroupRegularExpressionValue {
+    pub struct ConsumerGroupRegularExpressionValue {
         topics: Vec<Arc<str>>,
         version: i64,
         timestamp: i64,
@@ -391,7 +391,7 @@ message! {
 }
 
 message! {
-    pub(crate) struct ShareGroupMemberMetadataValue {
+    pub struct ShareGroupMemberMetadataValue {
         rack_id: Option<Arc<str>>,
         client_id: Arc<str>,
         client_host: Arc<str>,
@@ -399,43 +399,43 @@ message! {
     }
 
     /// The epoch of a share group and the hash of its topics at that epoch.
-    pub(crate) struct ShareGroupMetadataValue {
+    pub struct ShareGroupMetadataValue {
         epoch: i32,
         metadata_hash: i64,
     }
 
     /// Kafka 4.1 ignores the timestamp.
-    pub(crate) struct ShareGroupTargetAssignmentMetadataValue {
+    pub struct ShareGroupTargetAssignmentMetadataValue {
         assignment_epoch: i32,
     } tagged {
         0 assignment_timestamp: i64,
     }
 
-    pub(crate) struct ShareGroupTargetAssignmentMemberValue {
+    pub struct ShareGroupTargetAssignmentMemberValue {
         topic_partitions: Vec<TopicPartitions>,
     }
 
     /// The state is always 0, for stable.
-    pub(crate) struct ShareGroupCurrentMemberAssignmentValue {
+    pub struct ShareGroupCurrentMemberAssignmentValue {
         member_epoch: i32,
         previous_member_epoch: i32,
         state: i8,
         assigned_partitions: Vec<TopicPartitions>,
     }
 
-    pub(crate) struct ShareGroupStatePartitionMetadataValue {
+    pub struct ShareGroupStatePartitionMetadataValue {
         initializing_topics: Vec<TopicPartitionsInfo>,
         initialized_topics: Vec<TopicPartitionsInfo>,
         deleting_topics: Vec<TopicInfo>,
     }
 
-    pub(crate) struct TopicPartitionsInfo {
+    pub struct TopicPartitionsInfo {
         topic_id: TopicId = TopicId::ZERO,
         topic_name: Arc<str>,
         partitions: Vec<i32>,
     }
 
-    pub(crate) struct TopicInfo {
+    pub struct TopicInfo {
         topic_id: TopicId = TopicId::ZERO,
         topic_name: Arc<str>,
     }
@@ -443,7 +443,7 @@ message! {
 
 /// A nullable struct in a tagged field. The first byte encodes whether the struct is present.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Nullable<T>(pub(crate) Option<T>);
+pub struct Nullable<T>(pub Option<T>);
 
 impl<T: Inspect> Inspect for Nullable<T> {
     fn content(&self, version: i16) -> Content<'_> {

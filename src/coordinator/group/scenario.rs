@@ -17,14 +17,14 @@ use super::requests::{
     SyncGroup, TopicFilter,
 };
 use super::state::group::Group;
-use crate::base::{ProducerId, TopicId, Uuid};
-use crate::coordinator::entry::{Producer, StoredRecord as _};
-use crate::coordinator::testkit::test_options;
-use crate::machine::request::Request;
-use crate::machine::testkit::{ReplayableMachine, Scenario};
-use crate::machine::{Machine, Now, RequestId};
-use crate::metadata::image::MetadataImage;
-use crate::protocol::error::{ErrorCode, Refusal};
+use crate::entry::{Producer, StoredRecord as _};
+use crate::testkit::test_options;
+use barnabas_base::{ProducerId, TopicId, Uuid};
+use barnabas_machine::request::Request;
+use barnabas_machine::testkit::{ReplayableMachine, Scenario};
+use barnabas_machine::{Machine, Now, RequestId};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 impl JournalEntry {
     /// The group record in this entry; `None` for the end of a transaction.
@@ -100,7 +100,7 @@ fn test_settings(options: &[(&str, &str)], cluster: Arc<Mutex<MetadataView>>) ->
 }
 
 /// Creates a state machine without groups.
-pub(in crate::coordinator) fn empty_machine() -> GroupMachine {
+pub(crate) fn empty_machine() -> GroupMachine {
     GroupMachine::new(test_settings(KAFKA_INITIAL_DELAY, empty_metadata()))
 }
 
@@ -499,7 +499,7 @@ fn test_producer(id: i64) -> Producer {
     Producer {
         id: ProducerId(id),
         epoch: 0,
-        verification: crate::replica::TransactionVerification::NotRequired,
+        verification: barnabas_replica::TransactionVerification::NotRequired,
     }
 }
 

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use crate::protocol::codec::message;
-use crate::protocol::newer::streams::{Endpoint, KeyValue};
+use barnabas_protocol::codec::message;
+use barnabas_protocol::newer::streams::{Endpoint, KeyValue};
 
 /// The topology epoch of a group whose topics are missing or do not fit.
 pub(crate) const NOT_VALIDATED: i32 = -1;
@@ -12,7 +12,7 @@ pub(crate) const NOT_VALIDATED: i32 = -1;
 message! {
     /// The epoch of a streams group, and the inputs of its assignment at that epoch. The last two
     /// fields belong to a plug-in of Kafka, and are only preserved.
-    pub(crate) struct StreamsGroupMetadataValue {
+    pub struct StreamsGroupMetadataValue {
         epoch: i32,
         metadata_hash: i64,
     } tagged {
@@ -22,7 +22,7 @@ message! {
         3 failed_description_topology_epoch: i32 = -1,
     }
 
-    pub(crate) struct StreamsGroupMemberMetadataValue {
+    pub struct StreamsGroupMemberMetadataValue {
         instance_id: Option<Arc<str>>,
         rack_id: Option<Arc<str>>,
         client_id: Arc<str>,
@@ -34,13 +34,13 @@ message! {
         client_tags: Vec<KeyValue>,
     }
 
-    pub(crate) struct StreamsGroupTargetAssignmentMetadataValue {
+    pub struct StreamsGroupTargetAssignmentMetadataValue {
         assignment_epoch: i32,
     } tagged {
         0 assignment_timestamp: i64,
     }
 
-    pub(crate) struct StreamsGroupCurrentMemberAssignmentValue {
+    pub struct StreamsGroupCurrentMemberAssignmentValue {
         member_epoch: i32,
         previous_member_epoch: i32,
         state: i8,
@@ -53,7 +53,7 @@ message! {
     }
 
     /// Tasks of one subtopology. Active tasks have the member epoch at which each was assigned.
-    pub(crate) struct CurrentTaskIds {
+    pub struct CurrentTaskIds {
         subtopology_id: Arc<str>,
         partitions: Vec<i32>,
     } tagged {

@@ -11,25 +11,25 @@ use super::machine::{Prune, Settings, StateMachine};
 use super::records::StateRecord;
 use super::requests::{DeleteTopics, Event, SharePartitionKey};
 use super::wire::StateCall;
-use crate::base::histogram::Histogram;
-use crate::base::logging::debug;
-use crate::base::{NodeId, TopicId};
-use crate::config::BrokerConfig;
-use crate::coordinator::hosted::Hosted;
-use crate::coordinator::journal;
-use crate::coordinator::leaders::ImageSource;
-use crate::coordinator::shards::{ShardOptions, Shards};
-use crate::machine::Now;
-use crate::machine::handle::WeakHandle;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::changes::Changes;
-use crate::metadata::names::SHARE_GROUP_STATE_TOPIC;
-use crate::os::clock;
-use crate::os::tasks::Tasks;
-use crate::protocol::error::Refusal;
-use crate::protocol::records::compress::Codec;
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::Partition;
+use crate::hosted::Hosted;
+use crate::journal;
+use crate::leaders::ImageSource;
+use crate::shards::{ShardOptions, Shards};
+use barnabas_base::histogram::Histogram;
+use barnabas_base::logging::debug;
+use barnabas_base::{NodeId, TopicId};
+use barnabas_config::BrokerConfig;
+use barnabas_machine::Now;
+use barnabas_machine::handle::WeakHandle;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::changes::Changes;
+use barnabas_metadata::names::SHARE_GROUP_STATE_TOPIC;
+use barnabas_os::clock;
+use barnabas_os::tasks::Tasks;
+use barnabas_protocol::error::Refusal;
+use barnabas_protocol::records::compress::Codec;
+use barnabas_replica::manager::ReplicaManager;
+use barnabas_replica::partition::Partition;
 
 const LOGGER: &str = "barnabas::coordinator::share_state::coordinator";
 
@@ -37,7 +37,7 @@ const LOGGER: &str = "barnabas::coordinator::share_state::coordinator";
 const RECORDS_PER_ROUND: i64 = 250_000;
 
 /// Serves the share partitions whose partitions of `__share_group_state` this node leads.
-pub(crate) struct ShareCoordinator {
+pub struct ShareCoordinator {
     pub(super) shards: Shards<StateMachine>,
     /// `None` unless the node serves metrics.
     write_times: Option<Mutex<Histogram>>,
@@ -54,7 +54,7 @@ pub(crate) struct Pruner {
 impl ShareCoordinator {
     /// Creates a coordinator without state machines. `image` must not be older than the metadata of
     /// `replicas`, because the states in a topic that it lacks are deleted.
-    pub(crate) fn new(
+    pub fn new(
         config: &BrokerConfig,
         replicas: Arc<ReplicaManager>,
         image: ImageSource,
@@ -108,7 +108,7 @@ impl ShareCoordinator {
     }
 
     /// Sends a request to the state machine of its share partition, and waits for the response.
-    pub(crate) async fn call<C: StateCall>(&self, call: C) -> Result<C::Output, Refusal> {
+    pub async fn call<C: StateCall>(&self, call: C) -> Result<C::Output, Refusal> {
         let index = call.key().coordinator_index(&(self.shards.image)());
         self.call_at(index.unwrap_or(-1), call).await
     }
@@ -133,32 +133,32 @@ impl ShareCoordinator {
     }
 
     /// The times of all writes so far, if the node serves metrics.
-    pub(crate) fn write_times(&self) -> Option<Histogram> {
+    pub fn write_times(&self) -> Option<Histogram> {
         self.write_times.as_ref().map(|times| times.lock().clone())
     }
 
     /// The number of partitions that are loading, active, or have failed to load.
-    pub(crate) fn count_by_state(&self) -> [(&'static str, usize); 3] {
+    pub fn count_by_state(&self) -> [(&'static str, usize); 3] {
         self.shards.count_by_state()
     }
 
     /// Whether some share partitions of this node cannot be served yet.
-    pub(crate) fn is_loading(&self) -> bool {
+    pub fn is_loading(&self) -> bool {
         self.shards.is_loading()
     }
 
     /// Loads the partitions with records that this node leads at startup.
-    pub(crate) fn start(&self, image: &MetadataImage) {
+    pub fn start(&self, image: &MetadataImage) {
         self.shards.start(image);
     }
 
     /// Follows the changes of leaders that the replicas have applied.
-    pub(crate) fn apply_metadata_change(&self, image: &MetadataImage, changes: &Changes) {
+    pub fn apply_metadata_change(&self, image: &MetadataImage, changes: &Changes) {
         self.shards.apply_metadata_change(image, changes);
     }
 
     /// Deletes the states in deleted topics. A topic id is never used again, so nothing waits for that.
-    pub(crate) fn remove_topics(self: &Arc<Self>, removed: &BTreeMap<TopicId, Arc<str>>) {
+    pub fn remove_topics(self: &Arc<Self>, removed: &BTreeMap<TopicId, Arc<str>>) {
         if self.shards.shards.lock().is_empty() {
             return;
         }
@@ -181,7 +181,7 @@ impl SharePartitionKey {
 
     /// The partition of `__share_group_state` with this key, if the topic exists.
     pub(super) fn coordinator_index(&self, image: &MetadataImage) -> Option<i32> {
-        crate::coordinator::shards::partition_in(image, SHARE_GROUP_STATE_TOPIC, &self.to_string())
+        crate::shards::partition_in(image, SHARE_GROUP_STATE_TOPIC, &self.to_string())
     }
 }
 

@@ -16,10 +16,10 @@ use super::requests::{
     ReadState, ReadSummary, SharePartitionKey, StateSummary, StoredState, WriteState,
     progress_after,
 };
-use crate::base::LeaderEpoch;
-use crate::coordinator::entry::JournalEntry;
-use crate::machine::{Machine, Now, Outcome, RequestId};
-use crate::protocol::error::{ErrorCode, Refusal};
+use crate::entry::JournalEntry;
+use barnabas_base::LeaderEpoch;
+use barnabas_machine::{Machine, Now, Outcome, RequestId};
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// The options of a state machine, and its view of the node.
 pub(super) struct Settings {
@@ -35,7 +35,7 @@ pub(super) struct Settings {
 }
 
 /// The share partitions of one partition of the topic.
-pub(crate) struct StateMachine {
+pub struct StateMachine {
     /// The index of that partition.
     index: i32,
     settings: Settings,
@@ -61,7 +61,7 @@ pub(super) struct State {
 
 /// The effect that deletes the records before an offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Prune {
+pub struct Prune {
     pub(super) index: i32,
     pub(super) offset: i64,
 }

@@ -14,17 +14,17 @@ use super::requests::{
     StateBatch, StateSummary, StoredState, WriteState,
 };
 use super::wire::StateCall;
-use crate::base::{LeaderEpoch, TopicId};
-use crate::coordinator::entry::{JournalEntry, StoredRecord};
-use crate::coordinator::testkit::topic_id;
-use crate::machine::Machine;
-use crate::machine::testkit::Scenario;
-use crate::os::random::TestRng;
-use crate::protocol::error::ErrorCode::{
+use crate::entry::{JournalEntry, StoredRecord};
+use crate::testkit::topic_id;
+use barnabas_base::{LeaderEpoch, TopicId};
+use barnabas_machine::Machine;
+use barnabas_machine::testkit::Scenario;
+use barnabas_os::random::TestRng;
+use barnabas_protocol::error::ErrorCode::{
     self, FencedLeaderEpoch, FencedStateEpoch, InvalidRequest, UnknownTopicOrPartition,
 };
-use crate::protocol::records::any_batch::{AnyBatch, AnyBatches};
-use crate::protocol::records::record::Records;
+use barnabas_protocol::records::any_batch::{AnyBatch, AnyBatches};
+use barnabas_protocol::records::record::Records;
 
 const INTERVAL: Duration = Duration::from_secs(300);
 

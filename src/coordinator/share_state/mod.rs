@@ -17,16 +17,17 @@ mod persister;
 #[cfg(test)]
 mod persister_test;
 mod ranges;
-pub(crate) mod records;
-pub(crate) mod requests;
+pub mod records;
+pub mod requests;
 mod wire;
 mod writes;
 
-pub(crate) use coordinator::ShareCoordinator;
-pub(crate) use persister::{Persister, TopicCreator};
-pub(crate) use requests::{
+pub use coordinator::ShareCoordinator;
+pub use persister::{Persister, TopicCreator};
+pub(crate) use requests::StateSummary;
+pub use requests::{
     DeleteState, InitializeState, ReadState, ReadSummary, SharePartitionKey, StateBatch,
-    StateSummary, StoredState, WriteState,
+    StoredState, WriteState,
 };
-pub(crate) use wire::StateCall;
-pub(crate) use writes::PendingWrite;
+pub use wire::StateCall;
+pub use writes::PendingWrite;

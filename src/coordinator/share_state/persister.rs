@@ -18,13 +18,13 @@ use super::requests::{
 };
 use super::wire::StateCall;
 use super::writes::{CALLS_PER_MESSAGE, Outboxes, PendingWrite, WriteQueues};
-use crate::base::{Backoff, NodeId};
-use crate::client::{ConnectionPool, NodeConnector};
-use crate::config::BrokerConfig;
-use crate::coordinator::leaders::LeaderConnections;
-use crate::metadata::names::SHARE_GROUP_STATE_TOPIC;
-use crate::os::clock;
-use crate::protocol::error::{ErrorCode, Refusal};
+use crate::leaders::LeaderConnections;
+use barnabas_base::{Backoff, NodeId};
+use barnabas_client::{ConnectionPool, NodeConnector};
+use barnabas_config::BrokerConfig;
+use barnabas_metadata::names::SHARE_GROUP_STATE_TOPIC;
+use barnabas_os::clock;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// Half of the time for which clients wait for a response by default.
 const RETRY_TIME: Duration = Duration::from_secs(15);
@@ -33,10 +33,10 @@ const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(250);
 
 /// Asks the controller to create `__share_group_state`, and logs a failure.
-pub(crate) type TopicCreator = Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
+pub type TopicCreator = Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// Sends requests to the coordinators of share partitions. Results are in the order of the requests.
-pub(crate) struct Persister {
+pub struct Persister {
     coordinator: Arc<ShareCoordinator>,
     brokers: Arc<LeaderConnections>,
     /// The lock lets one request at a time create the topic.
@@ -56,7 +56,7 @@ enum Route {
 }
 
 impl Persister {
-    pub(crate) fn new(
+    pub fn new(
         config: &BrokerConfig,
         coordinator: Arc<ShareCoordinator>,
         connector: &NodeConnector,
@@ -82,7 +82,7 @@ impl Persister {
     }
 
     /// The coordinator of this node.
-    pub(crate) fn coordinator(&self) -> &ShareCoordinator {
+    pub fn coordinator(&self) -> &ShareCoordinator {
         &self.coordinator
     }
 
@@ -107,7 +107,7 @@ impl Persister {
     }
 
     /// Reads a state after the earlier writes of this node to it have ended.
-    pub(crate) async fn read(&self, read: ReadState) -> Result<StoredState, Refusal> {
+    pub async fn read(&self, read: ReadState) -> Result<StoredState, Refusal> {
         self.queues.wait_for_writes(&read.key).await;
         let result = self.call_all(vec![read]).await.pop();
         result.unwrap_or_else(|| Err(ErrorCode::UnknownServerError.into()))
@@ -115,7 +115,7 @@ impl Persister {
 
     /// Queues a write behind the earlier ones of its share partition. The first poll of the result
     /// may append to the log, and dropping the result does not cancel the write.
-    pub(crate) fn write(self: &Arc<Self>, write: WriteState) -> PendingWrite {
+    pub fn write(self: &Arc<Self>, write: WriteState) -> PendingWrite {
         let this = self.clone();
         self.queues
             .push(write, move |write| this.clone().write_until_final(write))

@@ -12,11 +12,11 @@ use super::machine_test::{key, write};
 use super::ranges::tests::range;
 use super::requests::{InitializeState, ReadState, WriteState};
 use super::writes::{Outboxes, PendingWrite, WriteQueues};
-use crate::base::{LeaderEpoch, NodeId};
-use crate::coordinator::testkit::{TestGroupNode, new_topic_records, topic_id};
-use crate::metadata::names::SHARE_GROUP_STATE_TOPIC;
-use crate::os::tasks::Tasks;
-use crate::protocol::error::ErrorCode;
+use crate::testkit::{TestGroupNode, new_topic_records, topic_id};
+use barnabas_base::{LeaderEpoch, NodeId};
+use barnabas_metadata::names::SHARE_GROUP_STATE_TOPIC;
+use barnabas_os::tasks::Tasks;
+use barnabas_protocol::error::ErrorCode;
 
 /// Records what is sent, and answers once it gets a permit.
 struct Gate<T> {

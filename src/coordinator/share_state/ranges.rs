@@ -77,7 +77,7 @@ pub(super) mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::os::random::TestRng;
+    use barnabas_os::random::TestRng;
 
     pub(in super::super) fn range(first: i64, last: i64, state: i8, count: i16) -> StateBatch {
         StateBatch {

@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use super::requests::{NO_COUNT, SharePartitionKey, StateBatch};
-use crate::base::{LeaderEpoch, TopicId};
-use crate::coordinator::entry::StoredRecord;
-use crate::protocol::codec::{self, Field, Malformed, Reader, Writer, message};
+use crate::entry::StoredRecord;
+use barnabas_base::{LeaderEpoch, TopicId};
+use barnabas_protocol::codec::{self, Field, Malformed, Reader, Writer, message};
 
 message! {
     /// The whole state of a share partition.
-    pub(crate) struct ShareSnapshotValue {
+    pub struct ShareSnapshotValue {
         snapshot_epoch: i32,
         state_epoch: i32,
         leader_epoch: LeaderEpoch = LeaderEpoch(0),
@@ -23,7 +23,7 @@ message! {
     }
 
     /// A change of a share partition. -1 for the leader epoch or the start offset keeps that.
-    pub(crate) struct ShareUpdateValue {
+    pub struct ShareUpdateValue {
         snapshot_epoch: i32,
         leader_epoch: LeaderEpoch = LeaderEpoch(0),
         start_offset: i64,
@@ -35,7 +35,7 @@ message! {
 
 /// A record of the share coordinator.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum StateRecord {
+pub enum StateRecord {
     /// `None` deletes the share partition.
     Snapshot(SharePartitionKey, Option<ShareSnapshotValue>),
     Update(SharePartitionKey, ShareUpdateValue),

@@ -3,10 +3,10 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::base::{LeaderEpoch, TopicId};
-use crate::machine::request::define_requests;
-use crate::protocol::error::Refusal;
-pub(crate) use crate::protocol::newer::share_state::StateBatch;
+use barnabas_base::{LeaderEpoch, TopicId};
+use barnabas_machine::request::define_requests;
+use barnabas_protocol::error::Refusal;
+pub use barnabas_protocol::newer::share_state::StateBatch;
 
 define_requests! {
     InitializeState -> Result<(), Refusal>;
@@ -18,16 +18,16 @@ define_requests! {
 }
 
 /// A start offset that `share.auto.offset.reset` has yet to decide.
-pub(crate) const NO_START_OFFSET: i64 = -1;
+pub const NO_START_OFFSET: i64 = -1;
 /// The number of finished records is not known.
 pub(crate) const NO_COUNT: i32 = -1;
 
 /// A partition as one share group consumes it. Its text is the key in FindCoordinator.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct SharePartitionKey {
-    pub(crate) group: Arc<str>,
-    pub(crate) topic_id: TopicId,
-    pub(crate) partition: i32,
+pub struct SharePartitionKey {
+    pub group: Arc<str>,
+    pub topic_id: TopicId,
+    pub partition: i32,
 }
 
 impl fmt::Display for SharePartitionKey {
@@ -38,7 +38,7 @@ impl fmt::Display for SharePartitionKey {
 
 impl SharePartitionKey {
     /// Parses the key of FindCoordinator. The id of the group may contain colons.
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let (rest, partition) = text.rsplit_once(':')?;
         let (group, topic_id) = rest.rsplit_once(':')?;
         let key = Self {
@@ -52,44 +52,44 @@ impl SharePartitionKey {
 
 /// Replaces the state of a share partition by one without ranges.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct InitializeState {
-    pub(crate) key: SharePartitionKey,
-    pub(crate) state_epoch: i32,
+pub struct InitializeState {
+    pub key: SharePartitionKey,
+    pub state_epoch: i32,
     /// May be [`NO_START_OFFSET`].
-    pub(crate) start_offset: i64,
+    pub start_offset: i64,
 }
 
 /// Returns the state of a share partition, and fences leaders of earlier epochs.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct ReadState {
-    pub(crate) key: SharePartitionKey,
-    pub(crate) leader_epoch: LeaderEpoch,
+pub struct ReadState {
+    pub key: SharePartitionKey,
+    pub leader_epoch: LeaderEpoch,
 }
 
 /// The state of a share partition.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct StoredState {
-    pub(crate) state_epoch: i32,
+pub struct StoredState {
+    pub state_epoch: i32,
     /// May be [`NO_START_OFFSET`].
-    pub(crate) start_offset: i64,
+    pub start_offset: i64,
     /// Ascending, disjoint, and not below the start offset. Offsets between them were never
     /// delivered.
-    pub(crate) batches: Vec<StateBatch>,
+    pub batches: Vec<StateBatch>,
 }
 
 /// Merges ranges into the state of a share partition. Where ranges overlap, the higher delivery count
 /// wins, and then the higher state. The start offset never falls.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct WriteState {
-    pub(crate) key: SharePartitionKey,
+pub struct WriteState {
+    pub key: SharePartitionKey,
     /// The epoch that [`ReadState`] has returned.
-    pub(crate) state_epoch: i32,
-    pub(crate) leader_epoch: LeaderEpoch,
-    pub(crate) start_offset: i64,
+    pub state_epoch: i32,
+    pub leader_epoch: LeaderEpoch,
+    pub start_offset: i64,
     /// The number of acknowledged and archived offsets at or above `start_offset`.
-    pub(crate) delivery_complete_count: i32,
+    pub delivery_complete_count: i32,
     /// May be empty, to store only the start offset.
-    pub(crate) batches: Vec<StateBatch>,
+    pub batches: Vec<StateBatch>,
 }
 
 /// The start offset and the number of finished records after a write, given both before it.
@@ -100,19 +100,19 @@ pub(super) fn progress_after(before: (i64, i32), write: &WriteState) -> (i64, i3
 
 /// Deletes the state of a share partition, if there is one.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct DeleteState(pub(crate) SharePartitionKey);
+pub struct DeleteState(pub SharePartitionKey);
 
 /// Returns the summary of a share partition.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct ReadSummary(pub(crate) SharePartitionKey);
+pub struct ReadSummary(pub SharePartitionKey);
 
 /// The state of a share partition without its ranges.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct StateSummary {
+pub struct StateSummary {
     pub(crate) state_epoch: i32,
-    pub(crate) leader_epoch: LeaderEpoch,
+    pub leader_epoch: LeaderEpoch,
     /// May be [`NO_START_OFFSET`].
-    pub(crate) start_offset: i64,
+    pub start_offset: i64,
     /// May be [`NO_COUNT`].
     pub(crate) delivery_complete_count: i32,
 }
@@ -129,4 +129,4 @@ impl StateSummary {
 
 /// Deletes the states of all share partitions in deleted topics.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct DeleteTopics(pub(crate) Vec<TopicId>);
+pub struct DeleteTopics(pub Vec<TopicId>);

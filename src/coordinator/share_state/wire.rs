@@ -14,10 +14,10 @@ use super::requests::{
     DeleteState, InitializeState, ReadState, ReadSummary, SharePartitionKey, StateBatch,
     StateSummary, StoredState, WriteState,
 };
-use crate::base::{LeaderEpoch, TopicId};
-use crate::machine::request::Request;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::share_state::{
+use barnabas_base::{LeaderEpoch, TopicId};
+use barnabas_machine::request::Request;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::share_state::{
     ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
 };
 
@@ -25,7 +25,7 @@ use crate::protocol::newer::share_state::{
 pub(crate) type Outcome<C> = ((TopicId, i32), Result<<C as StateCall>::Output, Refusal>);
 
 /// A request about one share partition. Several of them make up a message.
-pub(crate) trait StateCall:
+pub trait StateCall:
     Request<StateMachine, Response = Result<Self::Output, Refusal>> + Clone + Send + Sync + 'static
 {
     type Output: Clone + Send;

@@ -15,9 +15,9 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::requests::{SharePartitionKey, WriteState, progress_after};
-use crate::base::{FastMap, NodeId};
-use crate::os::tasks::Tasks;
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_base::{FastMap, NodeId};
+use barnabas_os::tasks::Tasks;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// The most share partitions in one message.
 pub(super) const CALLS_PER_MESSAGE: usize = 1000;
@@ -38,7 +38,7 @@ pub(super) struct WriteQueues {
 type Waiting<T> = (T, oneshot::Sender<Written>);
 
 /// The result of a write. The write goes on if this is dropped.
-pub(crate) struct PendingWrite(Pending);
+pub struct PendingWrite(Pending);
 
 enum Pending {
     /// The write runs in this future, so that it needs no other task.

@@ -7,8 +7,8 @@
 //! - `records`: the states and how they are stored.
 //! - `transitions`: how each request changes one transactional id.
 
-pub(crate) mod records;
-pub(crate) mod requests;
+pub mod records;
+pub mod requests;
 mod transitions;
 #[cfg(test)]
 mod txn_test;
@@ -24,12 +24,12 @@ use self::requests::{
     ProducerEpoch, WriteMarkers,
 };
 use self::transitions::{EPOCH_BUMP_VERSION, TxnMetadata};
-use crate::base::TopicPartition;
-use crate::base::logging::info;
-use crate::base::timers::Timers;
-use crate::coordinator::entry::JournalEntry;
-use crate::machine::{Machine, Now, Outcome, RequestId};
-use crate::protocol::error::ErrorCode;
+use crate::entry::JournalEntry;
+use barnabas_base::TopicPartition;
+use barnabas_base::logging::info;
+use barnabas_base::timers::Timers;
+use barnabas_machine::{Machine, Now, Outcome, RequestId};
+use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::coordinator::txn";
 
@@ -45,7 +45,7 @@ pub(crate) struct TxnSettings {
     pub(crate) version: Box<dyn Fn() -> i16 + Send + Sync>,
 }
 
-pub(crate) struct TxnMachine {
+pub struct TxnMachine {
     settings: Arc<TxnSettings>,
     coordinator_epoch: i32,
     ids: BTreeMap<Arc<str>, TxnMetadata>,

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::base::{ProducerId, TopicPartition};
-use crate::coordinator::entry::StoredRecord;
-use crate::protocol::codec::{self, Field, Malformed, Reader, Writer, message};
-use crate::protocol::inspect::{Content, Inspect};
+use crate::entry::StoredRecord;
+use barnabas_base::{ProducerId, TopicPartition};
+use barnabas_protocol::codec::{self, Field, Malformed, Reader, Writer, message};
+use barnabas_protocol::inspect::{Content, Inspect};
 
 pub(super) const NO_PRODUCER_ID: ProducerId = ProducerId(-1);
 pub(super) const NO_EPOCH: i16 = -1;
@@ -25,7 +25,7 @@ pub(super) const NO_EPOCH: i16 = -1;
 ///
 /// Kafka also has `PrepareEpochFence` and `Dead`, but only in memory and during a single step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum TxnState {
+pub enum TxnState {
     #[default]
     Empty,
     Ongoing,
@@ -39,7 +39,7 @@ pub(crate) enum TxnState {
 
 impl TxnState {
     /// The names of all states of Kafka, in the order of their ids.
-    pub(crate) const NAMES: [&str; 8] = [
+    pub const NAMES: [&str; 8] = [
         "Empty",
         "Ongoing",
         "PrepareCommit",
@@ -50,7 +50,7 @@ impl TxnState {
         "PrepareEpochFence",
     ];
 
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         Self::NAMES[usize::from(self.id())]
     }
 
@@ -88,7 +88,7 @@ impl Field for TxnState {
 
 message! {
     /// A transactional id with its producer and its last transaction (TransactionLogValue).
-    pub(crate) struct Transaction {
+    pub struct Transaction {
         producer_id: ProducerId = NO_PRODUCER_ID,
         producer_epoch: i16,
         timeout_ms: i32,
@@ -106,7 +106,7 @@ message! {
     }
 
     /// The partitions of one topic in a transaction.
-    pub(crate) struct TxnTopic {
+    pub struct TxnTopic {
         name: Arc<str>,
         partitions: Vec<i32>,
     }
@@ -125,7 +125,7 @@ impl Transaction {
         })
     }
 
-    pub(crate) fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
+    pub fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
         self.topics.iter().flatten().flat_map(|topic| {
             topic
                 .partitions
@@ -153,7 +153,7 @@ pub(crate) fn by_topic(partitions: &[TopicPartition]) -> impl Iterator<Item = Tx
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct TxnRecord {
+pub struct TxnRecord {
     pub(super) transactional_id: Arc<str>,
     /// `None` removes the transactional id.
     pub(super) value: Option<Transaction>,

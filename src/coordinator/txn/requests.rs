@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::records::{Transaction, TxnState};
-use crate::base::{ProducerId, TopicPartition};
-use crate::machine::request::define_requests;
-use crate::protocol::error::ErrorCode;
+use barnabas_base::{ProducerId, TopicPartition};
+use barnabas_machine::request::define_requests;
+use barnabas_protocol::error::ErrorCode;
 
 define_requests! {
     InitProducer -> Result<ProducerEpoch, NotBumped>;
@@ -24,14 +24,14 @@ define_requests! {
 
 /// A producer id with one of its epochs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ProducerEpoch {
-    pub(crate) id: ProducerId,
-    pub(crate) epoch: i16,
+pub struct ProducerEpoch {
+    pub id: ProducerId,
+    pub epoch: i16,
 }
 
 /// Why a producer does not get its next epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NotBumped {
+pub enum NotBumped {
     Refused(ErrorCode),
     /// The request must be repeated with an unused producer id.
     NeedsProducerId,
@@ -45,25 +45,25 @@ impl From<ErrorCode> for NotBumped {
 
 /// A producer takes over a transactional id and fences earlier ones (InitProducerId).
 #[derive(Clone, Debug)]
-pub(crate) struct InitProducer {
-    pub(crate) transactional_id: Arc<str>,
-    pub(crate) timeout_ms: i32,
+pub struct InitProducer {
+    pub transactional_id: Arc<str>,
+    pub timeout_ms: i32,
     /// The id and epoch of a producer that continues after an error (KIP-360).
-    pub(crate) current: Option<ProducerEpoch>,
-    pub(crate) unused_id: Option<ProducerId>,
+    pub current: Option<ProducerEpoch>,
+    pub unused_id: Option<ProducerId>,
 }
 
 /// Adds partitions to a transaction, or verifies that it has them. The result has a code for each.
 #[derive(Clone, Debug)]
-pub(crate) struct AddPartitions {
-    pub(crate) transactional_id: Arc<str>,
-    pub(crate) producer: ProducerEpoch,
-    pub(crate) partitions: Vec<TopicPartition>,
-    pub(crate) mode: AddMode,
+pub struct AddPartitions {
+    pub transactional_id: Arc<str>,
+    pub producer: ProducerEpoch,
+    pub partitions: Vec<TopicPartition>,
+    pub mode: AddMode,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum AddMode {
+pub enum AddMode {
     /// The producer adds partitions before it writes to them (transaction version 1).
     ByProducer,
     /// The leader of the partitions verifies that the producer has added them.
@@ -74,18 +74,18 @@ pub(crate) enum AddMode {
 
 /// Commits or aborts a transaction (EndTxn). The result is the producer of the next one.
 #[derive(Clone, Debug)]
-pub(crate) struct EndTransaction {
-    pub(crate) transactional_id: Arc<str>,
-    pub(crate) producer: ProducerEpoch,
-    pub(crate) commit: bool,
+pub struct EndTransaction {
+    pub transactional_id: Arc<str>,
+    pub producer: ProducerEpoch,
+    pub commit: bool,
     /// Whether each transaction has an epoch of its own (transaction version 2).
-    pub(crate) bumps_epoch: bool,
-    pub(crate) unused_id: Option<ProducerId>,
+    pub bumps_epoch: bool,
+    pub unused_id: Option<ProducerId>,
 }
 
 /// The effect of a prepared transaction. [`MarkersWritten`] reports its end.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct WriteMarkers {
+pub struct WriteMarkers {
     pub(crate) transactional_id: Arc<str>,
     pub(crate) marker: Marker,
     pub(crate) partitions: Vec<TopicPartition>,
@@ -93,48 +93,48 @@ pub(crate) struct WriteMarkers {
 
 /// The end of a transaction in the log of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Marker {
-    pub(crate) producer: ProducerEpoch,
-    pub(crate) commit: bool,
-    pub(crate) coordinator_epoch: i32,
+pub struct Marker {
+    pub producer: ProducerEpoch,
+    pub commit: bool,
+    pub coordinator_epoch: i32,
     /// Whether the epoch is that of the producer's next transaction.
-    pub(crate) has_next_epoch: bool,
+    pub has_next_epoch: bool,
 }
 
 /// Only these partitions of a prepared transaction still lack their marker. They are sorted.
 #[derive(Clone, Debug)]
-pub(crate) struct MarkersMissing(pub(crate) Arc<str>, pub(crate) Vec<TopicPartition>);
+pub struct MarkersMissing(pub Arc<str>, pub Vec<TopicPartition>);
 
 /// All partitions of a prepared transaction have committed their marker.
 #[derive(Clone, Debug)]
-pub(crate) struct MarkersWritten(pub(crate) Arc<str>);
+pub struct MarkersWritten(pub Arc<str>);
 
 /// Waits a short time until the prepared transaction of a transactional id is complete.
 #[derive(Clone, Debug)]
-pub(crate) struct AwaitCompletion(pub(crate) Arc<str>);
+pub struct AwaitCompletion(pub Arc<str>);
 
 #[derive(Clone, Debug)]
-pub(crate) struct DescribeTransaction(pub(crate) Arc<str>);
+pub struct DescribeTransaction(pub Arc<str>);
 
 /// Counts the transactional ids by the names of their states, for metrics.
 #[derive(Clone, Debug)]
-pub(crate) struct CountTransactions;
+pub struct CountTransactions;
 
 #[derive(Clone, Debug)]
-pub(crate) struct ListTransactions;
+pub struct ListTransactions;
 
 /// Checks the timeouts of open transactions now, ahead of the periodic check.
 #[derive(Clone, Debug)]
-pub(crate) struct AbortTimedOut;
+pub struct AbortTimedOut;
 
 /// Removes expired transactional ids now, ahead of the periodic check.
 #[derive(Clone, Debug)]
-pub(crate) struct RemoveExpiredIds;
+pub struct RemoveExpiredIds;
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct ListedTransaction {
-    pub(crate) transactional_id: Arc<str>,
-    pub(crate) producer_id: ProducerId,
-    pub(crate) state: TxnState,
-    pub(crate) started_ms: i64,
+pub struct ListedTransaction {
+    pub transactional_id: Arc<str>,
+    pub producer_id: ProducerId,
+    pub state: TxnState,
+    pub started_ms: i64,
 }

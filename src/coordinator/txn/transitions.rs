@@ -5,8 +5,8 @@ use super::records::{NO_EPOCH, NO_PRODUCER_ID, Transaction, TxnState};
 use super::requests::{
     AddMode, AddPartitions, EndTransaction, InitProducer, NotBumped, ProducerEpoch,
 };
-use crate::base::ProducerId;
-use crate::protocol::error::ErrorCode::{
+use barnabas_base::ProducerId;
+use barnabas_protocol::error::ErrorCode::{
     self, ConcurrentTransactions, InvalidProducerIdMapping, InvalidTxnState, ProducerFenced,
 };
 

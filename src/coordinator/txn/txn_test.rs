@@ -1,15 +1,17 @@
 //! Stories of one transactional id.
 
+use std::ops::{Deref, DerefMut};
+
 use super::requests::AddMode::{self, ByLeader, ByProducer, VerifyOnly};
 use super::requests::Event;
 use super::transitions::LAST_EPOCH;
 use super::*;
-use crate::base::ProducerId;
-use crate::coordinator::entry::StoredRecord;
-use crate::machine::request::Request;
-use crate::machine::testkit::{ReplayableMachine, Scenario};
-use crate::os::random::TestRng;
-use crate::protocol::error::ErrorCode::{
+use crate::entry::StoredRecord;
+use barnabas_base::ProducerId;
+use barnabas_machine::request::Request;
+use barnabas_machine::testkit::{ReplayableMachine, Scenario};
+use barnabas_os::random::TestRng;
+use barnabas_protocol::error::ErrorCode::{
     ConcurrentTransactions, CoordinatorLoadInProgress, InvalidProducerIdMapping, InvalidTxnState,
     ProducerFenced, TransactionAbortable,
 };
@@ -41,7 +43,21 @@ impl ReplayableMachine for TxnMachine {
     }
 }
 
-type Story = Scenario<TxnMachine>;
+struct Story(Scenario<TxnMachine>);
+
+impl Deref for Story {
+    type Target = Scenario<TxnMachine>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
+
+impl DerefMut for Story {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.0
+    }
+}
 
 /// A coordinator at a transaction.version, and the first producer of its transactional id.
 fn story(version: i16) -> (Story, ProducerEpoch) {
@@ -52,7 +68,7 @@ fn story(version: i16) -> (Story, ProducerEpoch) {
         completion_wait: secs(1),
         version: Box::new(move || version),
     };
-    let mut story = Story::new(|_| TxnMachine::new(Arc::new(settings), 0));
+    let mut story = Story(Scenario::new(|_| TxnMachine::new(Arc::new(settings), 0)));
     let producer = story.inits(None).unwrap();
     (story, producer)
 }
@@ -141,7 +157,8 @@ impl Story {
     fn skips_to_last_epoch(&mut self) -> ProducerEpoch {
         let mut metadata = self.machine.ids["x"].clone();
         metadata.stored.producer_epoch = LAST_EPOCH;
-        self.appends(vec![self.machine.record(&"x".into(), Some(metadata))]);
+        self.0
+            .appends(vec![self.0.machine.record(&"x".into(), Some(metadata))]);
         self.machine.ids["x"].producer()
     }
 }
@@ -331,7 +348,9 @@ fn an_abort_of_kafka_4_3_in_the_last_epoch_completes_with_its_next_id() {
     let mut aborted = story.machine.ids["x"].fenced(2);
     aborted.stored.next_producer_id = new.id;
     aborted.stored.last_epoch = records::NO_EPOCH;
-    story.appends(vec![story.machine.record(&"x".into(), Some(aborted))]);
+    story
+        .0
+        .appends(vec![story.0.machine.record(&"x".into(), Some(aborted))]);
     story.reloads();
     story.sleeps(secs(1));
     assert_eq!(story.marks().marker.producer, with_epoch(old, i16::MAX));

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::fields::{self, Fields};
-use crate::declared::mistakes::Mistakes;
-use crate::declared::yaml::{Entry, Node};
-use crate::metadata::names;
-use crate::security::acl::{
+use crate::mistakes::Mistakes;
+use crate::yaml::{Entry, Node};
+use barnabas_metadata::names;
+use barnabas_security::acl::{
     Acl, CLUSTER_NAME, Network, OperationCode, PatternType, Permission, Resource, WILDCARD,
     java_address,
 };
-use crate::security::quota::limits::parse_address;
+use barnabas_security::quota::limits::parse_address;
 
 /// The most ACLs of all users. A short file with aliases could otherwise fill the memory.
 pub(super) const ACLS_MAX: usize = 100_000;

@@ -4,13 +4,13 @@ use std::fs;
 use std::path::Path;
 
 use super::{LocalNode, read};
-use crate::config::BrokerConfig;
-use crate::config::properties::with_single_node_defaults;
-use crate::declared::plan::Plan;
-use crate::declared::resources::Resources;
-use crate::declared::state::ClusterState;
-use crate::os::testkit::TempDir;
-use crate::security::fuzz;
+use crate::plan::Plan;
+use crate::resources::Resources;
+use crate::state::ClusterState;
+use barnabas_config::BrokerConfig;
+use barnabas_config::properties::with_single_node_defaults;
+use barnabas_os::testkit::TempDir;
+use barnabas_security::fuzz;
 
 const SAMPLE: &str = "\
 # The shop
@@ -31,14 +31,14 @@ quotas:
   - {user: <default>, client_id: shop, producer_byte_rate: 1024}
 ";
 
-pub(in crate::declared) fn lone_node() -> BrokerConfig {
+pub(crate) fn lone_node() -> BrokerConfig {
     BrokerConfig::from_properties(&with_single_node_defaults(&[]))
         .unwrap()
         .0
 }
 
 /// Each topic as `name partitions replicas option=value`, with 0 for a default.
-pub(in crate::declared) fn describe_topics(resources: &Resources) -> Vec<String> {
+pub(crate) fn describe_topics(resources: &Resources) -> Vec<String> {
     let topics = resources.topics.iter().map(|topic| {
         let counts = [topic.partitions, topic.replicas].map(|it| it.unwrap_or(0).to_string());
         let options = topic
@@ -56,7 +56,7 @@ pub(in crate::declared) fn describe_topics(resources: &Resources) -> Vec<String>
     topics.collect()
 }
 
-pub(in crate::declared) fn parse(text: &str) -> Result<Resources, Vec<String>> {
+pub(crate) fn parse(text: &str) -> Result<Resources, Vec<String>> {
     super::parse(text, Path::new("f"), None)
 }
 

@@ -19,22 +19,22 @@ use self::fields::Fields;
 use super::mistakes::Mistakes;
 use super::resources::Resources;
 use super::yaml;
-use crate::config::{BrokerConfig, encoding};
-use crate::os::disk::Disk;
+use barnabas_config::{BrokerConfig, encoding};
+use barnabas_os::disk::Disk;
 
 /// The largest file, which has room for 10,000 topics with several options each.
 const FILE_BYTES_MAX: u64 = 2 << 20;
 
 /// The node that will apply a file, whose options allow further checks.
 #[derive(Clone, Copy)]
-pub(crate) struct LocalNode<'a> {
-    pub(crate) config: &'a BrokerConfig,
+pub struct LocalNode<'a> {
+    pub config: &'a BrokerConfig,
     /// Whether declared ACLs are a mistake, because they would have no effect.
-    pub(crate) refuses_acls: bool,
+    pub refuses_acls: bool,
 }
 
 /// Reads a file and the passwords that it refers to. An error has one message for each mistake.
-pub(crate) fn read(path: &Path, node: Option<LocalNode<'_>>) -> Result<Resources, Vec<String>> {
+pub fn read(path: &Path, node: Option<LocalNode<'_>>) -> Result<Resources, Vec<String>> {
     let text = read_text(path, FILE_BYTES_MAX);
     let text = text.map_err(|why| vec![format!("{} {why}", path.display())])?;
     parse(&text, path, node)

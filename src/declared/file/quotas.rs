@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::fields::{self, Fields};
-use crate::config::key::ConfigKey;
-use crate::config::quota::{CLIENT_QUOTA_KEYS, IP_QUOTA_KEYS};
-use crate::declared::mistakes::Mistakes;
-use crate::declared::resources::{DEFAULT_ENTITY, Quota};
-use crate::declared::yaml::{Entry, Node};
-use crate::metadata::image::quotas::QuotaEntity;
-use crate::security::acl::WILDCARD;
-use crate::security::quota::limits::{CLIENT_ID, IP, USER, parse_address};
+use crate::mistakes::Mistakes;
+use crate::resources::{DEFAULT_ENTITY, Quota};
+use crate::yaml::{Entry, Node};
+use barnabas_config::key::ConfigKey;
+use barnabas_config::quota::{CLIENT_QUOTA_KEYS, IP_QUOTA_KEYS};
+use barnabas_metadata::image::quotas::QuotaEntity;
+use barnabas_security::acl::WILDCARD;
+use barnabas_security::quota::limits::{CLIENT_ID, IP, USER, parse_address};
 
 /// The fields that name an entity, each with its type in requests.
 const CLIENT_PARTS: &[(&str, &str)] = &[("user", USER), ("client_id", CLIENT_ID)];

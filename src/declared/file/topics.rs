@@ -4,11 +4,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::fields::{self, Fields};
-use crate::config::{BrokerConfig, OptionValues, alter};
-use crate::declared::mistakes::Mistakes;
-use crate::declared::resources::{self, PARTITIONS_MAX, REPLICAS_MAX, Topic};
-use crate::declared::yaml::Entry;
-use crate::metadata::names;
+use crate::mistakes::Mistakes;
+use crate::resources::{self, PARTITIONS_MAX, REPLICAS_MAX, Topic};
+use crate::yaml::Entry;
+use barnabas_config::{BrokerConfig, OptionValues, alter};
+use barnabas_metadata::names;
 
 pub(super) fn read(
     topics: &Entry,

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use super::acls::{self, ACLS_MAX};
 use super::fields::{self, Fields};
-use crate::config::value::Password;
-use crate::declared::mistakes::Mistakes;
-use crate::declared::resources::User;
-use crate::declared::yaml::Entry;
-use crate::security::acl::WILDCARD;
-use crate::security::scram::Mechanism;
+use crate::mistakes::Mistakes;
+use crate::resources::User;
+use crate::yaml::Entry;
+use barnabas_config::value::Password;
+use barnabas_security::acl::WILDCARD;
+use barnabas_security::scram::Mechanism;
 
 const PASSWORD_BYTES_MAX: u64 = 4 << 10;
 

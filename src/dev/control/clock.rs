@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use super::error::ApiError;
 use super::json::Json;
 use super::route::Route;
-use crate::base::logging::info;
-use crate::dev::cluster::Cluster;
-use crate::os::clock_jumps;
+use crate::cluster::Cluster;
+use barnabas_base::logging::info;
+use barnabas_os::clock_jumps;
 
 const LOGGER: &str = "barnabas::dev::control::clock";
 

@@ -8,11 +8,11 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 
-use crate::base::logging::warn;
-use crate::dev::node::NotRunning;
-use crate::dev::pending::Pending;
-use crate::dev::{cluster, data_dir};
-use crate::os::log_limit::LogLimit;
+use crate::node::NotRunning;
+use crate::pending::Pending;
+use crate::{cluster, data_dir};
+use barnabas_base::logging::warn;
+use barnabas_os::log_limit::LogLimit;
 
 const LOGGER: &str = "barnabas::dev::control::error";
 

@@ -10,12 +10,12 @@ use super::error::ApiError;
 use super::json::Json;
 use super::nodes::broker_id;
 use super::route::{Id, Route};
-use crate::base::logging::info;
-use crate::dev::cluster::Cluster;
-use crate::protocol::error::ErrorCode;
-use crate::router::faults::rule::{Disconnect, Effects, Rule, RuleError};
-use crate::router::faults::selection::Match;
-use crate::router::faults::table::{FaultId, FaultStatus};
+use crate::cluster::Cluster;
+use barnabas_base::logging::info;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_router::faults::rule::{Disconnect, Effects, Rule, RuleError};
+use barnabas_router::faults::selection::Match;
+use barnabas_router::faults::table::{FaultId, FaultStatus};
 
 const LOGGER: &str = "barnabas::dev::control::faults";
 

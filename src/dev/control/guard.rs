@@ -25,7 +25,7 @@ const HOST_BYTES_MAX: usize = 253;
 pub(super) type OwnNames = Arc<[String]>;
 
 /// Checks that a text is a host name or an IP address, and removes the brackets around the latter.
-pub(crate) fn parse_host(text: &str) -> Result<String, &'static str> {
+pub fn parse_host(text: &str) -> Result<String, &'static str> {
     let bracketed = text.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
     if let Ok(ip) = bracketed.unwrap_or(text).parse::<Ipv6Addr>() {
         return Ok(ip.to_string());

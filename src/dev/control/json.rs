@@ -125,8 +125,8 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
-    use crate::dev::cluster::StopMode;
-    use crate::os::random::TestRng;
+    use crate::cluster::StopMode;
+    use barnabas_os::random::TestRng;
 
     #[test]
     fn a_body_is_an_object_or_empty() {

@@ -11,17 +11,17 @@ use super::error::ApiError;
 use super::json::Json;
 use super::nodes::broker_id;
 use super::route::Route;
-use crate::base::logging::info;
-use crate::base::{NodeId, TopicPartition};
-use crate::coordinator::group::requests::DescribeGroups;
-use crate::coordinator::shards;
-use crate::coordinator::txn::requests::DescribeTransaction;
-use crate::dev::cluster::Cluster;
-use crate::dev::node::NotRunning;
-use crate::dev::pending::{Pending, retry};
-use crate::metadata::image::topics::Partition;
-use crate::metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
-use crate::protocol::text::STRING_BYTES_MAX;
+use crate::cluster::Cluster;
+use crate::node::NotRunning;
+use crate::pending::{Pending, retry};
+use barnabas_base::logging::info;
+use barnabas_base::{NodeId, TopicPartition};
+use barnabas_coordinator::group::requests::DescribeGroups;
+use barnabas_coordinator::shards;
+use barnabas_coordinator::txn::requests::DescribeTransaction;
+use barnabas_metadata::image::topics::Partition;
+use barnabas_metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
+use barnabas_protocol::text::STRING_BYTES_MAX;
 
 const LOGGER: &str = "barnabas::dev::control::leaders";
 

@@ -26,5 +26,5 @@ mod route;
 mod server;
 mod wait;
 
-pub(crate) use self::guard::parse_host;
-pub(crate) use self::server::ControlServer;
+pub use self::guard::parse_host;
+pub use self::server::ControlServer;

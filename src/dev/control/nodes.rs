@@ -12,9 +12,9 @@ use super::error::ApiError;
 use super::guard::parse_host;
 use super::json::{Empty, Json};
 use super::route::{Id, Route};
-use crate::base::NodeId;
-use crate::dev::cluster::{Cluster, StopMode};
-use crate::dev::node::NodeState;
+use crate::cluster::{Cluster, StopMode};
+use crate::node::NodeState;
+use barnabas_base::NodeId;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![

@@ -13,10 +13,10 @@ use super::error::ApiError;
 use super::json::Json;
 use super::nodes::broker_id;
 use super::route::Route;
-use crate::dev::cluster::Cluster;
-use crate::router::faults::journal::{Entry, Excerpt, Outcome};
-use crate::router::faults::selection::Match;
-use crate::router::faults::table::FaultId;
+use crate::cluster::Cluster;
+use barnabas_router::faults::journal::{Entry, Excerpt, Outcome};
+use barnabas_router::faults::selection::Match;
+use barnabas_router::faults::table::FaultId;
 
 const DEFAULT_LIMIT: usize = 1000;
 

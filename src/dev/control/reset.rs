@@ -9,7 +9,7 @@ use super::error::ApiError;
 use super::json::{Empty, Json};
 use super::nodes::{self, Nodes};
 use super::route::Route;
-use crate::dev::cluster::Cluster;
+use crate::cluster::Cluster;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![Route::new(Method::POST, "/reset", reset)]

@@ -9,7 +9,7 @@ use axum::http::request::Parts;
 use axum::routing::{MethodFilter, MethodRouter, on};
 
 use super::error::ApiError;
-use crate::dev::cluster::Cluster;
+use crate::cluster::Cluster;
 
 /// One method of one path, with its handler.
 pub(super) struct Route {

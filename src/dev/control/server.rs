@@ -14,10 +14,10 @@ use super::error::ApiError;
 use super::json::refuse_fields;
 use super::route::Route;
 use super::{clock, faults, guard, leaders, nodes, requests, reset, wait};
-use crate::config::listeners::HttpAddress;
-use crate::dev::cluster::Cluster;
-use crate::http::HttpServer;
-use crate::os::net::BoundSocket;
+use crate::cluster::Cluster;
+use barnabas_config::listeners::HttpAddress;
+use barnabas_http::HttpServer;
+use barnabas_os::net::BoundSocket;
 
 const PREFIX: &str = "/test";
 const OPENAPI: &str = include_str!("../../../docs/control-api.json");
@@ -37,7 +37,7 @@ fn routes() -> Vec<Route> {
 }
 
 /// The port of the control API. It is closed until the cluster is ready.
-pub(crate) struct ControlServer {
+pub struct ControlServer {
     socket: BoundSocket,
     address: SocketAddr,
     own_names: Vec<String>,
@@ -45,7 +45,7 @@ pub(crate) struct ControlServer {
 
 impl ControlServer {
     /// Takes the port. Requests may have one of `own_names` as their host.
-    pub(crate) async fn bind(given: &HttpAddress, mut own_names: Vec<String>) -> io::Result<Self> {
+    pub async fn bind(given: &HttpAddress, mut own_names: Vec<String>) -> io::Result<Self> {
         let socket = HttpServer::bind(given).await?;
         own_names.push(given.host.clone());
         Ok(Self {
@@ -56,19 +56,19 @@ impl ControlServer {
     }
 
     /// Whether other machines may reach the port.
-    pub(crate) fn is_public(&self) -> bool {
+    pub fn is_public(&self) -> bool {
         !self.address.ip().is_loopback()
     }
 
     /// The URL to which the paths of the routes are appended.
-    pub(crate) fn url(&self) -> String {
+    pub fn url(&self) -> String {
         match self.address.ip().is_unspecified() {
             true => format!("http://localhost:{}{PREFIX}", self.address.port()),
             false => format!("http://{}{PREFIX}", self.address),
         }
     }
 
-    pub(crate) fn serve(self, cluster: Arc<Cluster>) -> io::Result<HttpServer> {
+    pub fn serve(self, cluster: Arc<Cluster>) -> io::Result<HttpServer> {
         let mut router = Router::new();
         for route in routes() {
             let handler = match route.has_query {

@@ -13,12 +13,12 @@ use tokio::sync::Semaphore;
 use super::error::ApiError;
 use super::json::Json;
 use super::route::Route;
-use crate::dev::cluster::Cluster;
-use crate::dev::pending::{Pending, retry};
-use crate::dev::progress::{self, Consumed, HasRecords};
-use crate::http::ClientConnection;
-use crate::os::clock;
-use crate::router::faults::table::FaultId;
+use crate::cluster::Cluster;
+use crate::pending::{Pending, retry};
+use crate::progress::{self, Consumed, HasRecords};
+use barnabas_http::ClientConnection;
+use barnabas_os::clock;
+use barnabas_router::faults::table::FaultId;
 
 const TIMEOUT_MS_DEFAULT: u64 = 30_000;
 const TIMEOUT_MS_MAX: u64 = 600_000;

@@ -4,11 +4,11 @@
 use std::fmt;
 
 /// The query with which [`Question::CanStop`] accepts losses that no waiting can avoid.
-pub(crate) const ACCEPT_UNAVOIDABLE: &str = "accept-unavoidable";
+pub const ACCEPT_UNAVOIDABLE: &str = "accept-unavoidable";
 
 /// What a health check asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Question {
+pub enum Question {
     /// The process responds.
     Live,
     /// The node can do its job.
@@ -18,7 +18,7 @@ pub(crate) enum Question {
 }
 
 impl Question {
-    pub(crate) fn path(self) -> &'static str {
+    pub fn path(self) -> &'static str {
         match self {
             Self::Live => "/healthz",
             Self::Ready => "/readyz",
@@ -41,15 +41,15 @@ impl Question {
 
 /// Yes or no, with a line for each reason or remark.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Answer {
-    pub(crate) question: Question,
-    pub(crate) is_yes: bool,
-    pub(crate) lines: Vec<String>,
+pub struct Answer {
+    pub question: Question,
+    pub is_yes: bool,
+    pub lines: Vec<String>,
 }
 
 impl Answer {
     /// The answer is yes if there is no reason against it.
-    pub(crate) fn unless(question: Question, reasons: Vec<String>) -> Self {
+    pub fn unless(question: Question, reasons: Vec<String>) -> Self {
         Self {
             question,
             is_yes: reasons.is_empty(),
@@ -58,7 +58,7 @@ impl Answer {
     }
 
     /// Reads the body of a response; `None` if it comes from another program.
-    pub(crate) fn parse(question: Question, text: &str) -> Option<Self> {
+    pub fn parse(question: Question, text: &str) -> Option<Self> {
         let mut lines = text.lines();
         let first = lines.next()?;
         let mut verdicts = [true, false].into_iter();

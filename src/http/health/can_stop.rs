@@ -21,14 +21,14 @@ use super::answer::{ACCEPT_UNAVOIDABLE, Answer, Question};
 use super::partitions::{self, Losses};
 use super::readiness::{missing_controller, running_quorum};
 use super::voters::{Voters, watch_voters};
-use crate::base::NodeId;
-use crate::client::{NodeConnector, api_versions_request};
-use crate::http::view::NodeView;
-use crate::metadata::image::MetadataImage;
-use crate::os::{clock, tasks};
-use crate::protocol::process_check::{ProcessCheck, Route};
-use crate::protocol::tags;
-use crate::quorum::QuorumView;
+use crate::view::NodeView;
+use barnabas_base::NodeId;
+use barnabas_client::{NodeConnector, api_versions_request};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_os::{clock, tasks};
+use barnabas_protocol::process_check::{ProcessCheck, Route};
+use barnabas_protocol::tags;
+use barnabas_quorum::QuorumView;
 
 /// How long the check waits for the metadata, and for the other brokers.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -39,7 +39,7 @@ const CLIENT_ID: &str = "can-stop";
 /// The state between checks. One check runs at a time, and serves all requests that came before it,
 /// so clients cannot multiply the requests to other nodes.
 #[derive(Default)]
-pub(in crate::http) struct StopCheck(Mutex<Checks>);
+pub(crate) struct StopCheck(Mutex<Checks>);
 
 /// The newest checks, each with the time at which it began.
 #[derive(Default)]
@@ -58,11 +58,7 @@ struct Findings {
 }
 
 impl StopCheck {
-    pub(in crate::http) async fn answer(
-        &self,
-        node: &Arc<NodeView>,
-        accepts_losses: bool,
-    ) -> Answer {
+    pub(crate) async fn answer(&self, node: &Arc<NodeView>, accepts_losses: bool) -> Answer {
         let asked = clock::now();
         let checks = &mut *self.0.lock().await;
         loop {

@@ -12,7 +12,7 @@ mod partitions;
 mod readiness;
 mod voters;
 
-pub(crate) use self::answer::{ACCEPT_UNAVOIDABLE, Answer, Question};
+pub use self::answer::{ACCEPT_UNAVOIDABLE, Answer, Question};
 pub(super) use self::can_stop::StopCheck;
-pub(crate) use self::readiness::FREE_BYTES_MIN;
+pub use self::readiness::FREE_BYTES_MIN;
 pub(super) use self::readiness::ReadinessCheck;

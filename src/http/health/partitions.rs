@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crate::base::{NodeId, TopicPartition};
-use crate::metadata::image::MetadataImage;
+use barnabas_base::{NodeId, TopicPartition};
+use barnabas_metadata::image::MetadataImage;
 
 /// The number of partitions that a reason names.
 const NAMES_MAX: usize = 5;
@@ -101,8 +101,8 @@ impl fmt::Display for PartitionList {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::{DirectoryId, TopicId, Uuid};
-    use crate::metadata::record::{PartitionRecord, Record, RegisterBrokerRecord, TopicRecord};
+    use barnabas_base::{DirectoryId, TopicId, Uuid};
+    use barnabas_metadata::record::{PartitionRecord, Record, RegisterBrokerRecord, TopicRecord};
 
     /// Brokers 1 to 4, and a topic with `count` equal partitions.
     fn image(replicas: &[i32], isr: &[i32], count: i32) -> MetadataImage {

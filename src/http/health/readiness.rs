@@ -11,33 +11,33 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 
 use super::answer::{Answer, Question};
-use crate::api::context::BrokerServices;
-use crate::http::view::NodeView;
-use crate::log::dirs::LogDirs;
-use crate::os::disk::Disk;
-use crate::os::{clock, tasks};
-use crate::quorum::{LeaderContact, QuorumView};
-use crate::replica::manager::ReplicaManager;
+use crate::view::NodeView;
+use barnabas_api::context::BrokerServices;
+use barnabas_log::dirs::LogDirs;
+use barnabas_os::disk::Disk;
+use barnabas_os::{clock, tasks};
+use barnabas_quorum::{LeaderContact, QuorumView};
+use barnabas_replica::manager::ReplicaManager;
 
 /// The free space that a log directory needs: a batch of the default `max.message.bytes`.
-pub(crate) const FREE_BYTES_MIN: u64 = 1 << 20;
+pub const FREE_BYTES_MIN: u64 = 1 << 20;
 /// How long the file systems may take to report their free space.
 const DISK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The state between checks.
-pub(in crate::http) struct ReadinessCheck {
+pub(crate) struct ReadinessCheck {
     /// A disk that hangs holds up one thread, however many checks ask for its space.
     disk_access: Arc<Semaphore>,
 }
 
 impl ReadinessCheck {
-    pub(in crate::http) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             disk_access: Arc::new(Semaphore::new(1)),
         }
     }
 
-    pub(in crate::http) async fn answer(&self, node: &NodeView) -> Answer {
+    pub(crate) async fn answer(&self, node: &NodeView) -> Answer {
         Answer::unless(Question::Ready, self.reasons(node).await)
     }
 

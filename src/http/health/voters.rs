@@ -10,13 +10,13 @@ use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData
 use kafka_protocol::messages::{DescribeQuorumRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::base::{DirectoryId, NodeId};
-use crate::client::{ClientError, ControllerChannel};
-use crate::metadata::image::MetadataImage;
-use crate::metadata::names::CLUSTER_METADATA_TOPIC;
-use crate::os::{clock, tasks};
-use crate::protocol::error::ErrorCode;
-use crate::quorum::{QuorumView, ReplicaProgress};
+use barnabas_base::{DirectoryId, NodeId};
+use barnabas_client::{ClientError, ControllerChannel};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
+use barnabas_os::{clock, tasks};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_quorum::{QuorumView, ReplicaProgress};
 
 /// The time limit for one description.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -176,8 +176,8 @@ async fn describe(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::Uuid;
-    use crate::metadata::record::{Record, RegisterBrokerRecord, RegisterControllerRecord};
+    use barnabas_base::Uuid;
+    use barnabas_metadata::record::{Record, RegisterBrokerRecord, RegisterControllerRecord};
 
     /// Voter 1 leads. Each voter has a log end offset, a last fetch and a last time of being caught up.
     fn description(voters: &[(i64, i64, i64)]) -> Description {

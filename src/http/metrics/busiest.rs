@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::hash::Hash;
 use std::time::{Duration, Instant};
 
-use crate::base::FastMap;
+use barnabas_base::FastMap;
 
 /// Traffic counts half after this time. Scores depend on time and not on the number of scrapes, so
 /// several servers can scrape one node.
@@ -175,7 +175,7 @@ pub(super) fn largest<T, K: Ord>(items: Vec<T>, cap: usize, key: impl Fn(&T) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::clock;
+    use barnabas_os::clock;
 
     /// The indexes of the chosen ones among these totals; those from `troubled` on are in trouble.
     fn chosen(

@@ -1,6 +1,6 @@
 //! The most topics, partitions, groups and clients that have series of their own.
 
-use crate::config::BrokerConfig;
+use barnabas_config::BrokerConfig;
 
 /// The current values of the options `metrics.max.*`.
 #[derive(Clone, Copy, Debug)]

@@ -8,9 +8,9 @@ use std::time::Instant;
 use super::busiest::{Candidate, Ranking};
 use super::exposition::{Exposition, LabelValue};
 use super::table::{Kind, Metric};
-use crate::api::state::client_metrics::{ClientMetrics, InstanceSeries};
-use crate::protocol::otlp::MetricKind;
-use crate::security::client_traffic::{ClientName, ConnectedClients};
+use barnabas_api::state::client_metrics::{ClientMetrics, InstanceSeries};
+use barnabas_protocol::otlp::MetricKind;
+use barnabas_security::client_traffic::{ClientName, ConnectedClients};
 
 /// The most text that the series of clients add to a scrape.
 const WRITTEN_BYTES_MAX: usize = 8 << 20;
@@ -140,8 +140,8 @@ fn write_series(
 #[cfg(test)]
 mod tests {
     use super::{group_by, in_turns};
-    use crate::api::state::client_metrics::series::NAME_PREFIX;
-    use crate::http::metrics::table::METRICS;
+    use crate::metrics::table::METRICS;
+    use barnabas_api::state::client_metrics::series::NAME_PREFIX;
 
     #[test]
     fn groups_take_turns_in_the_order_of_their_first_items() {

@@ -16,7 +16,7 @@ use metrics_exporter_prometheus::formatting::{
 };
 
 use super::table::{Kind, METRICS, Metric};
-use crate::base::histogram::Histogram;
+use barnabas_base::histogram::Histogram;
 
 /// Longer values of labels are cut. The longest name of a topic has 249 bytes.
 const LABEL_BYTES_MAX: usize = 256;

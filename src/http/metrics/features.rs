@@ -2,8 +2,8 @@
 
 use super::exposition::{Exposition, LabelValue};
 use super::table::Metric;
-use crate::metadata::image::features::{Features, KRAFT_VERSION};
-use crate::metadata::support::SUPPORTED_FEATURES;
+use barnabas_metadata::image::features::{Features, KRAFT_VERSION};
+use barnabas_metadata::support::SUPPORTED_FEATURES;
 
 /// `kraft_version` is the level of the only feature that the metadata image lacks.
 pub(super) fn collect(out: &mut Exposition, features: &Features, kraft_version: i16) {
@@ -36,8 +36,8 @@ fn camel_case(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::image::MetadataImage;
-    use crate::metadata::record::{FeatureLevelRecord, Record};
+    use barnabas_metadata::image::MetadataImage;
+    use barnabas_metadata::record::{FeatureLevelRecord, Record};
 
     #[test]
     fn levels_are_reported_under_the_names_of_kafka() {

@@ -10,9 +10,9 @@ use super::exposition::{Exposition, LabelValue, Sample};
 use super::lag::{Lag, LagHistory};
 use super::share_groups::ShareOffsets;
 use super::table::Metric;
-use crate::api::context::BrokerServices;
-use crate::base::TopicPartition;
-use crate::coordinator::group::requests::GroupSummary;
+use barnabas_api::context::BrokerServices;
+use barnabas_base::TopicPartition;
+use barnabas_coordinator::group::requests::GroupSummary;
 
 /// When lags compete for a place, a second counts as this many records.
 const RECORDS_PER_SECOND: f64 = 100.0;
@@ -192,14 +192,14 @@ fn weight(lags: &[Lag]) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::NodeConnector;
-    use crate::coordinator::group::requests::{Client, StreamsHeartbeat};
-    use crate::coordinator::lag::LagLookup;
-    use crate::coordinator::testkit::{NODE_ID, TestGroupNode, new_topic_records, topic_id};
-    use crate::log::testkit::batch;
-    use crate::protocol::newer::streams::{Subtopology, Topology};
-    use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
-    use crate::replica::TransactionVerification;
+    use barnabas_client::NodeConnector;
+    use barnabas_coordinator::group::requests::{Client, StreamsHeartbeat};
+    use barnabas_coordinator::lag::LagLookup;
+    use barnabas_coordinator::testkit::{NODE_ID, TestGroupNode, new_topic_records, topic_id};
+    use barnabas_log::testkit::batch;
+    use barnabas_protocol::newer::streams::{Subtopology, Topology};
+    use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
+    use barnabas_replica::TransactionVerification;
 
     fn streams_join(group: &str, source: &str) -> StreamsHeartbeat {
         let subtopology = Subtopology {

@@ -7,11 +7,11 @@ use std::cmp::Reverse;
 
 use super::busiest::largest;
 use super::exposition::Sample;
-use crate::base::{FastMap, TopicPartition};
-use crate::coordinator::group::requests::GroupSummary;
-use crate::coordinator::lag::LagLookup;
-use crate::os::clock;
-use crate::protocol::tags::RECORD_TIMESTAMPS_MAX;
+use barnabas_base::{FastMap, TopicPartition};
+use barnabas_coordinator::group::requests::GroupSummary;
+use barnabas_coordinator::lag::LagLookup;
+use barnabas_os::clock;
+use barnabas_protocol::tags::RECORD_TIMESTAMPS_MAX;
 
 /// How far a committed offset is behind; `None` where that is unknown.
 #[derive(Clone, Copy, Debug)]

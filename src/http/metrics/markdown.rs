@@ -12,7 +12,7 @@ reports what, and the caps on series.
 ";
 
 /// The page `docs/metrics-list.md`.
-pub(crate) fn metrics_as_markdown() -> String {
+pub fn metrics_as_markdown() -> String {
     let mut page = INTRODUCTION.to_owned();
     for section in METRICS.chunk_by(|a, b| a.section == b.section) {
         let _ = write!(page, "\n## {}\n\n", section[0].section);
@@ -30,11 +30,11 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::http::metrics::table::Kind;
+    use crate::metrics::table::Kind;
 
     #[test]
     fn the_committed_page_is_what_the_binary_prints() {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/metrics-list.md");
+        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/metrics-list.md");
         assert!(
             std::fs::read_to_string(page).unwrap_or_default() == metrics_as_markdown(),
             "docs/metrics-list.md is out of date: barnabas metrics > docs/metrics-list.md"

@@ -43,5 +43,5 @@ mod share_state;
 mod storage;
 mod table;
 
-pub(crate) use self::markdown::metrics_as_markdown;
+pub use self::markdown::metrics_as_markdown;
 pub(super) use self::scraper::Scraper;

@@ -2,9 +2,9 @@
 
 use super::exposition::{Exposition, Sample};
 use super::table::Metric;
-use crate::base::version::{RELEASE, commit};
-use crate::http::view::NodeView;
-use crate::os::{limits, process};
+use crate::view::NodeView;
+use barnabas_base::version::{RELEASE, commit};
+use barnabas_os::{limits, process};
 
 pub(super) fn collect(out: &mut Exposition, node: &NodeView, started_ms: i64) {
     let roles = match (node.roles.broker, node.roles.controller) {

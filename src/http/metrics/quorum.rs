@@ -5,10 +5,10 @@ use std::time::Instant;
 use super::exposition::{Exposition, Sample};
 use super::recent::Readings;
 use super::table::Metric;
-use crate::base::NodeId;
-use crate::config::BrokerConfig;
-use crate::os::clock;
-use crate::quorum::{LeaderContact, QuorumCounts, QuorumPosition, QuorumView};
+use barnabas_base::NodeId;
+use barnabas_config::BrokerConfig;
+use barnabas_os::clock;
+use barnabas_quorum::{LeaderContact, QuorumCounts, QuorumPosition, QuorumView};
 
 pub(super) fn collect_quorum(
     out: &mut Exposition,

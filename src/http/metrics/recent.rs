@@ -38,7 +38,7 @@ impl<T: Copy + Default> Readings<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::clock;
+    use barnabas_os::clock;
 
     #[test]
     fn the_period_does_not_depend_on_how_often_a_node_is_scraped() {

@@ -9,13 +9,13 @@ use super::busiest::{Candidate, Ranking};
 use super::caps::Caps;
 use super::exposition::{Exposition, LabelValue, Sample};
 use super::table::Metric;
-use crate::base::{NodeId, TopicId};
-use crate::metadata::image::MetadataImage;
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::Partition;
-use crate::replica::partition::isr::LeaderAndIsr;
-use crate::replica::replication::stats::ReplicationStats;
-use crate::replica::traffic::{DepartedTraffic, Traffic, TrafficCounts};
+use barnabas_base::{NodeId, TopicId};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_replica::manager::ReplicaManager;
+use barnabas_replica::partition::Partition;
+use barnabas_replica::partition::isr::LeaderAndIsr;
+use barnabas_replica::replication::stats::ReplicationStats;
+use barnabas_replica::traffic::{DepartedTraffic, Traffic, TrafficCounts};
 
 /// How long a scrape waits in all for the locks of logs with open transactions.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(500);

@@ -8,12 +8,12 @@ use super::busiest::{Candidate, Ranking};
 use super::exposition::{Exposition, LabelValue, Sample};
 use super::recent::Readings;
 use super::table::Metric;
-use crate::api::stats::RequestStats;
-use crate::net::stats::ListenerStats;
-use crate::os::tasks::WorkerPool;
-use crate::protocol::error::ErrorCode;
-use crate::security::client_traffic::ClientName;
-use crate::security::tls::TlsListeners;
+use barnabas_api::stats::RequestStats;
+use barnabas_net::stats::ListenerStats;
+use barnabas_os::tasks::WorkerPool;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_security::client_traffic::ClientName;
+use barnabas_security::tls::TlsListeners;
 
 pub(super) fn collect_requests(out: &mut Exposition, stats: &RequestStats) {
     let mut errors = BTreeMap::<_, u64>::new();

@@ -15,15 +15,15 @@ use super::recent::Readings;
 use super::replicas::{self, ReplicaMetrics};
 use super::table::Metric;
 use super::{features, process, quorum, requests, share_partitions, share_state, storage};
-use crate::client::HostAndPort;
-use crate::http::view::NodeView;
-use crate::metadata::image::MetadataImage;
-use crate::os::{clock, tasks};
-use crate::quorum::QuorumCounts;
-use crate::security::client_traffic::ClientName;
+use crate::view::NodeView;
+use barnabas_client::HostAndPort;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_os::{clock, tasks};
+use barnabas_quorum::QuorumCounts;
+use barnabas_security::client_traffic::ClientName;
 
 /// Produces the text of `/metrics`, for one scrape at a time.
-pub(in crate::http) struct Scraper(Arc<Mutex<History>>);
+pub(crate) struct Scraper(Arc<Mutex<History>>);
 
 /// What is kept from one scrape to the next.
 struct History {
@@ -37,7 +37,7 @@ struct History {
 }
 
 impl Scraper {
-    pub(in crate::http) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let now = clock::now();
         Self(Arc::new(Mutex::new(History {
             started_ms: clock::wall_ms(),
@@ -51,7 +51,7 @@ impl Scraper {
     }
 
     /// The current values in the text format of Prometheus.
-    pub(in crate::http) async fn scrape(&self, node: &Arc<NodeView>) -> io::Result<String> {
+    pub(crate) async fn scrape(&self, node: &Arc<NodeView>) -> io::Result<String> {
         let mut history = self.0.clone().lock_owned().await;
         let node = node.clone();
         let scrape = async move {

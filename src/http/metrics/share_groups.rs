@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::lag::Lag;
-use crate::api::context::BrokerServices;
-use crate::coordinator::group::requests::GroupSummary;
-use crate::coordinator::share_progress::{self, Progress};
-use crate::os::clock;
+use barnabas_api::context::BrokerServices;
+use barnabas_coordinator::group::requests::GroupSummary;
+use barnabas_coordinator::share_progress::{self, Progress};
+use barnabas_os::clock;
 
 /// How long a scrape waits for the share coordinators.
 const TIMEOUT: Duration = Duration::from_secs(1);

@@ -7,9 +7,9 @@ use std::sync::atomic::Ordering;
 use super::caps::Caps;
 use super::exposition::{Exposition, LabelValue, Sample};
 use super::table::Metric;
-use crate::share::ShareManager;
-use crate::share::partition::AcknowledgeType;
-use crate::share::stats::{Operation, OperationCounts};
+use barnabas_share::ShareManager;
+use barnabas_share::partition::AcknowledgeType;
+use barnabas_share::stats::{Operation, OperationCounts};
 
 const OPERATIONS: [(Metric, Operation); 4] = [
     (Metric::ShareFetches, Operation::Fetch),

@@ -2,8 +2,8 @@
 
 use super::exposition::Exposition;
 use super::table::Metric;
-use crate::api::context::BrokerServices;
-use crate::metadata::names::SHARE_GROUP_STATE_TOPIC;
+use barnabas_api::context::BrokerServices;
+use barnabas_metadata::names::SHARE_GROUP_STATE_TOPIC;
 
 pub(super) fn collect(out: &mut Exposition, broker: &BrokerServices) {
     let image = broker.node.metadata.borrow().image.clone();

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use super::exposition::{Exposition, Sample};
 use super::table::Metric;
-use crate::log::dirs::LogDirs;
-use crate::os::disk::Disk;
-use crate::replica::cleaner_stats::CleanerStats;
+use barnabas_log::dirs::LogDirs;
+use barnabas_os::disk::Disk;
+use barnabas_replica::cleaner_stats::CleanerStats;
 
 /// Reports the space of the metadata directory and of the log directories that have not failed.
 pub(super) fn collect_space(out: &mut Exposition, metadata_dir: &Path, dirs: Option<&LogDirs>) {

@@ -44,25 +44,25 @@ pub(crate) struct LogOffsets {
 
 /// The part of a log that can be compacted, and whether this is due.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct CleanableRange {
-    pub(crate) first_dirty: i64,
+pub struct CleanableRange {
+    pub first_dirty: i64,
     /// The base offset of the first segment that must not be compacted yet.
-    pub(crate) first_uncleanable: i64,
+    pub first_uncleanable: i64,
     /// The size in bytes of the part that is already compacted.
     pub(crate) clean_bytes: u64,
     /// The size in bytes of the part that would be compacted.
     pub(crate) dirty_bytes: u64,
     /// The time since the oldest dirty record exceeded `max.compaction.lag.ms`, or 0.
-    pub(crate) delay_ms: i64,
+    pub delay_ms: i64,
     /// Whether the log is dirty enough or has a record older than `max.compaction.lag.ms`.
-    pub(crate) is_due: bool,
+    pub is_due: bool,
     /// The time when the log may become due, or more of it cleanable, without new records.
-    pub(crate) next_check_ms: Option<i64>,
+    pub next_check_ms: Option<i64>,
 }
 
 impl CleanableRange {
     /// The dirty share of all bytes. The log with the highest ratio is compacted first.
-    pub(crate) fn dirty_ratio(&self) -> f64 {
+    pub fn dirty_ratio(&self) -> f64 {
         let all = self.clean_bytes + self.dirty_bytes;
         if all == 0 {
             return 0.0;

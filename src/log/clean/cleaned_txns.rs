@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use crate::log::index::txn_index::AbortedTxn;
-use crate::log::producers::EndTxnMarker;
-use crate::protocol::records::batch::BatchHeader;
+use crate::index::txn_index::AbortedTxn;
+use crate::producers::EndTxnMarker;
+use barnabas_protocol::records::batch::BatchHeader;
 
 /// The transactions in the part of the log that has been read.
 #[derive(Debug, Default)]
@@ -99,8 +99,8 @@ impl CleanedTxns {
 mod tests {
     use super::MarkerDecision::{Keep, Obsolete};
     use super::*;
-    use crate::log::testkit::{marker_batch, producer_batch};
-    use crate::protocol::records::batch::Batch;
+    use crate::testkit::{marker_batch, producer_batch};
+    use barnabas_protocol::records::batch::Batch;
 
     fn header_at(offset: i64, batch: &[u8]) -> BatchHeader {
         let mut header = Batch::parse(batch).unwrap().header;

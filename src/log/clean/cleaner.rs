@@ -21,73 +21,73 @@ use super::cleaned_txns::{CleanedTxns, MarkerDecision};
 use super::filter::{self, BatchRetention, FilteredBatch, INFLATED_BYTES_MAX, RetainedBytes};
 use super::offset_map::OffsetMap;
 use super::upgrade;
-use crate::log::fault::{Fault, WithPath};
-use crate::log::log::{DeletedFiles, Log, parse_marker};
-use crate::log::producers::LastRecord;
-use crate::log::read::LogReader;
-use crate::log::record_ages::RecordAges;
-use crate::log::segment::scan::{BatchScanner, ScannedBatch};
-use crate::log::segment::{AppendedBatch, Segment};
-use crate::os::clock_jumps;
-use crate::os::disk::File;
-use crate::protocol::records::batch::{BadBatch, Batch, BatchHeader};
-use crate::protocol::records::legacy::{self, LegacyBatch};
-use crate::protocol::records::record::{BadRecord, Records};
+use crate::fault::{Fault, WithPath};
+use crate::log::{DeletedFiles, Log, parse_marker};
+use crate::producers::LastRecord;
+use crate::read::LogReader;
+use crate::record_ages::RecordAges;
+use crate::segment::scan::{BatchScanner, ScannedBatch};
+use crate::segment::{AppendedBatch, Segment};
+use barnabas_os::clock_jumps;
+use barnabas_os::disk::File;
+use barnabas_protocol::records::batch::{BadBatch, Batch, BatchHeader};
+use barnabas_protocol::records::legacy::{self, LegacyBatch};
+use barnabas_protocol::records::record::{BadRecord, Records};
 
 /// The minimum size in bytes of the read and write buffers.
 const IO_BYTES_MIN: usize = 64 << 10;
 
 /// The log to compact, with limits and callbacks.
-pub(crate) struct CleaningJob<'a> {
-    pub(crate) log: &'a Mutex<Log>,
-    pub(crate) range: CleanableRange,
-    pub(crate) memory: CleanerBuffers,
-    pub(crate) now_ms: i64,
+pub struct CleaningJob<'a> {
+    pub log: &'a Mutex<Log>,
+    pub range: CleanableRange,
+    pub memory: CleanerBuffers,
+    pub now_ms: i64,
     /// Whether tombstones and transaction markers stay beyond their delete horizon, because a
     /// replica may not have copied them yet.
-    pub(crate) keeps_expired: bool,
+    pub keeps_expired: bool,
     /// Called with the number of bytes read and written. It may sleep to limit the rate, or stop
     /// the compaction.
-    pub(crate) throttle: &'a mut dyn FnMut(u64) -> CleaningSignal,
+    pub throttle: &'a mut dyn FnMut(u64) -> CleaningSignal,
     /// Receives the replaced segments, whose files can be removed.
-    pub(crate) on_replaced: &'a mut dyn FnMut(DeletedFiles),
+    pub on_replaced: &'a mut dyn FnMut(DeletedFiles),
 }
 
 /// The sizes of the buffers that compaction uses.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct CleanerBuffers {
+pub struct CleanerBuffers {
     /// The maximum size in bytes of the offset map.
-    pub(crate) map_bytes: u64,
+    pub map_bytes: u64,
     /// The fraction of the offset map that may be filled.
-    pub(crate) load_factor: f64,
+    pub load_factor: f64,
     /// The size in bytes of the read buffer, and of the write buffer.
-    pub(crate) io_bytes: usize,
+    pub io_bytes: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum CleaningSignal {
+pub enum CleaningSignal {
     Continue,
     Stop,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct CompactionStats {
+pub struct CompactionStats {
     /// The offset up to which the log is now compacted.
-    pub(crate) end_offset: i64,
-    pub(crate) map_records_read: u64,
-    pub(crate) map_bytes_read: u64,
-    pub(crate) map_utilization: f64,
-    pub(crate) bytes_read: u64,
-    pub(crate) bytes_written: u64,
-    pub(crate) records_read: u64,
-    pub(crate) records_written: u64,
+    pub end_offset: i64,
+    pub map_records_read: u64,
+    pub map_bytes_read: u64,
+    pub map_utilization: f64,
+    pub bytes_read: u64,
+    pub bytes_written: u64,
+    pub records_read: u64,
+    pub records_written: u64,
     /// The number of removed records without a key.
-    pub(crate) invalid_records: u64,
+    pub invalid_records: u64,
 }
 
 /// The reason why a compaction stopped early. Segments that were already replaced stay compacted.
 #[derive(Debug)]
-pub(crate) enum CleaningError {
+pub enum CleaningError {
     /// The caller stopped the compaction, or the log changed in the meantime.
     Aborted,
     Fault(Fault),
@@ -102,7 +102,7 @@ impl From<Fault> for CleaningError {
 impl LogReader {
     /// Finds the part of the log that can be compacted and whether this is due. The first batch of
     /// dirty segments is read only if `max.compaction.lag.ms` is set.
-    pub(crate) fn cleanable_range(
+    pub fn cleanable_range(
         &self,
         last_stable: i64,
         cleaned_to: Option<i64>,
@@ -149,7 +149,7 @@ impl LogReader {
     }
 }
 
-pub(crate) fn clean_log(mut job: CleaningJob<'_>) -> Result<CompactionStats, CleaningError> {
+pub fn clean_log(mut job: CleaningJob<'_>) -> Result<CompactionStats, CleaningError> {
     let reader = job.log.lock().reader();
     let segments = reader.segment_files();
     let end = job.range.first_uncleanable;
@@ -231,7 +231,7 @@ fn build_offset_map(
     let mut map = OffsetMap::new(job.memory.map_bytes, job.memory.load_factor, offsets);
     let mut txns = CleanedTxns::default();
     txns.add_aborted(reader.aborted_transactions_between(start, end)?);
-    let first = crate::log::read::floor_segment(closed, start).unwrap_or(0);
+    let first = crate::read::floor_segment(closed, start).unwrap_or(0);
     for (at, segment) in closed.iter().enumerate().skip(first) {
         if segment.base_offset >= end {
             break;

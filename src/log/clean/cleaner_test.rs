@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use parking_lot::Mutex;
 
 use super::cleaner::{CleaningError, CleaningSignal, CompactionStats};
-use crate::log::config::LogConfig;
-use crate::log::index::txn_index::AbortedTxn;
-use crate::log::log::Log;
-use crate::log::read::ReadRange;
-use crate::log::testkit::*;
-use crate::os::disk::Disk;
-use crate::os::sim_disk::{self, Failure};
-use crate::os::testkit::TempDir;
-use crate::protocol::records::batch::Batches;
-use crate::protocol::records::record::Records;
+use crate::config::LogConfig;
+use crate::index::txn_index::AbortedTxn;
+use crate::log::Log;
+use crate::read::ReadRange;
+use crate::testkit::*;
+use barnabas_os::disk::Disk;
+use barnabas_os::sim_disk::{self, Failure};
+use barnabas_os::testkit::TempDir;
+use barnabas_protocol::records::batch::Batches;
+use barnabas_protocol::records::record::Records;
 
 const LATER: i64 = NOW + 1000;
 const RETENTION: i64 = 100;

@@ -7,11 +7,11 @@
 //! marker of a transaction without records, gets a delete horizon: the time when these can be
 //! removed (KIP-534).
 
-use crate::log::config::LogConfig;
-use crate::protocol::records::batch::{Batch, BatchHeader, HEADER_LEN, LOG_OVERHEAD};
-use crate::protocol::records::build::BatchBuilder;
-use crate::protocol::records::compress::Codec;
-use crate::protocol::records::record::{
+use crate::config::LogConfig;
+use barnabas_protocol::records::batch::{Batch, BatchHeader, HEADER_LEN, LOG_OVERHEAD};
+use barnabas_protocol::records::build::BatchBuilder;
+use barnabas_protocol::records::compress::Codec;
+use barnabas_protocol::records::record::{
     BadRecord, RECORD_BYTES_MAX, Record, Records, validate_limited_records,
 };
 
@@ -135,7 +135,7 @@ pub(super) fn empty_batch(header: &BatchHeader, retention: BatchRetention) -> Fi
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::records::compress::Compression;
+    use barnabas_protocol::records::compress::Compression;
 
     const PLAIN: BatchRetention = BatchRetention {
         discard: false,

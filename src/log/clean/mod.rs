@@ -8,9 +8,9 @@
 //! - [`cleaned_txns`]: aborted transactions, and how long their markers are needed
 //! - [`swap`]: replaces the old segments with the compacted one, safe against crashes
 
-pub(crate) mod cleanable;
+pub mod cleanable;
 mod cleaned_txns;
-pub(crate) mod cleaner;
+pub mod cleaner;
 mod filter;
 mod offset_map;
 pub(super) mod swap;

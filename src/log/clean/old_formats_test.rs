@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 
 use super::cleaner::{CleaningError, CompactionStats};
-use crate::log::config::LogConfig;
-use crate::log::log::Log;
-use crate::log::read::ReadRange;
-use crate::log::testkit::*;
-use crate::os::disk::{Disk, OpenMode};
-use crate::os::testkit::TempDir;
-use crate::protocol::records::batch::{BatchHeader, Batches};
-use crate::protocol::records::record::Records;
+use crate::config::LogConfig;
+use crate::log::Log;
+use crate::read::ReadRange;
+use crate::testkit::*;
+use barnabas_os::disk::{Disk, OpenMode};
+use barnabas_os::testkit::TempDir;
+use barnabas_protocol::records::batch::{BatchHeader, Batches};
+use barnabas_protocol::records::record::Records;
 
 const OLD_FORMATS: &[u8] = include_bytes!("../testdata/old-formats.tar.gz");
 

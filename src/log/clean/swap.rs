@@ -14,13 +14,13 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::log::fault::{Fault, WithPath, ignore_missing};
-use crate::log::file_cache::LazyFile;
-use crate::log::layout::{self, CLEANED, FileName, SWAP, SegmentFile};
-use crate::log::log::{DeletedFiles, Log};
-use crate::log::segment::Segment;
-use crate::log::segment::scan::BatchScanner;
-use crate::os::disk::{Disk, OpenMode, with_suffix};
+use crate::fault::{Fault, WithPath, ignore_missing};
+use crate::file_cache::LazyFile;
+use crate::layout::{self, CLEANED, FileName, SWAP, SegmentFile};
+use crate::log::{DeletedFiles, Log};
+use crate::segment::Segment;
+use crate::segment::scan::BatchScanner;
+use barnabas_os::disk::{Disk, OpenMode, with_suffix};
 
 /// The buffer size in bytes for reading batch headers.
 const SCAN_BUFFER_BYTES: usize = 64 << 10;
@@ -120,7 +120,7 @@ impl Segment {
 
 /// Cleans up after a crash: removes incomplete compactions and finishes complete ones. Returns
 /// whether there was one to finish.
-pub(in crate::log) fn recover_swap_files(disk: Disk, dir: &Path) -> Result<bool, Fault> {
+pub(crate) fn recover_swap_files(disk: Disk, dir: &Path) -> Result<bool, Fault> {
     let mut live = Vec::new();
     let mut swaps = Vec::new();
     let mut cleaned = Vec::new();

@@ -6,10 +6,10 @@
 //! tombstones, it gets a delete horizon immediately (KIP-534).
 
 use super::filter::{BatchRetention, FilteredBatch, RetainedBytes, empty_batch};
-use crate::protocol::records::batch::BatchHeader;
-use crate::protocol::records::build::BatchBuilder;
-use crate::protocol::records::legacy::{DECOMPRESSED_BYTES_MAX, LegacyBatch, Message};
-use crate::protocol::records::record::{BadMessages, BadRecord};
+use barnabas_protocol::records::batch::BatchHeader;
+use barnabas_protocol::records::build::BatchBuilder;
+use barnabas_protocol::records::legacy::{DECOMPRESSED_BYTES_MAX, LegacyBatch, Message};
+use barnabas_protocol::records::record::{BadMessages, BadRecord};
 
 /// Removes the messages of a batch for which `is_retained` returns false.
 ///

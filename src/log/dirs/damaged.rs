@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use super::log_dir::{CheckpointedOffsets, DeletedDir, LogDir, PartitionDir};
 use super::manager::{DamagedLog, LogDirs};
-use crate::base::logging::error;
-use crate::base::{DirectoryId, TopicId, TopicPartition};
-use crate::log::fault::Fault;
+use crate::fault::Fault;
+use barnabas_base::logging::error;
+use barnabas_base::{DirectoryId, TopicId, TopicPartition};
 
 const LOGGER: &str = "barnabas::log::dirs::damaged";
 
@@ -48,7 +48,7 @@ impl LogDirs {
 
     /// Takes a log offline because some of its files are missing. Returns false if it was not in
     /// use.
-    pub(crate) fn mark_files_missing(&self, partition: &TopicPartition) -> bool {
+    pub fn mark_files_missing(&self, partition: &TopicPartition) -> bool {
         let Some(handle) = self.logs.write().remove(partition) else {
             return false;
         };
@@ -74,7 +74,7 @@ impl LogDirs {
     /// Whether a partition is unavailable because its log is damaged. A damaged log in another
     /// directory than `wanted` only counts if the partition has no other log. The log of a deleted
     /// topic with the same name is renamed to `-stray`.
-    pub(crate) fn is_damaged(
+    pub fn is_damaged(
         &self,
         partition: &TopicPartition,
         topic_id: TopicId,
@@ -106,7 +106,7 @@ impl LogDirs {
 
     /// Whether a log is empty although the checkpoint of the previous process has flushed records
     /// beyond its end.
-    pub(crate) fn has_lost_all_segments(&self, partition: &TopicPartition) -> bool {
+    pub fn has_lost_all_segments(&self, partition: &TopicPartition) -> bool {
         self.log(partition).is_some_and(|log| {
             let flushed = log.dir.previous_offsets(partition).recovery_point;
             log.reader.size() == 0 && log.reader.log_end_offset() < flushed
@@ -114,7 +114,7 @@ impl LogDirs {
     }
 
     /// Makes checkpoints keep the offsets that the previous process stored for a missing log.
-    pub(crate) fn keep_offsets_of_lost_log(&self, partition: &TopicPartition) {
+    pub fn keep_offsets_of_lost_log(&self, partition: &TopicPartition) {
         for dir in self.dirs() {
             let mut offsets = dir.previous_offsets(partition);
             if dir.has_lost_checkpoints() {
@@ -126,23 +126,20 @@ impl LogDirs {
     }
 
     /// Leaves the offsets of a missing log out of the next checkpoints.
-    pub(crate) fn forget_offsets_of_lost_log(&self, partition: &TopicPartition) {
+    pub fn forget_offsets_of_lost_log(&self, partition: &TopicPartition) {
         for dir in self.dirs() {
             dir.set_unused_log_offsets(partition, None);
         }
     }
 
     /// Whether a partition has a damaged log.
-    pub(crate) fn has_damaged(&self, partition: &TopicPartition) -> bool {
+    pub fn has_damaged(&self, partition: &TopicPartition) -> bool {
         self.damaged.read().contains_key(partition)
     }
 
     /// Renames the damaged logs of the selected partitions to `-delete`. The caller removes the
     /// returned directories.
-    pub(crate) fn delete_damaged(
-        &self,
-        is_selected: impl Fn(&TopicPartition) -> bool,
-    ) -> Vec<DeletedDir> {
+    pub fn delete_damaged(&self, is_selected: impl Fn(&TopicPartition) -> bool) -> Vec<DeletedDir> {
         let mut damaged = self.damaged.write();
         let gone = damaged.extract_if(|partition, _| is_selected(partition));
         let gone =

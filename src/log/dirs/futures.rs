@@ -15,22 +15,22 @@ use std::sync::Arc;
 use super::log_dir::{DeletedDir, LogDir, NewLog, PartitionDir};
 use super::log_map::LogHandle;
 use super::manager::{LogDirs, entries};
-use crate::base::TopicPartition;
-use crate::log::config::LogConfig;
-use crate::log::fault::Fault;
-use crate::log::log::Log;
+use crate::config::LogConfig;
+use crate::fault::Fault;
+use crate::log::Log;
+use barnabas_base::TopicPartition;
 
 /// The result of moving a log to another directory.
 #[derive(Debug)]
-pub(crate) struct ReplacedLog {
-    pub(crate) dir: Arc<LogDir>,
+pub struct ReplacedLog {
+    pub dir: Arc<LogDir>,
     /// The old log directory, and the partition directory in it that can be removed.
-    pub(crate) previous: (Arc<LogDir>, Result<DeletedDir, Fault>),
+    pub previous: (Arc<LogDir>, Result<DeletedDir, Fault>),
 }
 
 impl LogDirs {
     /// The future log of a partition, if it is being moved.
-    pub(crate) fn future_log(&self, partition: &TopicPartition) -> Option<LogHandle> {
+    pub fn future_log(&self, partition: &TopicPartition) -> Option<LogHandle> {
         self.futures.read().get(partition).cloned()
     }
 
@@ -40,17 +40,13 @@ impl LogDirs {
     }
 
     /// Creates an empty future log in a log directory.
-    pub(crate) fn create_future(
-        &self,
-        new: NewLog<'_>,
-        dir: &Arc<LogDir>,
-    ) -> Result<LogHandle, Fault> {
+    pub fn create_future(&self, new: NewLog<'_>, dir: &Arc<LogDir>) -> Result<LogHandle, Fault> {
         let log = dir.create_future_log(new)?;
         Ok(LogHandle::register(log, dir, new.topic_id, &self.futures))
     }
 
     /// Opens a future log that was left by the previous process.
-    pub(crate) fn open_future(
+    pub fn open_future(
         &self,
         partition_dir: &PartitionDir,
         dir: &Arc<LogDir>,
@@ -64,7 +60,7 @@ impl LogDirs {
 
     /// Cancels a move and renames the future log to `-delete`; the caller removes the directory.
     /// The rename is durable, so another move can start immediately.
-    pub(crate) fn delete_future(
+    pub fn delete_future(
         &self,
         partition: &TopicPartition,
     ) -> Option<(Arc<LogDir>, Result<DeletedDir, Fault>)> {
@@ -75,12 +71,12 @@ impl LogDirs {
     }
 
     /// Stops using a future log without changing its files.
-    pub(crate) fn forget_future(&self, partition: &TopicPartition) {
+    pub fn forget_future(&self, partition: &TopicPartition) {
         self.futures.write().remove(partition);
     }
 
     /// Uses a future log as the partition's log because the original no longer exists.
-    pub(crate) fn promote_orphaned_future(
+    pub fn promote_orphaned_future(
         &self,
         partition: &TopicPartition,
     ) -> Option<Result<LogHandle, Fault>> {
@@ -95,7 +91,7 @@ impl LogDirs {
     /// Replaces a log by its future log, which must have the same end offset. `log` is the locked
     /// current log. After an error it is unchanged, and the new log directory has failed. Returns
     /// `None` if there is no future log.
-    pub(crate) fn replace_with_future(
+    pub fn replace_with_future(
         &self,
         partition: &TopicPartition,
         log: &mut Log,
@@ -125,7 +121,7 @@ impl LogDirs {
     }
 
     /// Moves a log that has no files yet.
-    pub(crate) fn move_unwritten_log(
+    pub fn move_unwritten_log(
         &self,
         partition: &TopicPartition,
         log: &mut Log,

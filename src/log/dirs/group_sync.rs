@@ -9,11 +9,11 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
-use crate::base::logging::warn;
-use crate::log::fault::Fault;
-use crate::log::log::Log;
-use crate::os::file_system::FileSystem;
-use crate::os::tasks;
+use crate::fault::Fault;
+use crate::log::Log;
+use barnabas_base::logging::warn;
+use barnabas_os::file_system::FileSystem;
+use barnabas_os::tasks;
 
 const LOGGER: &str = "barnabas::log::dirs::group_sync";
 

@@ -3,14 +3,14 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::base::{LeaderEpoch, TopicId, TopicPartition, Uuid};
-use crate::log::config::LogConfig;
-use crate::log::dirs::{LoadOptions, LogDirs, LogHandle};
-use crate::log::testkit::*;
-use crate::os::disk::Disk;
-use crate::os::random::TestRng;
-use crate::os::sim_disk::{self, Failure};
-use crate::os::testkit::TempDir;
+use crate::config::LogConfig;
+use crate::dirs::{LoadOptions, LogDirs, LogHandle};
+use crate::testkit::*;
+use barnabas_base::{LeaderEpoch, TopicId, TopicPartition, Uuid};
+use barnabas_os::disk::Disk;
+use barnabas_os::random::TestRng;
+use barnabas_os::sim_disk::{self, Failure};
+use barnabas_os::testkit::TempDir;
 
 const TOPIC: Option<TopicId> = Some(TopicId(Uuid::ONE));
 const LOGS: usize = 3;

@@ -10,29 +10,29 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::group_sync::GroupSync;
-use crate::base::logging::warn;
-use crate::base::{DirectoryId, TopicId, TopicPartition};
-use crate::log::checkpoint::{self, CLEANER_OFFSETS, HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
-use crate::log::config::LogConfig;
-use crate::log::fault::{Fault, WithPath, ignore_missing};
-use crate::log::file_cache::FileCache;
-use crate::log::layout::{
+use crate::checkpoint::{self, CLEANER_OFFSETS, HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
+use crate::config::LogConfig;
+use crate::fault::{Fault, WithPath, ignore_missing};
+use crate::file_cache::FileCache;
+use crate::layout::{
     self, CLEAN_SHUTDOWN, LOCK, META_PROPERTIES, MetaProperties, PartitionDirName,
 };
-use crate::log::log::Log;
-use crate::log::read::WeakLogReader;
-use crate::log::recovery::{self, LogOpenOptions, RecoveryProgress};
-use crate::os::disk::{Disk, DiskSpace, FileLock};
-use crate::os::node_threads;
-use crate::os::random;
+use crate::log::Log;
+use crate::read::WeakLogReader;
+use crate::recovery::{self, LogOpenOptions, RecoveryProgress};
+use barnabas_base::logging::warn;
+use barnabas_base::{DirectoryId, TopicId, TopicPartition};
+use barnabas_os::disk::{Disk, DiskSpace, FileLock};
+use barnabas_os::node_threads;
+use barnabas_os::random;
 
 const LOGGER: &str = "barnabas::log::dirs::log_dir";
 
 /// The cluster and node that a log directory must belong to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct NodeIdentity {
-    pub(crate) cluster_id: String,
-    pub(crate) node_id: i32,
+pub struct NodeIdentity {
+    pub cluster_id: String,
+    pub node_id: i32,
 }
 
 /// The topic of the Raft log, which the quorum opens itself.
@@ -40,7 +40,7 @@ const CLUSTER_METADATA: &str = "__cluster_metadata";
 
 /// A log directory that this process has locked.
 #[derive(Debug)]
-pub(crate) struct LogDir {
+pub struct LogDir {
     path: PathBuf,
     id: DirectoryId,
     cache: Arc<FileCache>,
@@ -81,20 +81,20 @@ struct PreviousCheckpoints {
 
 /// The properties of a log to create.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct NewLog<'a> {
-    pub(crate) partition: &'a TopicPartition,
-    pub(crate) topic_id: Option<TopicId>,
-    pub(crate) config: &'a Arc<LogConfig>,
-    pub(crate) now_ms: i64,
+pub struct NewLog<'a> {
+    pub partition: &'a TopicPartition,
+    pub topic_id: Option<TopicId>,
+    pub config: &'a Arc<LogConfig>,
+    pub now_ms: i64,
 }
 
 /// The directory of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PartitionDir {
-    pub(crate) partition: TopicPartition,
+pub struct PartitionDir {
+    pub partition: TopicPartition,
     pub(crate) path: PathBuf,
     /// The topic id, or `None` if the partition directory does not contain it.
-    pub(crate) topic_id: Option<TopicId>,
+    pub topic_id: Option<TopicId>,
     /// Whether this is a future log: the copy of a replica that is being moved here.
     pub(crate) is_future: bool,
 }
@@ -111,7 +111,7 @@ pub(crate) struct PartitionDirs {
 
 /// A partition directory that is marked for deletion.
 #[derive(Debug)]
-pub(crate) struct DeletedDir {
+pub struct DeletedDir {
     path: PathBuf,
     disk: Disk,
     /// The log in the directory, if it was open. Its files must be closed to free their disk space.
@@ -126,7 +126,7 @@ impl DeletedDir {
     }
 
     /// Removes the directory, if it still exists, and closes its files.
-    pub(crate) fn remove(self) -> Result<(), Fault> {
+    pub fn remove(self) -> Result<(), Fault> {
         let removed = self.disk.remove_dir_all(&self.path);
         // Files are closed after the removal, because readers could open them again before.
         if let Some(log) = self.log.and_then(|log| log.upgrade()) {
@@ -175,31 +175,31 @@ impl LogDir {
         })
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.path
     }
 
-    pub(crate) fn id(&self) -> DirectoryId {
+    pub fn id(&self) -> DirectoryId {
         self.id
     }
 
     /// Whether the log directory takes no new replicas (KIP-1066).
-    pub(crate) fn is_cordoned(&self) -> bool {
+    pub fn is_cordoned(&self) -> bool {
         self.is_cordoned.load(Ordering::Relaxed)
     }
 
     /// Sets that state, and returns whether it has changed.
-    pub(crate) fn set_cordoned(&self, is_cordoned: bool) -> bool {
+    pub fn set_cordoned(&self, is_cordoned: bool) -> bool {
         self.is_cordoned.swap(is_cordoned, Ordering::Relaxed) != is_cordoned
     }
 
     /// Whether the log directory still exists.
-    pub(crate) fn is_accessible(&self) -> bool {
+    pub fn is_accessible(&self) -> bool {
         self.cache.disk().exists(&self.path.join(META_PROPERTIES))
     }
 
     /// The broker epoch of the process that closed it in order, if one did.
-    pub(crate) fn clean_broker_epoch(&self) -> Option<i64> {
+    pub fn clean_broker_epoch(&self) -> Option<i64> {
         self.clean_broker_epoch
     }
 
@@ -215,12 +215,12 @@ impl LogDir {
     }
 
     /// The high watermark of a partition in the checkpoint of the previous process.
-    pub(crate) fn high_watermark(&self, partition: &TopicPartition) -> i64 {
+    pub fn high_watermark(&self, partition: &TopicPartition) -> i64 {
         self.previous_offsets(partition).high_watermark
     }
 
     /// Whether the checkpoints of the previous process show that a log here had records.
-    pub(crate) fn has_checkpointed_records(&self, partition: &TopicPartition) -> bool {
+    pub fn has_checkpointed_records(&self, partition: &TopicPartition) -> bool {
         let offsets = self.previous_offsets(partition);
         offsets.recovery_point > 0 || offsets.high_watermark > 0
     }
@@ -228,7 +228,7 @@ impl LogDir {
     /// Renames a partition directory to `-delete` if it had committed records, none of them flushed,
     /// and has no segment files. Files that are merely empty stay: a power loss leaves them so on
     /// all replicas. Must precede the opening of the log, which creates a segment.
-    pub(crate) fn delete_if_segments_are_removed(
+    pub fn delete_if_segments_are_removed(
         &self,
         partition: &TopicPartition,
         topic_id: TopicId,
@@ -249,7 +249,7 @@ impl LogDir {
     }
 
     /// Whether the recovery points are missing, which a clean shutdown writes for every log.
-    pub(crate) fn has_lost_checkpoints(&self) -> bool {
+    pub fn has_lost_checkpoints(&self) -> bool {
         self.clean_broker_epoch.is_some()
             && !self.cache.disk().exists(&self.path.join(RECOVERY_POINTS))
     }
@@ -304,12 +304,12 @@ impl LogDir {
     }
 
     /// The first offset of a partition that is not compacted yet.
-    pub(crate) fn cleaned_to(&self, partition: &TopicPartition) -> Option<i64> {
+    pub fn cleaned_to(&self, partition: &TopicPartition) -> Option<i64> {
         self.cleaner_offset.lock().get(partition).copied()
     }
 
     /// Sets the first offset of a partition that is not compacted yet, or removes it with `None`.
-    pub(crate) fn set_cleaner_offset(
+    pub fn set_cleaner_offset(
         &self,
         partition: &TopicPartition,
         offset: Option<i64>,
@@ -328,7 +328,7 @@ impl LogDir {
     }
 
     /// The size and free space of the file system.
-    pub(crate) fn space(&self) -> Result<DiskSpace, Fault> {
+    pub fn space(&self) -> Result<DiskSpace, Fault> {
         self.cache.disk().space(&self.path).with_path(&self.path)
     }
 
@@ -380,7 +380,7 @@ impl LogDir {
     }
 
     /// Marks a partition directory for deletion without renaming it.
-    pub(crate) fn deleted_dir(&self, partition_dir: &PartitionDir) -> DeletedDir {
+    pub fn deleted_dir(&self, partition_dir: &PartitionDir) -> DeletedDir {
         self.unopened_dir(partition_dir.path.clone())
     }
 
@@ -451,7 +451,7 @@ impl LogDir {
     }
 
     /// Writes the topic id to the directory of a log.
-    pub(crate) fn identify_log(&self, log: &Log, topic_id: TopicId) -> Result<(), Fault> {
+    pub fn identify_log(&self, log: &Log, topic_id: TopicId) -> Result<(), Fault> {
         let disk = self.cache.disk();
         layout::write_topic_id(disk, log.dir(), topic_id, Disk::write_atomically)
     }
@@ -494,7 +494,7 @@ impl LogDir {
 
     /// Renames the directory of a log to `-delete`, durable after [`LogDir::sync`]. The log can
     /// still be read, but not written.
-    pub(crate) fn delete(&self, log: &mut Log) -> Result<DeletedDir, Fault> {
+    pub fn delete(&self, log: &mut Log) -> Result<DeletedDir, Fault> {
         let name = layout::marked_dir_name(log.partition(), random::random_uuid(), "-delete");
         let mut deleted = self.unopened_dir(self.rename(log, &name)?);
         // A flush that ends after the removal of the directory must not write to it.
@@ -518,7 +518,7 @@ impl LogDir {
     }
 
     /// Renames the directory of a log that is not in the cluster metadata to `-stray`.
-    pub(crate) fn mark_stray(&self, log: &mut Log) -> Result<(), Fault> {
+    pub fn mark_stray(&self, log: &mut Log) -> Result<(), Fault> {
         let name = layout::marked_dir_name(log.partition(), random::random_uuid(), "-stray");
         self.rename(log, &name)?;
         self.sync()
@@ -633,7 +633,7 @@ fn occupied_dir_fault(path: PathBuf) -> Fault {
 
 /// A directory that is locked by this process until the value is dropped.
 #[derive(Debug)]
-pub(crate) struct LockedDir {
+pub struct LockedDir {
     path: PathBuf,
     id: DirectoryId,
     disk: Disk,
@@ -642,7 +642,7 @@ pub(crate) struct LockedDir {
 
 impl LockedDir {
     /// Locks a directory: creates it if it is missing, and checks or writes its identity.
-    pub(crate) fn lock(disk: Disk, path: &Path, identity: &NodeIdentity) -> Result<Self, Fault> {
+    pub fn lock(disk: Disk, path: &Path, identity: &NodeIdentity) -> Result<Self, Fault> {
         disk.create_dir_all(path).with_path(path)?;
         let mut held = Self {
             path: path.to_owned(),
@@ -658,13 +658,13 @@ impl LockedDir {
         &self.path
     }
 
-    pub(crate) fn id(&self) -> DirectoryId {
+    pub fn id(&self) -> DirectoryId {
         self.id
     }
 
     /// Unlocks the directory for another owner in this process. The file stays, because its inode
     /// proves to the controller that the process which held it before has ended.
-    pub(crate) fn hand_over(mut self) {
+    pub fn hand_over(mut self) {
         self.lock = None;
     }
 }
@@ -705,7 +705,7 @@ fn verify_meta_properties(
 
 /// Returns Kafka's error message if a log directory belongs to another node or cluster
 /// (MetaPropertiesEnsemble.verify).
-pub(crate) fn identity_mismatch(
+pub fn identity_mismatch(
     found: &MetaProperties,
     path: &Path,
     identity: &NodeIdentity,

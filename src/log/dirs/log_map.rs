@@ -7,19 +7,19 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::log_dir::LogDir;
-use crate::base::{DirectoryId, FastMap, TopicId, TopicPartition};
-use crate::log::log::Log;
-use crate::log::read::LogReader;
+use crate::log::Log;
+use crate::read::LogReader;
+use barnabas_base::{DirectoryId, FastMap, TopicId, TopicPartition};
 
 /// A log with its lock, and a reader that does not need the lock.
 #[derive(Clone, Debug)]
-pub(crate) struct LogHandle {
+pub struct LogHandle {
     /// The log. Its lock must never be held across an await.
-    pub(crate) log: Arc<Mutex<Log>>,
-    pub(crate) reader: LogReader,
-    pub(crate) dir: Arc<LogDir>,
+    pub log: Arc<Mutex<Log>>,
+    pub reader: LogReader,
+    pub dir: Arc<LogDir>,
     /// The topic id, or `None` if the partition directory does not contain it.
-    pub(crate) topic_id: Option<TopicId>,
+    pub topic_id: Option<TopicId>,
 }
 
 /// Logs by their partitions, with their number in each log directory.

@@ -11,22 +11,22 @@ use parking_lot::{Mutex, RwLock};
 
 use super::log_dir::{DeletedDir, LockedDir, LogDir, NewLog, NodeIdentity, PartitionDir};
 use super::log_map::{LogHandle, LogMap};
-use crate::base::logging::warn;
-use crate::base::{DirectoryId, TopicId, TopicPartition};
-use crate::log::checkpoint::{HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
-use crate::log::config::LogConfig;
-use crate::log::fault::Fault;
-use crate::log::file_cache::{FileCache, FileLimits};
-use crate::log::log::Log;
-use crate::log::recovery::RecoveryProgress;
-use crate::os::disk::Disk;
-use crate::os::tasks;
+use crate::checkpoint::{HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
+use crate::config::LogConfig;
+use crate::fault::Fault;
+use crate::file_cache::{FileCache, FileLimits};
+use crate::log::Log;
+use crate::recovery::RecoveryProgress;
+use barnabas_base::logging::warn;
+use barnabas_base::{DirectoryId, TopicId, TopicPartition};
+use barnabas_os::disk::Disk;
+use barnabas_os::tasks;
 
 const LOGGER: &str = "barnabas::log::dirs::manager";
 
 /// The available log directories and their logs.
 #[derive(Debug)]
-pub(crate) struct LogDirs {
+pub struct LogDirs {
     /// The paths of all configured log directories, including offline ones.
     paths: Vec<PathBuf>,
     dirs: RwLock<Vec<Arc<LogDir>>>,
@@ -41,7 +41,7 @@ pub(crate) struct LogDirs {
 
 /// The result of looking up a log directory by its path.
 #[derive(Clone, Debug)]
-pub(crate) enum DirLookup {
+pub enum DirLookup {
     Online(Arc<LogDir>),
     Offline,
     /// The path is not a configured log directory.
@@ -57,22 +57,22 @@ pub(super) struct DamagedLog {
 
 /// A selection of the checkpoint files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Checkpoints {
-    pub(crate) high_watermarks: bool,
-    pub(crate) recovery_points: bool,
-    pub(crate) log_start_offsets: bool,
+pub struct Checkpoints {
+    pub high_watermarks: bool,
+    pub recovery_points: bool,
+    pub log_start_offsets: bool,
 }
 
 /// A log directory that failed, with the cause.
 #[derive(Debug)]
-pub(crate) struct FailedDir {
-    pub(crate) path: PathBuf,
-    pub(crate) fault: Fault,
+pub struct FailedDir {
+    pub path: PathBuf,
+    pub fault: Fault,
 }
 
 /// The reason why a log was not created.
 #[derive(Debug)]
-pub(crate) enum CreateLogError {
+pub enum CreateLogError {
     /// A temporary problem, such as a full disk, that does not affect the log directory.
     Blocked(Fault),
     /// The log directory failed.
@@ -82,38 +82,38 @@ pub(crate) enum CreateLogError {
 }
 
 /// The options for loading all logs at the start.
-pub(crate) struct LoadOptions<'a> {
-    pub(crate) config_of: &'a (dyn Fn(&TopicPartition) -> Arc<LogConfig> + Sync),
-    pub(crate) threads_per_dir: usize,
-    pub(crate) now_ms: i64,
+pub struct LoadOptions<'a> {
+    pub config_of: &'a (dyn Fn(&TopicPartition) -> Arc<LogConfig> + Sync),
+    pub threads_per_dir: usize,
+    pub now_ms: i64,
     /// Called with the progress of log recovery, from several threads.
-    pub(crate) progress: &'a (dyn Fn(&TopicPartition, RecoveryProgress) + Sync),
+    pub progress: &'a (dyn Fn(&TopicPartition, RecoveryProgress) + Sync),
     /// Called before the first log and after each one, from several threads.
-    pub(crate) log_counts: &'a (dyn Fn(LogCounts) + Sync),
+    pub log_counts: &'a (dyn Fn(LogCounts) + Sync),
 }
 
 /// How far the logs of all directories are loaded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct LogCounts {
-    pub(crate) done: usize,
-    pub(crate) left: usize,
+pub struct LogCounts {
+    pub done: usize,
+    pub left: usize,
 }
 
 /// The result of loading all logs, apart from the logs themselves.
 #[derive(Debug, Default)]
-pub(crate) struct LoadResult {
+pub struct LoadResult {
     /// Partition directories marked for deletion by the previous process.
-    pub(crate) deleted: Vec<DeletedDir>,
+    pub deleted: Vec<DeletedDir>,
     /// Logs that were being moved when the previous process ended.
-    pub(crate) futures: Vec<(PartitionDir, Arc<LogDir>)>,
+    pub futures: Vec<(PartitionDir, Arc<LogDir>)>,
     /// Logs of partitions that already have a log in another log directory.
-    pub(crate) duplicates: Vec<LogHandle>,
-    pub(crate) failed: Vec<FailedDir>,
+    pub duplicates: Vec<LogHandle>,
+    pub failed: Vec<FailedDir>,
 }
 
 impl LogDirs {
     /// Opens all log directories and returns those that failed.
-    pub(crate) fn open(
+    pub fn open(
         disk: Disk,
         paths: &[PathBuf],
         identity: &NodeIdentity,
@@ -145,7 +145,7 @@ impl LogDirs {
     }
 
     /// Returns an error if a log directory has the same directory id.
-    pub(crate) fn check_unique_id(&self, held: &LockedDir) -> Result<(), Fault> {
+    pub fn check_unique_id(&self, held: &LockedDir) -> Result<(), Fault> {
         match self.dir(held.id()) {
             Some(other) => Err(duplicate_id_fault(held.id(), other.path(), held.path())),
             None => Ok(()),
@@ -153,12 +153,12 @@ impl LogDirs {
     }
 
     /// The paths of all configured log directories, including offline ones.
-    pub(crate) fn paths(&self) -> &[PathBuf] {
+    pub fn paths(&self) -> &[PathBuf] {
         &self.paths
     }
 
     /// Looks up a log directory by its exact configured path.
-    pub(crate) fn dir_at_path(&self, path: &str) -> DirLookup {
+    pub fn dir_at_path(&self, path: &str) -> DirLookup {
         let is_it = |one: &Path| one.as_os_str() == path;
         if !self.paths.iter().any(|one| is_it(one)) {
             return DirLookup::Unknown;
@@ -169,7 +169,7 @@ impl LogDirs {
     }
 
     /// The available log directory that contains a file.
-    pub(crate) fn dir_containing(&self, path: &Path) -> Option<Arc<LogDir>> {
+    pub fn dir_containing(&self, path: &Path) -> Option<Arc<LogDir>> {
         let around = self.dirs().into_iter();
         around
             .filter(|dir| path.starts_with(dir.path()))
@@ -177,17 +177,17 @@ impl LogDirs {
     }
 
     /// Whether a configured log directory is offline.
-    pub(crate) fn has_offline(&self) -> bool {
+    pub fn has_offline(&self) -> bool {
         self.dirs.read().len() < self.paths.len()
     }
 
     /// The ids of the log directories that failed since the start.
-    pub(crate) fn failed(&self) -> Vec<DirectoryId> {
+    pub fn failed(&self) -> Vec<DirectoryId> {
         self.failed.read().clone()
     }
 
     /// Opens the logs of all log directories, with several threads.
-    pub(crate) fn load(&self, options: &LoadOptions<'_>) -> LoadResult {
+    pub fn load(&self, options: &LoadOptions<'_>) -> LoadResult {
         let (mut loaded, mut found) = (LoadResult::default(), Vec::new());
         for dir in self.dirs() {
             let unmarked = dir.remove_clean_shutdown();
@@ -279,37 +279,33 @@ impl LogDirs {
     }
 
     /// Replaces the log of a partition and returns the previous one.
-    pub(crate) fn replace_log(
-        &self,
-        partition: &TopicPartition,
-        handle: LogHandle,
-    ) -> Option<LogHandle> {
+    pub fn replace_log(&self, partition: &TopicPartition, handle: LogHandle) -> Option<LogHandle> {
         self.logs.write().insert(partition.clone(), handle)
     }
 
     /// The available log directories.
-    pub(crate) fn dirs(&self) -> Vec<Arc<LogDir>> {
+    pub fn dirs(&self) -> Vec<Arc<LogDir>> {
         self.dirs.read().clone()
     }
 
     /// The available log directory with this id.
-    pub(crate) fn dir(&self, id: DirectoryId) -> Option<Arc<LogDir>> {
+    pub fn dir(&self, id: DirectoryId) -> Option<Arc<LogDir>> {
         self.dirs().into_iter().find(|dir| dir.id() == id)
     }
 
     /// The log of a partition.
-    pub(crate) fn log(&self, partition: &TopicPartition) -> Option<LogHandle> {
+    pub fn log(&self, partition: &TopicPartition) -> Option<LogHandle> {
         self.logs.read().get(partition).cloned()
     }
 
     /// All logs.
-    pub(crate) fn logs(&self) -> Vec<(TopicPartition, LogHandle)> {
+    pub fn logs(&self) -> Vec<(TopicPartition, LogHandle)> {
         entries(&self.logs)
     }
 
     /// Creates a log in the `wanted` directory, or in the one with the fewest logs that has space.
     /// If the log exists, it is returned, and its topic id is added if it is missing.
-    pub(crate) fn create(
+    pub fn create(
         &self,
         new: NewLog<'_>,
         wanted: Option<DirectoryId>,
@@ -319,7 +315,7 @@ impl LogDirs {
 
     /// Creates a log whose directory is created with the first record, as most partitions of
     /// internal topics stay empty.
-    pub(crate) fn create_lazily(
+    pub fn create_lazily(
         &self,
         new: NewLog<'_>,
         wanted: Option<DirectoryId>,
@@ -390,7 +386,7 @@ impl LogDirs {
 
     /// Closes a log and renames its directory to `-delete`, durable after [`LogDirs::sync`]. The
     /// caller removes the returned directory.
-    pub(crate) fn delete(&self, partition: &TopicPartition) -> Result<Option<DeletedDir>, Fault> {
+    pub fn delete(&self, partition: &TopicPartition) -> Result<Option<DeletedDir>, Fault> {
         let Some(handle) = self.logs.write().remove(partition) else {
             return Ok(None);
         };
@@ -402,7 +398,7 @@ impl LogDirs {
     }
 
     /// Closes a log that is not in the cluster metadata and renames its directory to `-stray`.
-    pub(crate) fn mark_stray(&self, partition: &TopicPartition) -> Result<(), Fault> {
+    pub fn mark_stray(&self, partition: &TopicPartition) -> Result<(), Fault> {
         let Some(handle) = self.logs.write().remove(partition) else {
             return Ok(());
         };
@@ -414,19 +410,19 @@ impl LogDirs {
     }
 
     /// Makes renamed and created partition directories durable.
-    pub(crate) fn sync(&self) -> Vec<FailedDir> {
+    pub fn sync(&self) -> Vec<FailedDir> {
         self.for_each_dir(|dir| dir.sync())
     }
 
     /// Makes new logs durable together if they are many, which saves the syncs of their first appends.
-    pub(crate) fn sync_new_logs(&self) {
+    pub fn sync_new_logs(&self) {
         for dir in self.dirs() {
             dir.group_sync.sync_new_logs();
         }
     }
 
     /// Takes a log directory offline together with its logs.
-    pub(crate) fn take_dir_offline(&self, dir: &Arc<LogDir>, fault: Fault) -> FailedDir {
+    pub fn take_dir_offline(&self, dir: &Arc<LogDir>, fault: Fault) -> FailedDir {
         self.dirs.write().retain(|one| !Arc::ptr_eq(one, dir));
         for logs in [&self.logs, &self.futures] {
             logs.write().remove_all_in(dir);
@@ -447,7 +443,7 @@ impl LogDirs {
 
     /// The checkpoints in which these topics have offsets. Waits for those that are being
     /// written, which may contain logs that were just removed.
-    pub(crate) fn checkpoints_with<'a>(
+    pub fn checkpoints_with<'a>(
         &self,
         topics: impl Iterator<Item = &'a str> + Clone,
     ) -> Checkpoints {
@@ -463,23 +459,23 @@ impl LogDirs {
     }
 
     /// Writes the recovery points and log start offsets of all log directories.
-    #[cfg(test)]
-    pub(crate) fn checkpoint(&self) -> Vec<FailedDir> {
+    #[cfg(any(test, feature = "sim"))]
+    pub fn checkpoint(&self) -> Vec<FailedDir> {
         self.for_each_dir(|dir| checkpoint_dir(dir, &self.logs_in_dir(dir)))
     }
 
-    pub(crate) fn checkpoint_points(&self) -> Vec<FailedDir> {
+    pub fn checkpoint_points(&self) -> Vec<FailedDir> {
         self.for_each_dir(|dir| write_points(dir, &self.logs_in_dir(dir)))
     }
 
-    pub(crate) fn checkpoint_starts(&self) -> Vec<FailedDir> {
+    pub fn checkpoint_starts(&self) -> Vec<FailedDir> {
         self.for_each_dir(|dir| write_starts(dir, &self.logs_in_dir(dir)))
     }
 
     /// Rewrites checkpoints with offsets beyond those of the loaded logs, left by a crash between a
     /// truncation or deletion and the next checkpoint. Otherwise the next start would apply them to
     /// records appended from now on. If this fails, the log directory goes offline.
-    pub(crate) fn correct_checkpoints(&self) -> Vec<FailedDir> {
+    pub fn correct_checkpoints(&self) -> Vec<FailedDir> {
         let mut failed = Vec::new();
         for dir in self.dirs() {
             let _turn = dir.checkpoints.lock();
@@ -499,12 +495,12 @@ impl LogDirs {
     }
 
     /// Drops the checkpoints of the previous process after all logs are open.
-    pub(crate) fn forget_previous(&self) {
+    pub fn forget_previous(&self) {
         self.dirs().iter().for_each(|dir| dir.forget_previous());
     }
 
     /// Writes the recovery points and log start offsets of one log directory.
-    pub(crate) fn checkpoint_log_dir(&self, dir: &Arc<LogDir>) -> Result<(), Fault> {
+    pub fn checkpoint_log_dir(&self, dir: &Arc<LogDir>) -> Result<(), Fault> {
         let _turn = dir.checkpoints.lock();
         checkpoint_dir(dir, &self.logs_in_dir(dir))
     }
@@ -517,7 +513,7 @@ impl LogDirs {
     }
 
     /// Writes the high watermarks of all log directories.
-    pub(crate) fn checkpoint_high_watermarks(
+    pub fn checkpoint_high_watermarks(
         &self,
         high_watermark_of: &dyn Fn(TopicId, i32) -> Option<i64>,
     ) -> Vec<FailedDir> {
@@ -538,7 +534,7 @@ impl LogDirs {
     }
 
     /// Closes all logs and marks the log directories as cleanly shut down.
-    pub(crate) fn close(&self, broker_epoch: i64) -> Vec<FailedDir> {
+    pub fn close(&self, broker_epoch: i64) -> Vec<FailedDir> {
         let mut failed = Vec::new();
         for dir in self.dirs() {
             let _turn = dir.checkpoints.lock();
@@ -681,11 +677,11 @@ fn write_starts(dir: &Arc<LogDir>, logs: &[(TopicPartition, LogHandle)]) -> Resu
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::{LeaderEpoch, Uuid};
-    use crate::log::checkpoint::CLEANER_OFFSETS;
-    use crate::log::read::{LookupResult, ReadRange};
-    use crate::log::testkit::*;
-    use crate::os::testkit::TempDir;
+    use crate::checkpoint::CLEANER_OFFSETS;
+    use crate::read::{LookupResult, ReadRange};
+    use crate::testkit::*;
+    use barnabas_base::{LeaderEpoch, Uuid};
+    use barnabas_os::testkit::TempDir;
 
     fn open(path: &Path) -> (LogDirs, LoadResult) {
         let dirs = open_log_dirs(&[path.to_owned()]);

@@ -11,12 +11,12 @@
 mod damaged;
 mod futures;
 mod group_sync;
-pub(crate) mod log_dir;
+pub mod log_dir;
 mod log_map;
 mod manager;
-pub(crate) mod relocate;
+pub mod relocate;
 
-pub(crate) use self::log_map::LogHandle;
-pub(crate) use self::manager::{
+pub use self::log_map::LogHandle;
+pub use self::manager::{
     Checkpoints, CreateLogError, DirLookup, FailedDir, LoadOptions, LogCounts, LogDirs,
 };

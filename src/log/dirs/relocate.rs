@@ -7,14 +7,14 @@
 
 use bytes::Bytes;
 
-use crate::log::copied_batches::FollowerAppendError;
-use crate::log::fault::{Fault, WithPath};
-use crate::log::log::Log;
-use crate::log::read::{LogReader, LookupResult, ReadRange};
+use crate::copied_batches::FollowerAppendError;
+use crate::fault::{Fault, WithPath};
+use crate::log::Log;
+use crate::read::{LogReader, LookupResult, ReadRange};
 
 /// The reason why copying a log to another directory failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum CopyError {
+pub enum CopyError {
     /// The original log cannot be read.
     #[error("it cannot be read: {0}")]
     Read(Fault),
@@ -27,7 +27,7 @@ impl Log {
     /// Copies the next records of `log` to this copy, about `bytes_max` bytes, and returns the
     /// number of bytes. Records deleted at the start of the log are deleted here too. If the two
     /// logs no longer overlap, the copy starts again.
-    pub(crate) fn copy_from(
+    pub fn copy_from(
         &mut self,
         log: &LogReader,
         bytes_max: usize,
@@ -64,7 +64,7 @@ impl Log {
 
     /// Prepares a copy from an earlier process. It continues at a gap that a power loss may have left.
     /// It is emptied if it ends with records that `log` has lost, since others may get their offsets.
-    pub(crate) fn resume_copy(&mut self, log: &LogReader, now_ms: i64) -> Result<(), Fault> {
+    pub fn resume_copy(&mut self, log: &LogReader, now_ms: i64) -> Result<(), Fault> {
         if let Some(gap) = self.reader().unverified_gap() {
             self.truncate_to(gap, now_ms)?.remove()?;
         }
@@ -103,7 +103,7 @@ impl Log {
 
     /// Copies the state of producers whose records have all been deleted, so that their retries are
     /// still recognized.
-    pub(crate) fn copy_expired_producers(&self, copy: &mut Self) {
+    pub fn copy_expired_producers(&self, copy: &mut Self) {
         let start = self.log_start_offset();
         copy.producers.add_missing_producers(&self.producers, start);
         copy.shared

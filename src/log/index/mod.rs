@@ -13,7 +13,7 @@
 
 pub(super) mod offset_index;
 pub(super) mod time_index;
-pub(crate) mod txn_index;
+pub mod txn_index;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -322,9 +322,9 @@ impl<const N: usize> SparseIndex<N> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::file_cache::FileLimits;
-    use crate::os::disk::{Disk, with_nonblocking_reads};
-    use crate::os::testkit::TempDir;
+    use crate::file_cache::FileLimits;
+    use barnabas_os::disk::{Disk, with_nonblocking_reads};
+    use barnabas_os::testkit::TempDir;
 
     #[test]
     fn an_index_file_has_its_full_size_until_it_is_trimmed() {

@@ -3,7 +3,7 @@
 //! batch and the position of that batch.
 
 use super::SparseIndex;
-use crate::log::fault::Fault;
+use crate::fault::Fault;
 
 pub(crate) type OffsetIndex = SparseIndex<8>;
 

@@ -3,7 +3,7 @@
 //! all batches up to its offset. Timestamps and offsets both increase strictly.
 
 use super::SparseIndex;
-use crate::log::fault::Fault;
+use crate::fault::Fault;
 
 pub(crate) type TimeIndex = SparseIndex<12>;
 

@@ -6,19 +6,19 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::log::fault::{Fault, WithPath};
-use crate::log::file_cache::{FileCache, LazyFile};
+use crate::fault::{Fault, WithPath};
+use crate::file_cache::{FileCache, LazyFile};
 
-pub(crate) const ENTRY_BYTES: usize = 34;
+pub const ENTRY_BYTES: usize = 34;
 const VERSION: i16 = 0;
 
 /// An aborted transaction. `last_stable_offset` is the one after its marker was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct AbortedTxn {
-    pub(crate) producer_id: i64,
-    pub(crate) first_offset: i64,
-    pub(crate) last_offset: i64,
-    pub(crate) last_stable_offset: i64,
+pub struct AbortedTxn {
+    pub producer_id: i64,
+    pub first_offset: i64,
+    pub last_offset: i64,
+    pub last_stable_offset: i64,
 }
 
 #[derive(Debug)]
@@ -153,7 +153,7 @@ impl AbortedTxn {
     }
 
     /// Decodes an entry of the index; `None` for an unknown version.
-    pub(crate) fn parse(entry: &[u8; ENTRY_BYTES]) -> Option<Self> {
+    pub fn parse(entry: &[u8; ENTRY_BYTES]) -> Option<Self> {
         let (version, fields) = entry.split_first_chunk()?;
         let (fields, _) = fields.as_chunks::<8>();
         let [a, b, c, d] = fields else {
@@ -171,9 +171,9 @@ impl AbortedTxn {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::file_cache::FileLimits;
-    use crate::os::disk::Disk;
-    use crate::os::testkit::TempDir;
+    use crate::file_cache::FileLimits;
+    use barnabas_os::disk::Disk;
+    use barnabas_os::testkit::TempDir;
 
     #[test]
     fn a_read_gets_the_aborted_transactions_that_overlap_it() {

@@ -14,14 +14,14 @@
 //! - [`snapshot`]: the file that stores the state at an offset
 //! - `log/rebuild_producers.rs`: restores the state from a snapshot and the batches after it
 
-pub(crate) mod snapshot;
+pub mod snapshot;
 
 use std::collections::{BTreeMap, HashMap};
 
 use super::index::txn_index::AbortedTxn;
 use super::rejection::ProducerFault;
-use crate::base::FastMap;
-use crate::protocol::records::batch::BatchHeader;
+use barnabas_base::FastMap;
+use barnabas_protocol::records::batch::BatchHeader;
 use snapshot::StoredProducer;
 
 /// The number of batches kept for each producer to recognize retries.
@@ -93,7 +93,7 @@ impl<F: Fn(i64, Option<i64>) -> i64 + Copy> Aged for F {}
 
 /// The source of an append, which decides what is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum AppendOrigin {
+pub enum AppendOrigin {
     /// An append by a producer, whose batches are checked completely.
     Client,
     /// An append by a coordinator of this broker: transaction markers or its own records.
@@ -104,12 +104,12 @@ pub(crate) enum AppendOrigin {
 
 /// Identifies the verification of one transaction for this partition (KIP-890).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct VerificationGuard(u64);
+pub struct VerificationGuard(u64);
 
 /// Whether the first batch of a transaction needs a verification that the transaction includes this
 /// partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TransactionVerification {
+pub enum TransactionVerification {
     NotRequired,
     /// A verification is required. The guard identifies the one that took place, if any.
     Required(Option<VerificationGuard>),
@@ -120,10 +120,10 @@ pub(crate) enum TransactionVerification {
 
 /// A transactional batch that is about to be appended.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct TransactionalWrite {
-    pub(crate) producer_id: i64,
-    pub(crate) producer_epoch: i16,
-    pub(crate) base_sequence: i32,
+pub struct TransactionalWrite {
+    pub producer_id: i64,
+    pub producer_epoch: i16,
+    pub base_sequence: i32,
 }
 
 /// A verification that was started and whose transaction has no batch here yet.
@@ -177,22 +177,22 @@ impl CompletedTxn {
 
 /// The state of a producer, as DescribeProducers returns it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ActiveProducer {
-    pub(crate) producer_id: i64,
-    pub(crate) epoch: i16,
-    pub(crate) last_sequence: i32,
-    pub(crate) last_timestamp: i64,
-    pub(crate) coordinator_epoch: i32,
-    pub(crate) txn_start_offset: Option<i64>,
+pub struct ActiveProducer {
+    pub producer_id: i64,
+    pub epoch: i16,
+    pub last_sequence: i32,
+    pub last_timestamp: i64,
+    pub coordinator_epoch: i32,
+    pub txn_start_offset: Option<i64>,
 }
 
 /// A transaction that has no marker in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct OpenTransaction {
-    pub(crate) producer_id: i64,
-    pub(crate) start_offset: i64,
+pub struct OpenTransaction {
+    pub producer_id: i64,
+    pub start_offset: i64,
     /// The timestamp of its last batch.
-    pub(crate) last_timestamp: i64,
+    pub last_timestamp: i64,
 }
 
 /// What compaction must keep of a producer, so that its state can be restored.

@@ -4,33 +4,33 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::log::fault::{Fault, WithPath};
-use crate::log::layout::{self, SegmentFile};
-use crate::os::disk::{Disk, OpenMode};
-use crate::protocol::records::checksum;
+use crate::fault::{Fault, WithPath};
+use crate::layout::{self, SegmentFile};
+use barnabas_os::disk::{Disk, OpenMode};
+use barnabas_protocol::records::checksum;
 
 /// The stored state of a producer: its last batch and its open transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct StoredProducer {
-    pub(crate) producer_id: i64,
-    pub(crate) epoch: i16,
-    pub(crate) last_sequence: i32,
-    pub(crate) last_offset: i64,
-    pub(crate) offset_delta: i32,
-    pub(crate) timestamp: i64,
-    pub(crate) coordinator_epoch: i32,
+pub struct StoredProducer {
+    pub producer_id: i64,
+    pub epoch: i16,
+    pub last_sequence: i32,
+    pub last_offset: i64,
+    pub offset_delta: i32,
+    pub timestamp: i64,
+    pub coordinator_epoch: i32,
     /// The first offset of the open transaction; -1 if there is none.
-    pub(crate) txn_first_offset: i64,
+    pub txn_first_offset: i64,
 }
 
-pub(crate) const VERSION: i16 = 1;
+pub const VERSION: i16 = 1;
 /// The size of version and checksum. The checksum covers the bytes after it.
-pub(crate) const PREFIX_BYTES: usize = 6;
-pub(crate) const ENTRY_BYTES: usize = 46;
+pub const PREFIX_BYTES: usize = 6;
+pub const ENTRY_BYTES: usize = 46;
 
 /// Writes the snapshot at `offset`, replacing an existing one. Returns its path, because the file
 /// is not synced yet. There is no snapshot at offset 0.
-pub(in crate::log) fn write_producers(
+pub(crate) fn write_producers(
     disk: Disk,
     dir: &Path,
     offset: i64,
@@ -44,7 +44,7 @@ pub(in crate::log) fn write_producers(
 }
 
 /// Writes an encoded snapshot at `offset` and returns its path.
-pub(in crate::log) fn write_bytes(
+pub(crate) fn write_bytes(
     disk: Disk,
     dir: &Path,
     offset: i64,
@@ -57,7 +57,7 @@ pub(in crate::log) fn write_bytes(
     Ok(path)
 }
 
-pub(crate) fn encode_snapshot(producers: &[StoredProducer]) -> Vec<u8> {
+pub fn encode_snapshot(producers: &[StoredProducer]) -> Vec<u8> {
     let count = i32::try_from(producers.len()).unwrap_or(i32::MAX);
     let mut body = count.to_be_bytes().to_vec();
     for one in producers {
@@ -95,7 +95,7 @@ pub(crate) fn decode_snapshot(bytes: &[u8]) -> Option<Vec<StoredProducer>> {
 }
 
 /// Decodes the entry of one producer; `None` if it is incomplete.
-pub(crate) fn decode_entry(mut rest: &[u8]) -> Option<StoredProducer> {
+pub fn decode_entry(mut rest: &[u8]) -> Option<StoredProducer> {
     Some(StoredProducer {
         producer_id: i64::from_be_bytes(take(&mut rest)?),
         epoch: i16::from_be_bytes(take(&mut rest)?),

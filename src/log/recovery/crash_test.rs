@@ -3,16 +3,16 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::log::config::LogConfig;
-use crate::log::log::Log;
-use crate::log::read::{LookupResult, ReadRange};
-use crate::log::recovery;
-use crate::log::testkit::*;
-use crate::os::disk::Disk;
-use crate::os::random::TestRng;
-use crate::os::sim_disk::{self, Failure};
-use crate::os::testkit::TempDir;
-use crate::protocol::records::batch::Batches;
+use crate::config::LogConfig;
+use crate::log::Log;
+use crate::read::{LookupResult, ReadRange};
+use crate::recovery;
+use crate::testkit::*;
+use barnabas_os::disk::Disk;
+use barnabas_os::random::TestRng;
+use barnabas_os::sim_disk::{self, Failure};
+use barnabas_os::testkit::TempDir;
+use barnabas_protocol::records::batch::Batches;
 
 /// Restores the files of a directory.
 fn restore(dir: &Path, files: &[(String, Vec<u8>)]) {

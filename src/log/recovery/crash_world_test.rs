@@ -9,22 +9,22 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use crate::base::TopicPartition;
-use crate::log::checkpoint::{self, LOG_STARTS, RECOVERY_POINTS};
-use crate::log::clean::cleaner::CleaningSignal;
-use crate::log::config::LogConfig;
-use crate::log::fault::Fault;
-use crate::log::log::{AppendError, DeletedFiles, Log};
-use crate::log::read::{LookupResult, ReadRange};
-use crate::log::recovery::{self, LogOpenOptions};
-use crate::log::testkit::*;
-use crate::os::disk::Disk;
-use crate::os::random::TestRng;
-use crate::os::sim_disk::{self, CrashedDisk, Failure, OperationLog};
-use crate::os::testkit::TempDir;
-use crate::protocol::records::batch::Batches;
-use crate::protocol::records::build::BatchBuilder;
-use crate::protocol::records::record::Records;
+use crate::checkpoint::{self, LOG_STARTS, RECOVERY_POINTS};
+use crate::clean::cleaner::CleaningSignal;
+use crate::config::LogConfig;
+use crate::fault::Fault;
+use crate::log::{AppendError, DeletedFiles, Log};
+use crate::read::{LookupResult, ReadRange};
+use crate::recovery::{self, LogOpenOptions};
+use crate::testkit::*;
+use barnabas_base::TopicPartition;
+use barnabas_os::disk::Disk;
+use barnabas_os::random::TestRng;
+use barnabas_os::sim_disk::{self, CrashedDisk, Failure, OperationLog};
+use barnabas_os::testkit::TempDir;
+use barnabas_protocol::records::batch::Batches;
+use barnabas_protocol::records::build::BatchBuilder;
+use barnabas_protocol::records::record::Records;
 
 /// The number of seeds, of runs per seed, and of crashes per run.
 const SEEDS: u64 = 40;

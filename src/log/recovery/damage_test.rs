@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use crate::base::LeaderEpoch;
-use crate::log::log::Log;
-use crate::log::read::{LogReader, ReadRange};
-use crate::log::recovery;
-use crate::log::testkit::*;
-use crate::os::disk::{Disk, OpenMode};
-use crate::os::testkit::TempDir;
-use crate::protocol::records::batch::Batches;
+use crate::log::Log;
+use crate::read::{LogReader, ReadRange};
+use crate::recovery;
+use crate::testkit::*;
+use barnabas_base::LeaderEpoch;
+use barnabas_os::disk::{Disk, OpenMode};
+use barnabas_os::testkit::TempDir;
+use barnabas_protocol::records::batch::Batches;
 
 /// Creates a cleanly closed log of 40 batches, the second half with a newer leader epoch.
 fn closed_log(dir: &TempDir) -> (i64, BTreeMap<i64, Vec<u8>>) {

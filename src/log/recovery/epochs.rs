@@ -6,11 +6,11 @@
 
 use std::ops::Range;
 
-use crate::base::LeaderEpoch;
-use crate::log::fault::Fault;
-use crate::log::leader_epochs::LeaderEpochs;
-use crate::log::log::Log;
-use crate::log::segment::scan::{SEARCH_CHUNK_BYTES, ScanError};
+use crate::fault::Fault;
+use crate::leader_epochs::LeaderEpochs;
+use crate::log::Log;
+use crate::segment::scan::{SEARCH_CHUNK_BYTES, ScanError};
+use barnabas_base::LeaderEpoch;
 
 /// Corrects the epochs of the log, and writes them unless the `stored` ones suffice.
 pub(super) fn correct_epochs(log: &mut Log, stored: &[(i32, i64)]) -> Result<(), Fault> {
@@ -77,8 +77,8 @@ fn read_epochs(log: &Log, offsets: Range<i64>) -> Result<LeaderEpochs, Fault> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::testkit::{batch, client_append, reopen, small_segments};
-    use crate::os::testkit::TempDir;
+    use crate::testkit::{batch, client_append, reopen, small_segments};
+    use barnabas_os::testkit::TempDir;
 
     /// Found by seed 3927 of the simulated clusters.
     #[test]

@@ -6,18 +6,18 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use crate::base::TopicPartition;
-use crate::log::checkpoint::{self, LOG_STARTS, RECOVERY_POINTS};
-use crate::log::config::LogConfig;
-use crate::log::log::Log;
-use crate::log::read::{LogReader, LookupResult, ReadRange};
-use crate::log::recovery;
-use crate::log::testkit::*;
-use crate::os::disk::Disk;
-use crate::os::testkit::TempDir;
-use crate::protocol::records::batch::{Batch, BatchHeader, Batches, TimestampType};
-use crate::protocol::records::checksum;
-use crate::protocol::records::record::{Record, Records, validate_records};
+use crate::checkpoint::{self, LOG_STARTS, RECOVERY_POINTS};
+use crate::config::LogConfig;
+use crate::log::Log;
+use crate::read::{LogReader, LookupResult, ReadRange};
+use crate::recovery;
+use crate::testkit::*;
+use barnabas_base::TopicPartition;
+use barnabas_os::disk::Disk;
+use barnabas_os::testkit::TempDir;
+use barnabas_protocol::records::batch::{Batch, BatchHeader, Batches, TimestampType};
+use barnabas_protocol::records::checksum;
+use barnabas_protocol::records::record::{Record, Records, validate_records};
 
 struct KafkaDir {
     dir: TempDir,

@@ -52,9 +52,9 @@ use super::segment::scan::{
     ScannedBatch,
 };
 use super::segment::{AppendedBatch, Segment};
-use crate::base::logging::warn;
-use crate::base::{LeaderEpoch, TopicId};
-use crate::protocol::records::batch::BadBatch;
+use barnabas_base::logging::warn;
+use barnabas_base::{LeaderEpoch, TopicId};
+use barnabas_protocol::records::batch::BadBatch;
 use start_position::RecoveryStart;
 
 pub(crate) use options::LogOpenOptions;
@@ -69,10 +69,10 @@ const PROGRESS_BYTES: u64 = 16 << 20;
 type Segments = Vec<Arc<Segment>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RecoveryProgress {
-    pub(crate) segment_base_offset: i64,
-    pub(crate) bytes_done: u64,
-    pub(crate) bytes_total: u64,
+pub struct RecoveryProgress {
+    pub segment_base_offset: i64,
+    pub bytes_done: u64,
+    pub bytes_total: u64,
 }
 
 /// Opens a log. `progress` is called repeatedly while segments are recovered.

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::base::TopicPartition;
-use crate::log::config::LogConfig;
-use crate::log::file_cache::FileCache;
+use crate::config::LogConfig;
+use crate::file_cache::FileCache;
+use barnabas_base::TopicPartition;
 
 #[derive(Clone, Debug)]
 pub(crate) struct LogOpenOptions {

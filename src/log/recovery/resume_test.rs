@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use crate::log::config::LogConfig;
-use crate::log::log::Log;
-use crate::log::recovery::{self, LogOpenOptions};
-use crate::log::testkit::*;
-use crate::os::disk::{Disk, OpenMode};
-use crate::os::testkit::TempDir;
+use crate::config::LogConfig;
+use crate::log::Log;
+use crate::recovery::{self, LogOpenOptions};
+use crate::testkit::*;
+use barnabas_os::disk::{Disk, OpenMode};
+use barnabas_os::testkit::TempDir;
 
 /// A config with segments large enough for all records of a test.
 fn roomy() -> LogConfig {

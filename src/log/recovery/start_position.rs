@@ -1,17 +1,17 @@
 //! Finds where the recovery of a segment starts: at the last resume point below the recovery point
-//! (see [`crate::log::resume_points`]).
+//! (see [`crate::resume_points`]).
 
 use std::collections::BTreeSet;
 
 use super::options::LogOpenOptions;
-use crate::log::config::LogConfig;
-use crate::log::fault::{Fault, WithPath};
-use crate::log::layout::{self, SegmentFile};
-use crate::log::producers::Producers;
-use crate::log::producers::snapshot;
-use crate::log::resume_points::LogPosition;
-use crate::log::segment::Segment;
-use crate::log::segment::scan::{HEADERS_CHUNK_BYTES, SEARCH_CHUNK_BYTES, ScanError};
+use crate::config::LogConfig;
+use crate::fault::{Fault, WithPath};
+use crate::layout::{self, SegmentFile};
+use crate::producers::Producers;
+use crate::producers::snapshot;
+use crate::resume_points::LogPosition;
+use crate::segment::Segment;
+use crate::segment::scan::{HEADERS_CHUNK_BYTES, SEARCH_CHUNK_BYTES, ScanError};
 
 /// The number of bytes before the start position in which batches are searched that a producer may
 /// retry.

@@ -23,8 +23,8 @@ use super::index::offset_index::{OffsetIndex, OffsetPosition};
 use super::index::time_index::{TimeIndex, TimestampOffset};
 use super::index::txn_index::TxnIndex;
 use super::layout::{self, SegmentFile};
-use crate::os::disk::File;
-use crate::protocol::records::batch::HEADER_LEN;
+use barnabas_os::disk::File;
+use barnabas_protocol::records::batch::HEADER_LEN;
 use recent_batches::{BatchLocation, RecentBatches};
 use scan::{BatchScanner, SEARCH_CHUNK_BYTES, ScanError, ScannedBatch};
 

@@ -6,13 +6,13 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::log::fault::{Fault, WithPath};
-use crate::os::disk::File;
-use crate::protocol::records::batch::{
+use crate::fault::{Fault, WithPath};
+use barnabas_os::disk::File;
+use barnabas_protocol::records::batch::{
     BadBatch, BatchHeader, COMMON_HEADER_LEN, CommonHeader, HEADER_LEN,
 };
-use crate::protocol::records::checksum;
-use crate::protocol::records::legacy;
+use barnabas_protocol::records::checksum;
+use barnabas_protocol::records::legacy;
 
 /// The number of bytes read at once when a complete segment is read.
 pub(crate) const SEGMENT_CHUNK_BYTES: usize = 1 << 20;

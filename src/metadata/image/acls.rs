@@ -1,11 +1,11 @@
 //! Converts between ACLs and their metadata records.
 
-use crate::base::Uuid;
-use crate::metadata::record::{AccessControlEntryRecord, Record};
-use crate::security::acl::{Acl, AclIndex, OperationCode, PatternType, Permission, ResourceType};
+use crate::record::{AccessControlEntryRecord, Record};
+use barnabas_base::Uuid;
+use barnabas_security::acl::{Acl, AclIndex, OperationCode, PatternType, Permission, ResourceType};
 
 /// The record that creates an ACL.
-pub(crate) fn acl_record(id: Uuid, acl: Acl) -> Record {
+pub fn acl_record(id: Uuid, acl: Acl) -> Record {
     Record::AccessControlEntry(AccessControlEntryRecord {
         id,
         resource_type: acl.resource_type.0,
@@ -19,7 +19,7 @@ pub(crate) fn acl_record(id: Uuid, acl: Acl) -> Record {
 }
 
 /// The ACL that a record creates.
-pub(crate) fn acl_of(record: &AccessControlEntryRecord) -> Acl {
+pub fn acl_of(record: &AccessControlEntryRecord) -> Acl {
     Acl {
         resource_type: ResourceType(record.resource_type),
         resource_name: record.resource_name.clone(),

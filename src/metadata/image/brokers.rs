@@ -3,60 +3,60 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use crate::base::{DirectoryId, NodeId, Uuid};
-use crate::metadata::record::{
+use crate::record::{
     BrokerRegistrationChangeRecord, Endpoint, FeatureRange, Record, RegisterBrokerRecord,
     RegisterControllerRecord,
 };
+use barnabas_base::{DirectoryId, NodeId, Uuid};
 
 use super::changed_keys::changed_keys;
 use super::error::ReplayError;
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Brokers(Arc<HashMap<NodeId, Arc<BrokerRegistration>>>);
+pub struct Brokers(Arc<HashMap<NodeId, Arc<BrokerRegistration>>>);
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Controllers(Arc<HashMap<NodeId, Arc<ControllerRegistration>>>);
+pub struct Controllers(Arc<HashMap<NodeId, Arc<ControllerRegistration>>>);
 
 /// The registration of a broker, including its fencing state.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct BrokerRegistration {
-    pub(crate) id: NodeId,
+pub struct BrokerRegistration {
+    pub id: NodeId,
     /// The broker epoch: the offset of the record that registered the current broker process.
-    pub(crate) epoch: i64,
-    pub(crate) incarnation_id: Uuid,
-    pub(crate) endpoints: Vec<Endpoint>,
-    pub(crate) features: BTreeMap<String, SupportedLevels>,
-    pub(crate) rack: Option<String>,
-    pub(crate) fenced: bool,
-    pub(crate) in_controlled_shutdown: bool,
+    pub epoch: i64,
+    pub incarnation_id: Uuid,
+    pub endpoints: Vec<Endpoint>,
+    pub features: BTreeMap<String, SupportedLevels>,
+    pub rack: Option<String>,
+    pub fenced: bool,
+    pub in_controlled_shutdown: bool,
     pub(crate) is_migrating_zk_broker: bool,
     /// The ids of the broker's online log directories, sorted.
-    pub(crate) directories: Vec<DirectoryId>,
+    pub directories: Vec<DirectoryId>,
     /// The log directories that take no new replicas, sorted; `None` until a heartbeat reports them.
-    pub(crate) cordoned_directories: Option<Vec<DirectoryId>>,
+    pub cordoned_directories: Option<Vec<DirectoryId>>,
 }
 
 /// The registration of a controller.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct ControllerRegistration {
-    pub(crate) id: NodeId,
-    pub(crate) incarnation_id: Uuid,
+pub struct ControllerRegistration {
+    pub id: NodeId,
+    pub incarnation_id: Uuid,
     pub(crate) zk_migration_ready: bool,
-    pub(crate) endpoints: Vec<Endpoint>,
-    pub(crate) features: BTreeMap<String, SupportedLevels>,
+    pub endpoints: Vec<Endpoint>,
+    pub features: BTreeMap<String, SupportedLevels>,
 }
 
 /// The levels of a feature that a node supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SupportedLevels {
-    pub(crate) min: i16,
-    pub(crate) max: i16,
+pub struct SupportedLevels {
+    pub min: i16,
+    pub max: i16,
 }
 
 impl SupportedLevels {
     /// Creates the field of a registration record that contains these levels.
-    pub(crate) fn to_range(self, name: &str) -> FeatureRange {
+    pub fn to_range(self, name: &str) -> FeatureRange {
         FeatureRange {
             name: name.to_owned(),
             min_supported_version: self.min,
@@ -67,18 +67,18 @@ impl SupportedLevels {
 
 impl BrokerRegistration {
     /// Returns whether the broker may be a leader or in an ISR: not fenced and not shutting down.
-    pub(crate) fn is_active(&self) -> bool {
+    pub fn is_active(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
     }
 
     /// The endpoint of the listener with this name.
-    pub(crate) fn endpoint(&self, listener: &str) -> Option<&Endpoint> {
+    pub fn endpoint(&self, listener: &str) -> Option<&Endpoint> {
         self.endpoints.iter().find(|e| e.name == listener)
     }
 
     /// Returns whether the log directory is online. Directories that are not yet known count as
     /// online (org.apache.kafka.common.DirectoryId.isOnline).
-    pub(crate) fn has_online_directory(&self, directory: DirectoryId) -> bool {
+    pub fn has_online_directory(&self, directory: DirectoryId) -> bool {
         directory == DirectoryId::UNASSIGNED
             || directory == DirectoryId::MIGRATING
             || (directory != LOST
@@ -87,13 +87,13 @@ impl BrokerRegistration {
     }
 
     /// Whether every online log directory is cordoned, so that the broker gets no new replicas.
-    pub(crate) fn is_cordoned(&self) -> bool {
+    pub fn is_cordoned(&self) -> bool {
         let cordoned = self.cordoned_directories.as_deref().unwrap_or_default();
         !self.directories.is_empty() && self.directories.iter().all(|it| cordoned.contains(it))
     }
 
     /// The log directory of a new replica; unassigned if the broker must choose between several.
-    pub(crate) fn default_directory(&self) -> DirectoryId {
+    pub fn default_directory(&self) -> DirectoryId {
         match self.directories[..] {
             [] => DirectoryId::MIGRATING,
             [only] => only,
@@ -103,33 +103,32 @@ impl BrokerRegistration {
 }
 
 /// The directory id of a replica whose log directory is offline (DirectoryId.LOST).
-pub(crate) const LOST: DirectoryId =
-    DirectoryId(Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]));
+pub const LOST: DirectoryId = DirectoryId(Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]));
 
 /// The directory id of a replica that has lost its log, on a broker that could create an empty one.
 /// Apache Kafka takes it for an offline directory.
-pub(crate) const EMPTY: DirectoryId = DirectoryId(Uuid(*b"barnabas-no-log!"));
+pub const EMPTY: DirectoryId = DirectoryId(Uuid(*b"barnabas-no-log!"));
 
 impl Brokers {
     /// The brokers whose registrations differ from those of an earlier image.
-    pub(in crate::metadata) fn changed_since(&self, before: &Self) -> BTreeSet<NodeId> {
+    pub(crate) fn changed_since(&self, before: &Self) -> BTreeSet<NodeId> {
         changed_keys(&before.0, &self.0)
     }
 
     /// The registration of the broker with this id.
-    pub(crate) fn registration(&self, id: NodeId) -> Option<&Arc<BrokerRegistration>> {
+    pub fn registration(&self, id: NodeId) -> Option<&Arc<BrokerRegistration>> {
         self.0.get(&id)
     }
 
     /// All registrations, sorted by id.
-    pub(crate) fn sorted(&self) -> Vec<&Arc<BrokerRegistration>> {
+    pub fn sorted(&self) -> Vec<&Arc<BrokerRegistration>> {
         let mut brokers: Vec<_> = self.0.values().collect();
         brokers.sort_by_key(|broker| broker.id);
         brokers
     }
 
     /// Returns whether a broker is registered, not fenced and not in controlled shutdown.
-    pub(crate) fn is_active(&self, id: NodeId) -> bool {
+    pub fn is_active(&self, id: NodeId) -> bool {
         self.0.get(&id).is_some_and(|broker| broker.is_active())
     }
 
@@ -224,17 +223,17 @@ impl Brokers {
 
 impl Controllers {
     /// The controllers whose registrations differ from those of an earlier image.
-    pub(in crate::metadata) fn changed_since(&self, before: &Self) -> BTreeSet<NodeId> {
+    pub(crate) fn changed_since(&self, before: &Self) -> BTreeSet<NodeId> {
         changed_keys(&before.0, &self.0)
     }
 
     /// The registration of a controller.
-    pub(crate) fn registration(&self, id: NodeId) -> Option<&Arc<ControllerRegistration>> {
+    pub fn registration(&self, id: NodeId) -> Option<&Arc<ControllerRegistration>> {
         self.0.get(&id)
     }
 
     /// All registrations, sorted by id.
-    pub(crate) fn sorted(&self) -> Vec<&Arc<ControllerRegistration>> {
+    pub fn sorted(&self) -> Vec<&Arc<ControllerRegistration>> {
         let mut controllers: Vec<_> = self.0.values().collect();
         controllers.sort_by_key(|controller| controller.id);
         controllers

@@ -4,31 +4,31 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::base::{NodeId, TopicId};
-use crate::metadata::image::configs::{Resource, ResourceType};
-use crate::metadata::record::Record;
+use crate::image::configs::{Resource, ResourceType};
+use crate::record::Record;
+use barnabas_base::{NodeId, TopicId};
 
 /// The ids of changed topics, brokers and other metadata. Their new state is in the metadata image.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Changes {
+pub struct Changes {
     /// The created or changed partitions by topic. A new topic is included even without partitions.
-    pub(crate) partitions: BTreeMap<TopicId, BTreeSet<i32>>,
+    pub partitions: BTreeMap<TopicId, BTreeSet<i32>>,
     /// The removed topics with their names.
-    pub(crate) removed_topics: BTreeMap<TopicId, Arc<str>>,
+    pub removed_topics: BTreeMap<TopicId, Arc<str>>,
     /// The resources whose dynamic options changed, except removed topics.
-    pub(crate) configs: BTreeSet<Resource>,
-    pub(crate) brokers: BTreeSet<NodeId>,
+    pub configs: BTreeSet<Resource>,
+    pub brokers: BTreeSet<NodeId>,
     pub(crate) controllers: BTreeSet<NodeId>,
-    pub(crate) features: bool,
-    pub(crate) quotas: bool,
+    pub features: bool,
+    pub quotas: bool,
     pub(crate) producer_ids: bool,
-    pub(crate) acls: bool,
-    pub(crate) scram: bool,
-    pub(crate) tokens: bool,
+    pub acls: bool,
+    pub scram: bool,
+    pub tokens: bool,
 }
 
 impl Changes {
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
@@ -89,7 +89,7 @@ impl Changes {
     }
 
     /// Moves the removed topics into a separate value, to be processed apart from other changes.
-    pub(crate) fn take_removed_topics(&mut self) -> Self {
+    pub fn take_removed_topics(&mut self) -> Self {
         Self {
             removed_topics: std::mem::take(&mut self.removed_topics),
             ..Self::default()

@@ -2,15 +2,14 @@
 //! the current state, whether the changes come from records or from a comparison of two images.
 
 use super::*;
-use crate::base::{DirectoryId, LeaderEpoch, PartitionEpoch, ProducerId, Uuid};
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::brokers::{BrokerRegistration, ControllerRegistration};
-use crate::metadata::image::configs::DynamicOptions;
-use crate::metadata::image::features::Features;
-use crate::metadata::image::quotas::Quotas;
-use crate::metadata::image::security::{Scram, Tokens};
-use crate::metadata::image::topics::{Partition, Topic};
-use crate::metadata::record::{
+use crate::image::MetadataImage;
+use crate::image::brokers::{BrokerRegistration, ControllerRegistration};
+use crate::image::configs::DynamicOptions;
+use crate::image::features::Features;
+use crate::image::quotas::Quotas;
+use crate::image::security::{Scram, Tokens};
+use crate::image::topics::{Partition, Topic};
+use crate::record::{
     AccessControlEntryRecord, ClearElrRecord, ClientQuotaRecord, ConfigRecord,
     DelegationTokenRecord, FeatureLevelRecord, FenceBrokerRecord, NoOpRecord,
     PartitionChangeRecord, PartitionRecord, ProducerIdsRecord, QuotaEntityPart,
@@ -18,9 +17,10 @@ use crate::metadata::record::{
     RemoveDelegationTokenRecord, RemoveTopicRecord, RemoveUserScramCredentialRecord, TopicRecord,
     UnfenceBrokerRecord, UnregisterBrokerRecord, UserScramCredentialRecord,
 };
-use crate::metadata::testkit::image_from_records;
-use crate::os::random::TestRng;
-use crate::security::acl::AclIndex;
+use crate::testkit::image_from_records;
+use barnabas_base::{DirectoryId, LeaderEpoch, PartitionEpoch, ProducerId, Uuid};
+use barnabas_os::random::TestRng;
+use barnabas_security::acl::AclIndex;
 
 /// The state that a subscriber keeps.
 #[derive(Clone, Debug, Default, PartialEq)]

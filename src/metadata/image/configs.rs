@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::base::SharedMap;
-use crate::metadata::record::{ConfigRecord, Record};
+use crate::record::{ConfigRecord, Record};
+use barnabas_base::SharedMap;
 
 use super::error::ReplayError;
 
 /// The type of a resource with dynamic options (ConfigResource.Type).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) enum ResourceType {
+pub enum ResourceType {
     Topic,
     Broker,
     BrokerLogger,
@@ -20,21 +20,21 @@ pub(crate) enum ResourceType {
 
 /// A resource with dynamic options. A broker resource with an empty name applies to all brokers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct Resource {
-    pub(crate) kind: ResourceType,
-    pub(crate) name: String,
+pub struct Resource {
+    pub kind: ResourceType,
+    pub name: String,
 }
 
 /// The dynamic options of one resource, by name.
-pub(crate) type DynamicOptions = BTreeMap<String, String>;
+pub type DynamicOptions = BTreeMap<String, String>;
 
 /// The dynamic options of all resources.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Configs(SharedMap<Resource, Arc<DynamicOptions>>);
+pub struct Configs(SharedMap<Resource, Arc<DynamicOptions>>);
 
 impl ResourceType {
     /// The number of this resource type in records.
-    pub(crate) const fn code(self) -> i8 {
+    pub const fn code(self) -> i8 {
         match self {
             Self::Topic => 2,
             Self::Broker => 4,
@@ -45,7 +45,7 @@ impl ResourceType {
     }
 
     /// Parses the number of a resource type in a record.
-    pub(crate) const fn from_code(code: i8) -> Option<Self> {
+    pub const fn from_code(code: i8) -> Option<Self> {
         match code {
             2 => Some(Self::Topic),
             4 => Some(Self::Broker),
@@ -58,7 +58,7 @@ impl ResourceType {
 }
 
 impl Resource {
-    pub(crate) fn new(kind: ResourceType, name: impl Into<String>) -> Self {
+    pub fn new(kind: ResourceType, name: impl Into<String>) -> Self {
         Self {
             kind,
             name: name.into(),
@@ -66,39 +66,39 @@ impl Resource {
     }
 
     /// The resource for the options of a topic.
-    pub(crate) fn topic(name: impl Into<String>) -> Self {
+    pub fn topic(name: impl Into<String>) -> Self {
         Self::new(ResourceType::Topic, name)
     }
 
     /// The resource for options that apply to all brokers.
-    pub(crate) fn all_brokers() -> Self {
+    pub fn all_brokers() -> Self {
         Self::new(ResourceType::Broker, "")
     }
 }
 
 impl Configs {
     /// The resources whose options differ from those of an earlier image.
-    pub(crate) fn changed_since(&self, before: &Self) -> BTreeSet<Resource> {
+    pub fn changed_since(&self, before: &Self) -> BTreeSet<Resource> {
         BTreeSet::from_iter(self.0.changed_keys(&before.0, Arc::eq))
     }
 
     /// The dynamic options of a resource; `None` when none is set.
-    pub(crate) fn options_of(&self, resource: &Resource) -> Option<&Arc<DynamicOptions>> {
+    pub fn options_of(&self, resource: &Resource) -> Option<&Arc<DynamicOptions>> {
         self.0.get(resource)
     }
 
     /// The dynamic value of one option of a resource.
-    pub(crate) fn option_value(&self, resource: &Resource, name: &str) -> Option<&str> {
+    pub fn option_value(&self, resource: &Resource, name: &str) -> Option<&str> {
         self.options_of(resource)?.get(name).map(String::as_str)
     }
 
     /// Whether no option has changed between the two. False does not mean that any differs.
-    pub(crate) fn is_clone_of(&self, other: &Self) -> bool {
+    pub fn is_clone_of(&self, other: &Self) -> bool {
         self.0.is_clone_of(&other.0)
     }
 
     /// The names and options of the resources of one type, in any order.
-    pub(crate) fn of_type(
+    pub fn of_type(
         &self,
         kind: ResourceType,
     ) -> impl Iterator<Item = (&str, &Arc<DynamicOptions>)> {
@@ -107,7 +107,7 @@ impl Configs {
     }
 
     /// All resources that have dynamic options, sorted.
-    pub(crate) fn sorted(&self) -> Vec<(&Resource, &Arc<DynamicOptions>)> {
+    pub fn sorted(&self) -> Vec<(&Resource, &Arc<DynamicOptions>)> {
         let mut all: Vec<_> = self.0.iter().collect();
         all.sort_by_key(|(resource, _)| *resource);
         all

@@ -7,7 +7,7 @@ use super::configs::Resource;
 impl Changes {
     /// The differences between two images, of which the second may come from a snapshot. Only what
     /// differs counts as changed.
-    pub(crate) fn between(before: &MetadataImage, after: &MetadataImage) -> Self {
+    pub fn between(before: &MetadataImage, after: &MetadataImage) -> Self {
         let mut changes = Self {
             configs: after.configs.changed_since(&before.configs),
             brokers: after.brokers.changed_since(&before.brokers),
@@ -44,7 +44,7 @@ impl Changes {
     }
 
     /// Drops removed topics that were not in the previous image: a subscriber never saw them.
-    pub(crate) fn forget_unseen_topics(&mut self, before: &MetadataImage) {
+    pub fn forget_unseen_topics(&mut self, before: &MetadataImage) {
         self.removed_topics
             .retain(|id, _| before.topics.topic_by_id(*id).is_some());
     }

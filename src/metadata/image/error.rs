@@ -1,10 +1,10 @@
 //! Why a record cannot be replayed.
 
-use crate::base::{NodeId, TopicId};
+use barnabas_base::{NodeId, TopicId};
 
 /// An error for a record that contradicts earlier records, which no controller would write.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum ReplayError {
+pub enum ReplayError {
     #[error("no topic has the id {0}")]
     UnknownTopic(TopicId),
     #[error("a topic named {0} exists already")]

@@ -3,52 +3,52 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::config::release::Release;
-use crate::metadata::record::{FeatureLevelRecord, Record};
-use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
+use crate::record::{FeatureLevelRecord, Record};
+use crate::version::{METADATA_VERSION, MetadataVersion};
+use barnabas_config::release::Release;
 
 /// The feature that enables eligible leader replicas (KIP-966).
-pub(crate) const ELIGIBLE_LEADER_REPLICAS_VERSION: &str = "eligible.leader.replicas.version";
+pub const ELIGIBLE_LEADER_REPLICAS_VERSION: &str = "eligible.leader.replicas.version";
 /// The feature that determines the available group protocols (KIP-848).
-pub(crate) const GROUP_VERSION: &str = "group.version";
+pub const GROUP_VERSION: &str = "group.version";
 /// The feature that enables share groups (KIP-932).
-pub(crate) const SHARE_VERSION: &str = "share.version";
+pub const SHARE_VERSION: &str = "share.version";
 /// The level of [`SHARE_VERSION`] that enables dead-letter topics (KIP-1191). Kafka has it from 4.4 on.
-pub(crate) const DEAD_LETTERS_LEVEL: i16 = 2;
+pub const DEAD_LETTERS_LEVEL: i16 = 2;
 /// The feature that determines the transaction protocol (KIP-890).
-pub(crate) const TRANSACTION_VERSION: &str = "transaction.version";
+pub const TRANSACTION_VERSION: &str = "transaction.version";
 /// The feature that enables streams groups (KIP-1071).
-pub(crate) const STREAMS_VERSION: &str = "streams.version";
+pub const STREAMS_VERSION: &str = "streams.version";
 /// The feature for the voters of the quorum (KIP-853), whose level is stored in control records.
-pub(crate) const KRAFT_VERSION: &str = "kraft.version";
+pub const KRAFT_VERSION: &str = "kraft.version";
 
 /// The finalized levels of all enabled features.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Features(Arc<BTreeMap<String, i16>>);
+pub struct Features(Arc<BTreeMap<String, i16>>);
 
 impl Features {
     /// The finalized level of a feature; 0 when it is disabled or unknown.
-    pub(crate) fn feature_level(&self, name: &str) -> i16 {
+    pub fn feature_level(&self, name: &str) -> i16 {
         self.0.get(name).copied().unwrap_or(0)
     }
 
     /// The finalized metadata.version. The default level applies until a record finalizes one.
-    pub(crate) fn metadata_version(&self) -> MetadataVersion {
+    pub fn metadata_version(&self) -> MetadataVersion {
         let level = self.0.get(METADATA_VERSION);
         level.map_or(MetadataVersion::DEFAULT, |level| MetadataVersion(*level))
     }
 
     /// All enabled features with their levels, sorted by name.
-    pub(crate) fn enabled_levels(&self) -> impl Iterator<Item = (&str, i16)> {
+    pub fn enabled_levels(&self) -> impl Iterator<Item = (&str, i16)> {
         self.0.iter().map(|(name, level)| (name.as_str(), *level))
     }
 
     /// The release of Kafka whose rules apply where they have changed since 4.1.
-    pub(crate) fn release(&self) -> Release {
+    pub fn release(&self) -> Release {
         Release::at_level(self.feature_level(METADATA_VERSION))
     }
 
-    pub(crate) fn elr_enabled(&self) -> bool {
+    pub fn elr_enabled(&self) -> bool {
         self.feature_level(ELIGIBLE_LEADER_REPLICAS_VERSION) >= 1
     }
 

@@ -15,17 +15,17 @@
 //! - `changed_keys`: compares two versions of a map
 //! - `error`: why a record cannot be replayed
 
-pub(crate) mod acls;
-pub(crate) mod brokers;
+pub mod acls;
+pub mod brokers;
 mod changed_keys;
-pub(crate) mod changes;
-pub(crate) mod configs;
+pub mod changes;
+pub mod configs;
 mod difference;
 mod error;
-pub(crate) mod features;
-pub(crate) mod quotas;
-pub(crate) mod security;
-pub(crate) mod topics;
+pub mod features;
+pub mod quotas;
+pub mod security;
+pub mod topics;
 
 use self::brokers::{Brokers, Controllers};
 use self::changes::Changes;
@@ -34,39 +34,39 @@ use self::features::Features;
 use self::quotas::Quotas;
 use self::security::{Scram, Tokens};
 use self::topics::Topics;
-use crate::base::{NodeId, ProducerId, TopicId};
-use crate::metadata::record::{ProducerIdsRecord, Record};
-use crate::metadata::version::MetadataVersion;
-use crate::security::acl::AclIndex;
+use crate::record::{ProducerIdsRecord, Record};
+use crate::version::MetadataVersion;
+use barnabas_base::{NodeId, ProducerId, TopicId};
+use barnabas_security::acl::AclIndex;
 
 pub(crate) use self::error::ReplayError;
 
 /// The state of the cluster at one offset of its metadata log.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct MetadataImage {
-    pub(crate) features: Features,
-    pub(crate) brokers: Brokers,
-    pub(crate) controllers: Controllers,
-    pub(crate) topics: Topics,
-    pub(crate) configs: Configs,
-    pub(crate) quotas: Quotas,
+pub struct MetadataImage {
+    pub features: Features,
+    pub brokers: Brokers,
+    pub controllers: Controllers,
+    pub topics: Topics,
+    pub configs: Configs,
+    pub quotas: Quotas,
     /// The first producer id that is not yet allocated; `None` before the first allocation.
-    pub(crate) next_producer_id: Option<ProducerId>,
-    pub(crate) acls: AclIndex,
-    pub(crate) scram: Scram,
-    pub(crate) tokens: Tokens,
+    pub next_producer_id: Option<ProducerId>,
+    pub acls: AclIndex,
+    pub scram: Scram,
+    pub tokens: Tokens,
     /// The records of the open metadata transaction (KIP-868), which take effect when it ends.
     open_transaction: Option<Vec<Record>>,
 }
 
 impl MetadataImage {
     /// Applies a record to the image. After an error the image must not be used.
-    pub(crate) fn replay(&mut self, record: &Record) -> Result<(), ReplayError> {
+    pub fn replay(&mut self, record: &Record) -> Result<(), ReplayError> {
         self.replay_and_track(record, &mut Changes::default())
     }
 
     /// Applies a record to the image and adds its effects to `changes`.
-    pub(crate) fn replay_and_track(
+    pub fn replay_and_track(
         &mut self,
         record: &Record,
         changes: &mut Changes,
@@ -92,7 +92,7 @@ impl MetadataImage {
     }
 
     /// Returns a copy of this image without the given topics and their options.
-    pub(crate) fn without_topics<'a>(&self, ids: impl Iterator<Item = &'a TopicId>) -> Self {
+    pub fn without_topics<'a>(&self, ids: impl Iterator<Item = &'a TopicId>) -> Self {
         let mut image = self.clone();
         for id in ids {
             if let Ok(name) = image.topics.remove_topic(*id) {
@@ -103,13 +103,13 @@ impl MetadataImage {
     }
 
     /// Returns whether a metadata transaction is open; snapshots do not contain its records.
-    pub(crate) fn in_transaction(&self) -> bool {
+    pub fn in_transaction(&self) -> bool {
         self.open_transaction.is_some()
     }
 
     /// Returns the records that recreate this image, in the order of Kafka's snapshots
     /// (org.apache.kafka.image.MetadataImage).
-    pub(crate) fn records(&self) -> Vec<Record> {
+    pub fn records(&self) -> Vec<Record> {
         let mut out = Vec::new();
         self.features.append_records(&mut out);
         self.brokers.append_records(&mut out);
@@ -184,10 +184,10 @@ impl MetadataImage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::record::{
+    use crate::record::{
         AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord, FeatureLevelRecord,
     };
-    use crate::metadata::testkit::*;
+    use crate::testkit::*;
 
     #[test]
     fn the_log_of_a_real_cluster_can_be_replayed_and_rebuilt() {

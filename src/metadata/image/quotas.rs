@@ -3,17 +3,17 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use crate::metadata::record::{ClientQuotaRecord, QuotaEntityPart, Record};
-use crate::security::quota::limits::{
+use crate::record::{ClientQuotaRecord, QuotaEntityPart, Record};
+use barnabas_security::quota::limits::{
     AddressLimits, CLIENT_ID, ClientLimits, EntityName, IP, USER,
 };
 
 /// The entity that a quota applies to: a name for each entity type (user, client-id, ip), where
 /// `None` means the default entity.
-pub(crate) type QuotaEntity = BTreeMap<String, Option<String>>;
+pub type QuotaEntity = BTreeMap<String, Option<String>>;
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Quotas {
+pub struct Quotas {
     by_entity: Arc<HashMap<QuotaEntity, Arc<BTreeMap<String, f64>>>>,
     /// The same values in the forms that requests and listeners need.
     of_clients: Arc<ClientLimits>,
@@ -22,21 +22,21 @@ pub(crate) struct Quotas {
 
 impl Quotas {
     /// The quotas of users and client ids; `None` if there is no quota at all.
-    pub(crate) fn of_clients(&self) -> Option<&ClientLimits> {
+    pub fn of_clients(&self) -> Option<&ClientLimits> {
         (!self.by_entity.is_empty()).then_some(&self.of_clients)
     }
 
     /// The quotas of IP addresses, which are at the same place in memory until they change.
-    pub(crate) fn of_addresses(&self) -> Arc<AddressLimits> {
+    pub fn of_addresses(&self) -> Arc<AddressLimits> {
         self.of_addresses.clone()
     }
 
-    pub(crate) fn value(&self, entity: &QuotaEntity, key: &str) -> Option<f64> {
+    pub fn value(&self, entity: &QuotaEntity, key: &str) -> Option<f64> {
         self.by_entity.get(entity)?.get(key).copied()
     }
 
     /// All entities that have quotas, sorted.
-    pub(crate) fn sorted(&self) -> Vec<(&QuotaEntity, &Arc<BTreeMap<String, f64>>)> {
+    pub fn sorted(&self) -> Vec<(&QuotaEntity, &Arc<BTreeMap<String, f64>>)> {
         let mut all: Vec<_> = self.by_entity.iter().collect();
         all.sort_by_key(|(entity, _)| *entity);
         all
@@ -84,7 +84,7 @@ impl Quotas {
 }
 
 /// The record that sets a quota, or removes it if there is no value.
-pub(crate) fn quota_record(entity: &QuotaEntity, key: &str, value: Option<f64>) -> Record {
+pub fn quota_record(entity: &QuotaEntity, key: &str, value: Option<f64>) -> Record {
     let parts = entity.iter().map(|(kind, name)| QuotaEntityPart {
         entity_type: kind.clone(),
         entity_name: name.clone(),

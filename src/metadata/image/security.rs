@@ -3,32 +3,32 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use crate::metadata::record::{DelegationTokenRecord, Record, UserScramCredentialRecord};
+use crate::record::{DelegationTokenRecord, Record, UserScramCredentialRecord};
 
 /// All SCRAM credentials by mechanism and user name.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Scram(Arc<BTreeMap<(i8, String), Arc<UserScramCredentialRecord>>>);
+pub struct Scram(Arc<BTreeMap<(i8, String), Arc<UserScramCredentialRecord>>>);
 
 /// All delegation tokens by token id.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Tokens(Arc<HashMap<String, Arc<DelegationTokenRecord>>>);
+pub struct Tokens(Arc<HashMap<String, Arc<DelegationTokenRecord>>>);
 
 impl Scram {
     /// All SCRAM credentials, sorted by mechanism and user name.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<UserScramCredentialRecord>> {
+    pub fn iter(&self) -> impl Iterator<Item = &Arc<UserScramCredentialRecord>> {
         self.0.values()
     }
 
-    pub(crate) fn contains(&self, user: &str, mechanism: i8) -> bool {
+    pub fn contains(&self, user: &str, mechanism: i8) -> bool {
         self.0.contains_key(&(mechanism, user.to_owned()))
     }
 
-    pub(crate) fn get(&self, mechanism: i8, user: &str) -> Option<&UserScramCredentialRecord> {
+    pub fn get(&self, mechanism: i8, user: &str) -> Option<&UserScramCredentialRecord> {
         self.0.get(&(mechanism, user.to_owned())).map(Arc::as_ref)
     }
 
     /// The credential with the first name among those of a mechanism.
-    pub(crate) fn first(&self, mechanism: i8) -> Option<&UserScramCredentialRecord> {
+    pub fn first(&self, mechanism: i8) -> Option<&UserScramCredentialRecord> {
         let (_, first) = self.0.range((mechanism, String::new())..).next()?;
         (first.mechanism == mechanism).then_some(first)
     }
@@ -50,16 +50,16 @@ impl Scram {
 
 impl Tokens {
     /// The token with this id. An expired token remains until the controller removes it.
-    pub(crate) fn get(&self, id: &str) -> Option<&Arc<DelegationTokenRecord>> {
+    pub fn get(&self, id: &str) -> Option<&Arc<DelegationTokenRecord>> {
         self.0.get(id)
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// All delegation tokens, sorted by id.
-    pub(crate) fn sorted(&self) -> Vec<&Arc<DelegationTokenRecord>> {
+    pub fn sorted(&self) -> Vec<&Arc<DelegationTokenRecord>> {
         let mut all: Vec<_> = self.0.values().collect();
         all.sort_by(|a, b| a.token_id.cmp(&b.token_id));
         all
@@ -82,12 +82,12 @@ impl Tokens {
 
 impl DelegationTokenRecord {
     /// A token is still valid in the millisecond of its expiry time.
-    pub(crate) fn is_expired(&self, now_ms: i64) -> bool {
+    pub fn is_expired(&self, now_ms: i64) -> bool {
         self.expiration_timestamp.min(self.max_timestamp) < now_ms
     }
 
     /// The owner, the requester and the renewers, such as `User:alice`.
-    pub(crate) fn principals(&self) -> impl Iterator<Item = &str> {
+    pub fn principals(&self) -> impl Iterator<Item = &str> {
         let all = [&self.owner, &self.requester].into_iter();
         all.chain(&self.renewers).map(String::as_str)
     }

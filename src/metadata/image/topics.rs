@@ -3,18 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, SharedMap, TopicId};
-use crate::metadata::image::changes::Changes;
-use crate::metadata::names;
-use crate::metadata::record::{
+use crate::image::changes::Changes;
+use crate::names;
+use crate::record::{
     NO_LEADER, NO_LEADER_CHANGE, PartitionChangeRecord, PartitionRecord, Record, TopicRecord,
 };
+use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, SharedMap, TopicId};
 
 use super::error::ReplayError;
 
 /// All topics, by id and by name.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Topics {
+pub struct Topics {
     by_id: SharedMap<TopicId, Arc<Topic>>,
     by_name: SharedMap<Arc<str>, TopicId>,
     /// The names that may collide. Old releases of Kafka have let some of them do so.
@@ -23,80 +23,80 @@ pub(crate) struct Topics {
 
 /// A topic and its partitions.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Topic {
-    pub(crate) name: Arc<str>,
-    pub(crate) id: TopicId,
-    pub(crate) partitions: BTreeMap<i32, Arc<Partition>>,
+pub struct Topic {
+    pub name: Arc<str>,
+    pub id: TopicId,
+    pub partitions: BTreeMap<i32, Arc<Partition>>,
 }
 
 /// The recovery state of a leader after an unclean election, which may have lost records (KIP-704).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i8)]
-pub(crate) enum LeaderRecovery {
+pub enum LeaderRecovery {
     Recovered = 0,
     Recovering = 1,
 }
 
 /// The replicas and the leader of a partition (org.apache.kafka.metadata.PartitionRegistration).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Partition {
+pub struct Partition {
     /// The replicas in order of preference. The first one is the preferred leader.
-    pub(crate) replicas: Vec<NodeId>,
+    pub replicas: Vec<NodeId>,
     /// The log directory of each replica, in the same order.
-    pub(crate) directories: Vec<DirectoryId>,
-    pub(crate) isr: Vec<NodeId>,
+    pub directories: Vec<DirectoryId>,
+    pub isr: Vec<NodeId>,
     /// The eligible leader replicas: outside the ISR, but with all committed records (KIP-966).
-    pub(crate) elr: Vec<NodeId>,
+    pub elr: Vec<NodeId>,
     /// The last leader of a partition that currently has no leader.
-    pub(crate) last_known_elr: Vec<NodeId>,
-    pub(crate) removing: Vec<NodeId>,
-    pub(crate) adding: Vec<NodeId>,
+    pub last_known_elr: Vec<NodeId>,
+    pub removing: Vec<NodeId>,
+    pub adding: Vec<NodeId>,
     /// The leader of the partition, or [`NO_LEADER`].
-    pub(crate) leader: NodeId,
-    pub(crate) recovery: LeaderRecovery,
-    pub(crate) leader_epoch: LeaderEpoch,
-    pub(crate) partition_epoch: PartitionEpoch,
+    pub leader: NodeId,
+    pub recovery: LeaderRecovery,
+    pub leader_epoch: LeaderEpoch,
+    pub partition_epoch: PartitionEpoch,
 }
 
 impl Topics {
-    pub(crate) fn topic_by_id(&self, id: TopicId) -> Option<&Arc<Topic>> {
+    pub fn topic_by_id(&self, id: TopicId) -> Option<&Arc<Topic>> {
         self.by_id.get(&id)
     }
 
-    pub(crate) fn topic_by_name(&self, name: &str) -> Option<&Arc<Topic>> {
+    pub fn topic_by_name(&self, name: &str) -> Option<&Arc<Topic>> {
         self.by_name.get(name).and_then(|id| self.by_id.get(id))
     }
 
     /// The id of the topic with this name.
-    pub(crate) fn topic_id(&self, name: &str) -> Option<TopicId> {
+    pub fn topic_id(&self, name: &str) -> Option<TopicId> {
         self.by_name.get(name).copied()
     }
 
     /// A topic whose name differs from this one at most by '.' and '_'.
-    pub(crate) fn colliding_name(&self, name: &str) -> Option<&Arc<str>> {
+    pub fn colliding_name(&self, name: &str) -> Option<&Arc<str>> {
         let metric_name = names::colliding_metric_name(name)?;
         self.by_metric_name.get(&metric_name)?.first()
     }
 
     /// The topics that were created, removed or replaced since an earlier image, perhaps by equal ones.
-    pub(crate) fn replaced_since(&self, before: &Self) -> Vec<TopicId> {
+    pub fn replaced_since(&self, before: &Self) -> Vec<TopicId> {
         self.by_id.changed_keys(&before.by_id, Arc::ptr_eq)
     }
 
     /// All topics, in arbitrary order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<Topic>> {
+    pub fn iter(&self) -> impl Iterator<Item = &Arc<Topic>> {
         self.by_id.iter().map(|(_, topic)| topic)
     }
 
     /// All topics, sorted by name.
-    pub(crate) fn sorted(&self) -> Vec<&Arc<Topic>> {
+    pub fn sorted(&self) -> Vec<&Arc<Topic>> {
         let mut topics: Vec<_> = self.iter().collect();
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         topics
     }
 
-    #[cfg(test)]
-    pub(crate) fn len(&self) -> usize {
+    #[cfg(any(test, feature = "sim"))]
+    pub fn len(&self) -> usize {
         self.iter().count()
     }
 
@@ -239,7 +239,7 @@ impl Partition {
 
     /// Returns the partition after a change. A record that names a leader starts a new leader
     /// epoch, even if the leader stays the same.
-    pub(crate) fn after_change(&self, change: &PartitionChangeRecord) -> Result<Self, ReplayError> {
+    pub fn after_change(&self, change: &PartitionChangeRecord) -> Result<Self, ReplayError> {
         let after =
             |new: &Option<Vec<NodeId>>, old: &Vec<NodeId>| new.as_ref().unwrap_or(old).clone();
         let recovery = match change.leader_recovery_state {
@@ -279,7 +279,7 @@ impl Partition {
     }
 
     /// Creates the record with the complete state of this partition.
-    pub(crate) fn to_record(&self, topic_id: TopicId, partition_id: i32) -> PartitionRecord {
+    pub fn to_record(&self, topic_id: TopicId, partition_id: i32) -> PartitionRecord {
         let some = |ids: &Vec<NodeId>| (!ids.is_empty()).then(|| ids.clone());
         PartitionRecord {
             partition_id,
@@ -298,22 +298,22 @@ impl Partition {
         }
     }
 
-    pub(crate) fn has_leader(&self) -> bool {
+    pub fn has_leader(&self) -> bool {
         self.leader != NO_LEADER
     }
 
     /// Returns whether the preferred replica is the leader.
-    pub(crate) fn has_preferred_leader(&self) -> bool {
+    pub fn has_preferred_leader(&self) -> bool {
         self.replicas.first() == Some(&self.leader)
     }
 
     /// Returns whether a reassignment is adding or removing replicas.
-    pub(crate) fn is_reassigning(&self) -> bool {
+    pub fn is_reassigning(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
     /// The log directory of this broker's replica.
-    pub(crate) fn directory(&self, node: NodeId) -> Option<DirectoryId> {
+    pub fn directory(&self, node: NodeId) -> Option<DirectoryId> {
         let index = self.replicas.iter().position(|replica| *replica == node)?;
         self.directories.get(index).copied()
     }
@@ -333,7 +333,7 @@ impl Partition {
 
 impl LeaderRecovery {
     /// The number of this leader recovery state in partition records.
-    pub(crate) const fn code(self) -> i8 {
+    pub const fn code(self) -> i8 {
         match self {
             Self::Recovered => 0,
             Self::Recovering => 1,
@@ -341,7 +341,7 @@ impl LeaderRecovery {
     }
 
     /// Parses the leader recovery state of a partition record.
-    pub(crate) fn from_code(code: i8) -> Result<Self, ReplayError> {
+    pub fn from_code(code: i8) -> Result<Self, ReplayError> {
         match code {
             0 => Ok(Self::Recovered),
             1 => Ok(Self::Recovering),

@@ -6,30 +6,30 @@ use std::net::SocketAddr;
 use super::host::START_WALL_MS;
 use super::net::{Listener, Stream};
 use super::process::{self, Process};
-use crate::os::sim_disk::Failure;
+use crate::sim_disk::Failure;
 
 /// Adds to the bytes that the current host has read, if there is one.
-pub(in crate::os) fn count_read(bytes: impl FnOnce() -> u64) {
+pub(crate) fn count_read(bytes: impl FnOnce() -> u64) {
     if let Some(process) = Process::current() {
         process.host.bytes_read.update(|sum| sum + bytes());
     }
 }
 
 /// The wall clock of the current host; `None` outside of simulated processes.
-pub(in crate::os) fn wall_ms() -> Option<i64> {
+pub(crate) fn wall_ms() -> Option<i64> {
     let offset_ms = Process::current()?.host.clock_offset_ms.get();
     Some(START_WALL_MS + i64::try_from(super::elapsed().as_millis()).unwrap() + offset_ms)
 }
 
 /// Identifies the current host until it loses power; `None` outside of simulated processes.
-pub(in crate::os) fn boot_id() -> Option<String> {
+pub(crate) fn boot_id() -> Option<String> {
     let host = &Process::current()?.host;
     Some(format!("{}-{}", host.id, host.boots.get()))
 }
 
 /// Fails if the current process cannot change its disk. A process that crashes here runs on until
 /// its task yields, but has no more effect on the disk or the network.
-pub(in crate::os) fn before_disk_change() -> io::Result<()> {
+pub(crate) fn before_disk_change() -> io::Result<()> {
     let Some(process) = Process::current() else {
         return Ok(());
     };
@@ -46,7 +46,7 @@ pub(in crate::os) fn before_disk_change() -> io::Result<()> {
 }
 
 /// Like [`before_disk_change`], for a change that needs free space.
-pub(in crate::os) fn before_disk_write() -> io::Result<()> {
+pub(crate) fn before_disk_write() -> io::Result<()> {
     before_disk_change()?;
     match Process::current().and_then(|process| process.host.disk_failure.get()) {
         Some(_) => Err(io::Error::from_raw_os_error(libc::ENOSPC)),
@@ -55,17 +55,17 @@ pub(in crate::os) fn before_disk_write() -> io::Result<()> {
 }
 
 /// Whether the data of the next read is in the page cache.
-pub(in crate::os) fn is_cached() -> bool {
+pub(crate) fn is_cached() -> bool {
     !super::one_in(16)
 }
 
 /// Listens in the current process.
-pub(in crate::os) fn listen(address: SocketAddr) -> Listener {
+pub(crate) fn listen(address: SocketAddr) -> Listener {
     Listener::bind(address, process::current().is_alive())
 }
 
 /// Connects from the current process.
-pub(in crate::os) async fn connect(to: SocketAddr) -> io::Result<Stream> {
+pub(crate) async fn connect(to: SocketAddr) -> io::Result<Stream> {
     if !process::current().is_alive() {
         return Err(io::ErrorKind::NotConnected.into());
     }

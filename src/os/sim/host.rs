@@ -13,24 +13,24 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::os::sim_disk::{Failure, OperationLog};
+use crate::sim_disk::{Failure, OperationLog};
 
 /// The wall clock at the start of a simulation.
 pub(super) const START_WALL_MS: i64 = 1_700_000_000_000;
 
 /// A machine that runs one process at a time.
-pub(crate) struct Host {
-    pub(crate) id: u8,
+pub struct Host {
+    pub id: u8,
     /// How far the wall clock is ahead.
-    pub(crate) clock_offset_ms: Cell<i64>,
+    pub clock_offset_ms: Cell<i64>,
     /// The longest time that blocking work takes.
-    pub(crate) disk_delay_ms: Cell<usize>,
+    pub disk_delay_ms: Cell<usize>,
     /// A lasting failure of the disk.
-    pub(crate) disk_failure: Cell<Option<Failure>>,
+    pub disk_failure: Cell<Option<Failure>>,
     /// A crash that happens after this number of further disk operations.
-    pub(crate) planned_crash: Cell<Option<(usize, Crash)>>,
+    pub planned_crash: Cell<Option<(usize, Crash)>>,
     /// The bytes that processes have read from files.
-    pub(crate) bytes_read: Cell<u64>,
+    pub bytes_read: Cell<u64>,
     dir: PathBuf,
     pub(super) boots: Cell<u32>,
     pub(super) operations: Arc<Mutex<OperationLog>>,
@@ -38,7 +38,7 @@ pub(crate) struct Host {
 
 impl Host {
     /// Creates a host whose disk is a new directory in `parent`.
-    pub(crate) fn new(id: u8, parent: &Path) -> Rc<Self> {
+    pub fn new(id: u8, parent: &Path) -> Rc<Self> {
         let dir = parent.join(id.to_string());
         std::fs::create_dir(&dir).unwrap();
         Rc::new(Self {
@@ -54,16 +54,16 @@ impl Host {
         })
     }
 
-    pub(crate) fn ip(&self) -> IpAddr {
+    pub fn ip(&self) -> IpAddr {
         Ipv4Addr::new(127, 0, 1, self.id).into()
     }
 
-    pub(crate) fn dir(&self) -> &Path {
+    pub fn dir(&self) -> &Path {
         &self.dir
     }
 
     /// Makes a single write or sync fail after a number of disk operations.
-    pub(crate) fn plan_disk_error(&self, operations: usize, failure: Failure) {
+    pub fn plan_disk_error(&self, operations: usize, failure: Failure) {
         self.operations
             .lock()
             .plan_failure(Some((operations, failure)));
@@ -71,7 +71,7 @@ impl Host {
 
     /// Ends all failures of the disk. The data of failed syncs becomes durable: a restarted process
     /// can read only what has reached the disk, because a failed sync evicts the rest.
-    pub(crate) fn repair_disk(&self) {
+    pub fn repair_disk(&self) {
         self.disk_failure.set(None);
         let mut operations = self.operations.lock();
         operations.plan_failure(None);
@@ -79,14 +79,14 @@ impl Host {
     }
 
     /// Copies the disk at one instant, as the snapshot of a volume does; returns the copy.
-    pub(crate) fn copy_disk(&self) -> PathBuf {
+    pub fn copy_disk(&self) -> PathBuf {
         let copy = self.unused_path();
         copy_dir(&self.dir, &copy).unwrap();
         copy
     }
 
     /// Puts in a copy, or else an empty disk, and returns the former disk. No process may run.
-    pub(crate) fn replace_disk(&self, copy: Option<&Path>) -> PathBuf {
+    pub fn replace_disk(&self, copy: Option<&Path>) -> PathBuf {
         let former = self.unused_path();
         std::fs::rename(&self.dir, &former).unwrap();
         match copy {
@@ -98,7 +98,7 @@ impl Host {
     }
 
     /// Removes a directory for good, as an operator does. No process may run.
-    pub(crate) fn remove_dir(&self, dir: &Path) {
+    pub fn remove_dir(&self, dir: &Path) {
         std::fs::remove_dir_all(dir).unwrap();
         *self.operations.lock() = OperationLog::of_existing(&self.dir).unwrap();
     }
@@ -140,7 +140,7 @@ fn copy_dir(from: &Path, to: &Path) -> io::Result<()> {
 
 /// A sudden end of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Crash {
+pub enum Crash {
     /// The kernel closes the sockets and keeps all written data.
     Kill,
     /// The host is silent, and may lose data that was not synced.

@@ -8,12 +8,13 @@
 //! - `net`: TCP connections in memory
 //! - `hooks`: what the other modules of `os` call to act on the current host
 //! - `entropy`: the seeds of hash maps and of tokio
+#![allow(clippy::unwrap_used, reason = "only tests run this code")]
 
 mod entropy;
 pub(super) mod hooks;
-pub(crate) mod host;
-pub(crate) mod net;
-pub(crate) mod process;
+pub mod host;
+pub mod net;
+pub mod process;
 #[cfg(test)]
 mod sim_test;
 
@@ -39,7 +40,7 @@ thread_local! {
 ///
 /// Only the first simulation in a process depends on nothing but its seed: tokio mixes a global
 /// counter into the random numbers of `select!` and `watch`.
-pub(crate) fn run<T: Send>(seed: u64, main: impl AsyncFnOnce() -> T + Send) -> T {
+pub fn run<T: Send>(seed: u64, main: impl AsyncFnOnce() -> T + Send) -> T {
     let simulate = move || {
         RNG.set(Some(TestRng(seed)));
         let mut builder = Builder::new_current_thread();
@@ -55,12 +56,12 @@ pub(crate) fn run<T: Send>(seed: u64, main: impl AsyncFnOnce() -> T + Send) -> T
 }
 
 /// Whether this thread runs a simulation.
-pub(crate) fn is_active() -> bool {
+pub fn is_active() -> bool {
     RNG.with_borrow(Option::is_some)
 }
 
 /// The virtual time since the start of the simulation.
-pub(crate) fn elapsed() -> Duration {
+pub fn elapsed() -> Duration {
     clock::now() - START.get().expect("a simulation runs")
 }
 
@@ -70,7 +71,7 @@ fn trace(event: impl Hash) {
 }
 
 /// A hash of every poll of a task and every packet so far, with their times.
-pub(crate) fn trace_hash() -> u64 {
+pub fn trace_hash() -> u64 {
     TRACE.with_borrow(Hasher::finish)
 }
 
@@ -79,22 +80,22 @@ fn with_rng<T>(work: impl FnOnce(&mut TestRng) -> T) -> T {
 }
 
 /// A random number from 0 to `bound` - 1.
-pub(crate) fn below(bound: usize) -> usize {
+pub fn below(bound: usize) -> usize {
     with_rng(|rng| rng.next_below(bound))
 }
 
 /// Returns true once in `bound` calls on average.
-pub(crate) fn one_in(bound: usize) -> bool {
+pub fn one_in(bound: usize) -> bool {
     below(bound) == 0
 }
 
 /// A random element.
-pub(crate) fn pick<T: Clone>(choices: &[T]) -> T {
+pub fn pick<T: Clone>(choices: &[T]) -> T {
     choices[below(choices.len())].clone()
 }
 
 /// The elements in a random order.
-pub(crate) fn shuffled<T>(elements: impl IntoIterator<Item = T>) -> Vec<T> {
+pub fn shuffled<T>(elements: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut elements: Vec<T> = elements.into_iter().collect();
     for last in (1..elements.len()).rev() {
         elements.swap(last, below(last + 1));
@@ -103,7 +104,7 @@ pub(crate) fn shuffled<T>(elements: impl IntoIterator<Item = T>) -> Vec<T> {
 }
 
 /// A random duration in whole milliseconds, which is the resolution of timers.
-pub(crate) fn millis(range: RangeInclusive<usize>) -> Duration {
+pub fn millis(range: RangeInclusive<usize>) -> Duration {
     let (min, max) = range.into_inner();
     Duration::from_millis((min + below(max - min + 1)) as u64)
 }

@@ -15,9 +15,9 @@ use bytes::{Buf, BufMut, BytesMut};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Mutex, oneshot};
 
-use crate::base::Backoff;
-use crate::os::clock;
-use crate::os::disk::File;
+use crate::clock;
+use crate::disk::File;
+use barnabas_base::Backoff;
 
 const RETRANSMISSION_MIN: Duration = Duration::from_millis(200);
 const RETRANSMISSION_MAX: Duration = Duration::from_secs(3);
@@ -31,20 +31,20 @@ thread_local! {
 
 /// The quality of the path from one host to another, in this direction only.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Link {
-    pub(crate) delay_ms_max: usize,
-    pub(crate) loss_percent: usize,
+pub struct Link {
+    pub delay_ms_max: usize,
+    pub loss_percent: usize,
     /// The bandwidth, which all connections of the link share.
-    pub(crate) bytes_per_second: Option<usize>,
+    pub bytes_per_second: Option<usize>,
 }
 
 impl Link {
-    pub(crate) const HEALTHY: Self = Self {
+    pub const HEALTHY: Self = Self {
         delay_ms_max: 3,
         loss_percent: 0,
         bytes_per_second: None,
     };
-    pub(crate) const CUT: Self = Self {
+    pub const CUT: Self = Self {
         loss_percent: 100,
         ..Self::HEALTHY
     };
@@ -52,7 +52,7 @@ impl Link {
 
 /// What happens to a new connection instead of reaching its address.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Detour {
+pub enum Detour {
     /// A firewall or a proxy refuses it.
     Refused,
     /// It reaches the same port of another host, as with a stale DNS entry.
@@ -61,12 +61,12 @@ pub(crate) enum Detour {
     Proxy,
 }
 
-pub(crate) fn set_link(from: IpAddr, to: IpAddr, link: Link) {
+pub fn set_link(from: IpAddr, to: IpAddr, link: Link) {
     NETWORK.with_borrow_mut(|network| network.links.insert((from, to), link));
 }
 
 /// Sets or removes the detour of the connections that a host opens to an address from now on.
-pub(crate) fn set_detour(from: IpAddr, to: SocketAddr, detour: Option<Detour>) {
+pub fn set_detour(from: IpAddr, to: SocketAddr, detour: Option<Detour>) {
     NETWORK.with_borrow_mut(|network| match detour {
         Some(detour) => network.detours.insert((from, to), detour),
         None => network.detours.remove(&(from, to)),
@@ -74,12 +74,12 @@ pub(crate) fn set_detour(from: IpAddr, to: SocketAddr, detour: Option<Detour>) {
 }
 
 /// Sets the size of all send buffers.
-pub(crate) fn set_send_buffers(bytes: usize) {
+pub fn set_send_buffers(bytes: usize) {
     NETWORK.with_borrow_mut(|network| network.send_buffer_bytes = Some(bytes));
 }
 
 /// Delays what a host sends on its present connections to an address. New connections work.
-pub(crate) fn stall_connections(from: IpAddr, to: SocketAddr, duration: Duration) {
+pub fn stall_connections(from: IpAddr, to: SocketAddr, duration: Duration) {
     NETWORK.with_borrow_mut(|network| {
         let routes = network.sockets.values().map(|socket| socket.route);
         for route in routes.filter(|route| route.from.ip() == from && route.to == to) {
@@ -89,7 +89,7 @@ pub(crate) fn stall_connections(from: IpAddr, to: SocketAddr, duration: Duration
 }
 
 /// Waits until the next data of one host has arrived at another.
-pub(crate) async fn next_data(from: IpAddr, to: IpAddr) {
+pub async fn next_data(from: IpAddr, to: IpAddr) {
     let (sender, arrived) = oneshot::channel();
     NETWORK.with_borrow_mut(|network| network.watchers.insert((from, to), sender));
     arrived.await.expect("a link has one watcher at a time");
@@ -97,7 +97,7 @@ pub(crate) async fn next_data(from: IpAddr, to: IpAddr) {
 
 /// Ends the connections that a host has opened to an address, at both ends. A proxy closes them in
 /// order, so that each end takes that for an act of the other. Other connections are reset.
-pub(crate) fn end_connections_to(from: IpAddr, to: SocketAddr) {
+pub fn end_connections_to(from: IpAddr, to: SocketAddr) {
     let is_outgoing = |near: SocketAddr, far| near.ip() == from && far == to;
     NETWORK.with_borrow_mut(|network| {
         for socket in network.sockets.values_mut() {
@@ -116,7 +116,7 @@ pub(crate) fn end_connections_to(from: IpAddr, to: SocketAddr) {
 }
 
 /// Resets all connections of a host at both ends. Packets on their way are lost.
-pub(crate) fn reset_connections(host: IpAddr) {
+pub fn reset_connections(host: IpAddr) {
     NETWORK.with_borrow_mut(|network| {
         for socket in network.sockets.values_mut() {
             if [socket.route.from.ip(), socket.route.to.ip()].contains(&host) {
@@ -149,15 +149,15 @@ pub(super) fn power_on(host: IpAddr) -> bool {
 }
 
 /// Simulated hosts have no names.
-pub(in crate::os) fn resolve(host: &str, port: u16) -> io::Result<SocketAddr> {
+pub(crate) fn resolve(host: &str, port: u16) -> io::Result<SocketAddr> {
     let ip = host.parse().map_err(|_| io::ErrorKind::AddrNotAvailable)?;
     Ok(SocketAddr::new(ip, port))
 }
 
 /// A listening socket.
 #[derive(Debug)]
-pub(crate) struct Listener {
-    pub(in crate::os) address: SocketAddr,
+pub struct Listener {
+    pub(crate) address: SocketAddr,
     backlog: Mutex<UnboundedReceiver<Stream>>,
 }
 
@@ -172,7 +172,7 @@ impl Listener {
         Self { address, backlog }
     }
 
-    pub(in crate::os) async fn accept(&self) -> io::Result<Stream> {
+    pub(crate) async fn accept(&self) -> io::Result<Stream> {
         let stream = self.backlog.lock().await.recv().await;
         stream.ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
@@ -180,7 +180,7 @@ impl Listener {
 
 /// One end of a connection, closed when dropped.
 #[derive(Debug)]
-pub(crate) struct Stream(Route);
+pub struct Stream(Route);
 
 impl Stream {
     pub(super) async fn connect(host: IpAddr, mut to: SocketAddr) -> io::Result<Self> {
@@ -203,19 +203,19 @@ impl Stream {
         Ok(stream)
     }
 
-    pub(in crate::os) fn local_addr(&self) -> SocketAddr {
+    pub(crate) fn local_addr(&self) -> SocketAddr {
         self.0.from
     }
 
-    pub(in crate::os) fn peer_addr(&self) -> SocketAddr {
+    pub(crate) fn peer_addr(&self) -> SocketAddr {
         self.0.to
     }
 
-    pub(in crate::os) fn poll_read_ready(&self, cx: &Context<'_>) -> Poll<()> {
+    pub(crate) fn poll_read_ready(&self, cx: &Context<'_>) -> Poll<()> {
         self.poll_until(cx, Socket::is_readable)
     }
 
-    pub(in crate::os) fn try_receive(&self, buffer: &mut impl BufMut) -> io::Result<usize> {
+    pub(crate) fn try_receive(&self, buffer: &mut impl BufMut) -> io::Result<usize> {
         self.with_socket(|socket| {
             if !socket.is_readable() {
                 return Err(io::ErrorKind::WouldBlock.into());
@@ -228,7 +228,7 @@ impl Stream {
     }
 
     /// Sends as many bytes as the buffer has room for, or sometimes fewer; returns their number.
-    pub(in crate::os) fn try_send(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+    pub(crate) fn try_send(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         let room = self.room()?;
         let mut bytes = BytesMut::new();
         for slice in slices {
@@ -242,7 +242,7 @@ impl Stream {
         Ok(len)
     }
 
-    pub(in crate::os) fn poll_send(
+    pub(crate) fn poll_send(
         &self,
         cx: &Context<'_>,
         slices: &[IoSlice<'_>],
@@ -251,32 +251,22 @@ impl Stream {
         Poll::Ready(self.try_send(slices))
     }
 
-    pub(in crate::os) async fn send(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+    pub(crate) async fn send(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         std::future::poll_fn(|cx| self.poll_send(cx, slices)).await
     }
 
-    pub(in crate::os) fn try_send_file(
-        &self,
-        file: &File,
-        at: u64,
-        len: usize,
-    ) -> io::Result<usize> {
+    pub(crate) fn try_send_file(&self, file: &File, at: u64, len: usize) -> io::Result<usize> {
         let mut bytes = vec![0; len.min(self.room()?)];
         let len = file.read_at(&mut bytes, at)?;
         self.try_send(&[IoSlice::new(&bytes[..len])])
     }
 
-    pub(in crate::os) async fn send_file(
-        &self,
-        file: &File,
-        at: u64,
-        len: usize,
-    ) -> io::Result<usize> {
+    pub(crate) async fn send_file(&self, file: &File, at: u64, len: usize) -> io::Result<usize> {
         self.writable().await;
         self.try_send_file(file, at, len)
     }
 
-    pub(in crate::os) async fn writable(&self) {
+    pub(crate) async fn writable(&self) {
         std::future::poll_fn(|cx| self.poll_write_ready(cx)).await;
     }
 
@@ -299,7 +289,7 @@ impl Stream {
         })
     }
 
-    pub(in crate::os) fn shut_down(&self, half: Shutdown) -> io::Result<()> {
+    pub(crate) fn shut_down(&self, half: Shutdown) -> io::Result<()> {
         self.with_socket(|socket| {
             if half != Shutdown::Write {
                 socket.receive(Packet::End);

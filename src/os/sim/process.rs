@@ -15,7 +15,7 @@ use tokio::task::{AbortHandle, JoinHandle};
 
 use super::host::{Crash, Host};
 use super::net;
-use crate::os::{clock, sim_disk};
+use crate::{clock, sim_disk};
 
 /// Virtual time passes only while all tasks wait, so a busy loop would stop it forever.
 const POLLS_PER_INSTANT_MAX: u32 = 200_000;
@@ -27,8 +27,8 @@ thread_local! {
 }
 
 /// A program that runs, or has run, on a host.
-pub(crate) struct Process {
-    pub(crate) host: Rc<Host>,
+pub struct Process {
+    pub host: Rc<Host>,
     is_alive: Cell<bool>,
     /// While the process is frozen, the tasks that are ready to run.
     frozen_tasks: RefCell<Option<Vec<Waker>>>,
@@ -38,7 +38,7 @@ pub(crate) struct Process {
 
 impl Process {
     /// Starts a process that exits when `main` ends.
-    pub(crate) fn start(host: &Rc<Host>, main: impl Future<Output = ()> + 'static) -> Rc<Self> {
+    pub fn start(host: &Rc<Host>, main: impl Future<Output = ()> + 'static) -> Rc<Self> {
         host.power_on();
         let process = Rc::new(Self {
             host: host.clone(),
@@ -55,21 +55,21 @@ impl Process {
     }
 
     /// The process whose task is being polled or dropped.
-    pub(crate) fn current() -> Option<Rc<Self>> {
+    pub fn current() -> Option<Rc<Self>> {
         CURRENT.with_borrow(Clone::clone)
     }
 
-    pub(crate) fn is_alive(&self) -> bool {
+    pub fn is_alive(&self) -> bool {
         self.is_alive.get()
     }
 
     /// Suspends all tasks, as SIGSTOP does. The kernel still accepts connections and data.
-    pub(crate) fn freeze(&self) {
+    pub fn freeze(&self) {
         self.frozen_tasks.borrow_mut().get_or_insert_default();
     }
 
     /// Lets a frozen process continue, with its ready tasks in random order.
-    pub(crate) fn resume(&self) {
+    pub fn resume(&self) {
         let mut ready = self.frozen_tasks.take().unwrap_or_default();
         while !ready.is_empty() {
             ready.swap_remove(super::below(ready.len())).wake();
@@ -77,7 +77,7 @@ impl Process {
     }
 
     /// Ends the process unless it has ended already.
-    pub(crate) fn crash(&self, crash: Crash) {
+    pub fn crash(&self, crash: Crash) {
         if !self.is_alive.replace(false) {
             return;
         }
@@ -90,7 +90,7 @@ impl Process {
     }
 
     /// Starts a task in this process.
-    pub(crate) fn spawn<F: Future + 'static>(self: &Rc<Self>, future: F) -> JoinHandle<F::Output> {
+    pub fn spawn<F: Future + 'static>(self: &Rc<Self>, future: F) -> JoinHandle<F::Output> {
         let id = self.next_task_id.replace(self.next_task_id.get() + 1);
         let task = tokio::task::spawn_local(Task {
             id,
@@ -114,12 +114,12 @@ pub(super) fn current() -> Rc<Process> {
 }
 
 /// Starts a task in the current process.
-pub(crate) fn spawn<F: Future + 'static>(future: F) -> JoinHandle<F::Output> {
+pub fn spawn<F: Future + 'static>(future: F) -> JoinHandle<F::Output> {
     current().spawn(future)
 }
 
 /// Runs blocking work in one step, after the time that it takes on the current host.
-pub(in crate::os) fn spawn_blocking<T: 'static>(work: Box<dyn FnOnce() -> T>) -> JoinHandle<T> {
+pub(crate) fn spawn_blocking<T: 'static>(work: Box<dyn FnOnce() -> T>) -> JoinHandle<T> {
     let delay = current().host.disk_delay();
     spawn(async move {
         clock::sleep(delay).await;

@@ -9,10 +9,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::host::{Crash, Host};
 use super::net::{Detour, Link, end_connections_to, set_detour, set_link, stall_connections};
 use super::process::Process;
-use crate::os::clock;
-use crate::os::disk::{Disk, OpenMode};
-use crate::os::net::{self, SocketOptions, TcpStream};
-use crate::os::testkit::TempDir;
+use crate::clock;
+use crate::disk::{Disk, OpenMode};
+use crate::net::{self, SocketOptions, TcpStream};
+use crate::testkit::TempDir;
 
 /// Runs a test as a client that is connected to a server, which returns every byte.
 fn with_echo_server(test: impl AsyncFnOnce(Rc<Process>, TcpStream) + Send + 'static) {

@@ -1,14 +1,14 @@
 //! AddRaftVoter: v1 the response need not wait for the commit (KIP-1186).
 
 use super::api::api;
-use crate::base::{NodeId, Uuid};
-use crate::protocol::codec::message;
+use crate::codec::message;
+use barnabas_base::{NodeId, Uuid};
 
 api!(80 [0..=1] AddRaftVoterRequest => AddRaftVoterResponse);
 
 message! {
     /// Makes a controller a voter.
-    pub(crate) struct AddRaftVoterRequest {
+    pub struct AddRaftVoterRequest {
         cluster_id: Option<String> = Some(String::new()),
         timeout_ms: i32,
         voter_id: NodeId = NodeId(0),
@@ -18,14 +18,14 @@ message! {
     }
 
     /// A listener of the new voter.
-    pub(crate) struct Listener {
+    pub struct Listener {
         name: String,
         host: String,
         port: u16,
     }
 
     /// The outcome of the change.
-    pub(crate) struct AddRaftVoterResponse {
+    pub struct AddRaftVoterResponse {
         throttle_time_ms: i32,
         error_code: i16,
         error_message: Option<String> = Some(String::new()),

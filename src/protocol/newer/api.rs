@@ -2,9 +2,9 @@
 
 use kafka_protocol::protocol::buf::ByteBuf;
 
-use crate::protocol::codec::{self, Field, Limits, Reader};
-use crate::protocol::request::READS_MAX;
-use crate::protocol::text::STRING_BYTES_MAX;
+use crate::codec::{self, Field, Limits, Reader};
+use crate::request::READS_MAX;
+use crate::text::STRING_BYTES_MAX;
 
 /// Makes two structs the request and the response of an API. All versions are flexible unless
 /// `flexible from` names the first one. A response after `existing` has the traits already.
@@ -33,7 +33,7 @@ macro_rules! api {
             use kafka_protocol::protocol::{
                 Decodable, Encodable, HeaderVersion, Message, VersionRange,
             };
-            use $crate::protocol::newer::api::{decode, encode};
+            use $crate::newer::api::{decode, encode};
 
             fn check(version: i16) -> Result<()> {
                 let name = stringify!($name);

@@ -2,15 +2,15 @@
 
 use super::api::api;
 use super::unchanged::unchanged;
-use crate::base::NodeId;
-use crate::protocol::codec::{TagContent, message};
-use crate::protocol::tags;
+use crate::codec::{TagContent, message};
+use crate::tags;
+use barnabas_base::NodeId;
 
 api!(18 [0..=5, flexible from 3] ApiVersionsRequest => existing ApiVersionsResponse);
 
 message! {
     /// Asks for the APIs and features of a node.
-    pub(crate) struct ApiVersionsRequest {
+    pub struct ApiVersionsRequest {
         [3..] client_software_name: String,
         [3..] client_software_version: String,
         [5..] cluster_id: Option<String>,

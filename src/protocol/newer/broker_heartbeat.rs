@@ -1,14 +1,14 @@
 //! BrokerHeartbeat: v1 failed log directories (KIP-858) · v2 cordoned log directories (KIP-1066).
 
 use super::api::api;
-use crate::base::{DirectoryId, NodeId};
-use crate::protocol::codec::message;
+use crate::codec::message;
+use barnabas_base::{DirectoryId, NodeId};
 
 api!(63 [0..=2] BrokerHeartbeatRequest => BrokerHeartbeatResponse);
 
 message! {
     /// The state of a broker. Null for `cordoned_log_dirs` changes nothing.
-    pub(crate) struct BrokerHeartbeatRequest {
+    pub struct BrokerHeartbeatRequest {
         broker_id: NodeId = NodeId(0),
         broker_epoch: i64 = -1,
         current_metadata_offset: i64,
@@ -20,7 +20,7 @@ message! {
     }
 
     /// The state of the broker according to the controller.
-    pub(crate) struct BrokerHeartbeatResponse {
+    pub struct BrokerHeartbeatResponse {
         throttle_time_ms: i32,
         error_code: i16,
         is_caught_up: bool,

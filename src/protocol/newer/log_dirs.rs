@@ -2,31 +2,31 @@
 //! cordoned directories (KIP-1066).
 
 use super::api::api;
-use crate::protocol::codec::message;
+use crate::codec::message;
 
 api!(35 [1..=5, flexible from 2] DescribeLogDirsRequest => DescribeLogDirsResponse);
 
 message! {
     /// Asks for the log directories of a broker. Null for `topics` stands for all partitions.
-    pub(crate) struct DescribeLogDirsRequest {
+    pub struct DescribeLogDirsRequest {
         topics: Option<Vec<DescribableLogDirTopic>> = Some(Vec::new()),
     }
 
     /// Partitions of a topic.
-    pub(crate) struct DescribableLogDirTopic {
+    pub struct DescribableLogDirTopic {
         topic: String,
         partitions: Vec<i32>,
     }
 
     /// The log directories of a broker.
-    pub(crate) struct DescribeLogDirsResponse {
+    pub struct DescribeLogDirsResponse {
         throttle_time_ms: i32,
         [3..] error_code: i16,
         results: Vec<DescribeLogDirsResult>,
     }
 
     /// A log directory. A size of -1 is unknown.
-    pub(crate) struct DescribeLogDirsResult {
+    pub struct DescribeLogDirsResult {
         error_code: i16,
         log_dir: String,
         topics: Vec<DescribeLogDirsTopic>,
@@ -36,13 +36,13 @@ message! {
     }
 
     /// The replicas of a topic in a directory.
-    pub(crate) struct DescribeLogDirsTopic {
+    pub struct DescribeLogDirsTopic {
         name: String,
         partitions: Vec<DescribeLogDirsPartition>,
     }
 
     /// A replica, or the copy of one that moves to the directory.
-    pub(crate) struct DescribeLogDirsPartition {
+    pub struct DescribeLogDirsPartition {
         partition_index: i32,
         partition_size: i64,
         offset_lag: i64,

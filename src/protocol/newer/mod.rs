@@ -20,23 +20,23 @@
 //! - `unregister_controller`: UnregisterController.
 //! - `unchanged`: one more version for a message of the crate.
 
-pub(crate) mod add_voter;
+pub mod add_voter;
 mod api;
-pub(crate) mod api_versions;
-pub(crate) mod broker_heartbeat;
-pub(crate) mod delete_groups;
-pub(crate) mod list_offsets;
-pub(crate) mod log_dirs;
+pub mod api_versions;
+pub mod broker_heartbeat;
+pub mod delete_groups;
+pub mod list_offsets;
+pub mod log_dirs;
 #[cfg(test)]
 mod newer_test;
-pub(crate) mod offsets;
-pub(crate) mod share_acknowledge;
-pub(crate) mod share_fetch;
-pub(crate) mod share_offsets;
-pub(crate) mod share_state;
-pub(crate) mod streams;
-pub(crate) mod streams_describe;
-pub(crate) mod streams_heartbeat;
-pub(crate) mod txn_markers;
+pub mod offsets;
+pub mod share_acknowledge;
+pub mod share_fetch;
+pub mod share_offsets;
+pub mod share_state;
+pub mod streams;
+pub mod streams_describe;
+pub mod streams_heartbeat;
+pub mod txn_markers;
 mod unchanged;
-pub(crate) mod unregister_controller;
+pub mod unregister_controller;

@@ -30,10 +30,10 @@ use super::streams_describe::{
 use super::streams_heartbeat::StreamsGroupHeartbeatRequest;
 use super::txn_markers::{WritableTxnMarker, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use super::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
-use crate::base::varint;
-use crate::os::random::TestRng;
-use crate::protocol::inspect::{Content, Inspect};
-use crate::protocol::request;
+use crate::inspect::{Content, Inspect};
+use crate::request;
+use barnabas_base::varint;
+use barnabas_os::random::TestRng;
 
 const KAFKA: &str = include_str!("testdata/kafka-4.4.0-messages.txt");
 

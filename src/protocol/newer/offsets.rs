@@ -6,8 +6,8 @@ use std::sync::Arc;
 use kafka_protocol::messages::{OffsetCommitResponse, OffsetFetchResponse, TopicName};
 
 use super::api::api;
-use crate::base::TopicId;
-use crate::protocol::codec::message;
+use crate::codec::message;
+use barnabas_base::TopicId;
 
 api!(8 [2..=10, flexible from 8] OffsetCommitRequest => existing OffsetCommitResponse);
 api!(9 [1..=10, flexible from 6] OffsetFetchRequest => existing OffsetFetchResponse);
@@ -15,7 +15,7 @@ api!(28 [0..=6, flexible from 3] TxnOffsetCommitRequest => TxnOffsetCommitRespon
 
 message! {
     /// Commits offsets of a group.
-    pub(crate) struct OffsetCommitRequest {
+    pub struct OffsetCommitRequest {
         group_id: Arc<str>,
         generation_id_or_member_epoch: i32 = -1,
         member_id: Arc<str>,
@@ -25,14 +25,14 @@ message! {
     }
 
     /// The offsets of a topic.
-    pub(crate) struct OffsetCommitRequestTopic {
+    pub struct OffsetCommitRequestTopic {
         [..=9] name: TopicName,
         [10..] topic_id: TopicId,
         partitions: Vec<OffsetCommitRequestPartition>,
     }
 
     /// The offset of a partition.
-    pub(crate) struct OffsetCommitRequestPartition {
+    pub struct OffsetCommitRequestPartition {
         partition_index: i32,
         committed_offset: i64,
         [6..] committed_leader_epoch: i32 = -1,
@@ -40,7 +40,7 @@ message! {
     }
 
     /// Asks for the offsets of one group, or of many. Null for `topics` stands for all topics.
-    pub(crate) struct OffsetFetchRequest {
+    pub struct OffsetFetchRequest {
         [..=7] group_id: String,
         [..=7] topics: Option<Vec<OffsetFetchRequestTopic>> = Some(Vec::new()),
         [8..] groups: Vec<OffsetFetchRequestGroup>,
@@ -48,7 +48,7 @@ message! {
     }
 
     /// One of many groups.
-    pub(crate) struct OffsetFetchRequestGroup {
+    pub struct OffsetFetchRequestGroup {
         group_id: String,
         [9..] member_id: Option<Arc<str>>,
         [9..] member_epoch: i32 = -1,
@@ -56,7 +56,7 @@ message! {
     }
 
     /// Partitions of a topic.
-    pub(crate) struct OffsetFetchRequestTopic {
+    pub struct OffsetFetchRequestTopic {
         [..=9] name: TopicName,
         [10..] topic_id: TopicId,
         partition_indexes: Vec<i32>,
@@ -65,7 +65,7 @@ message! {
 
 message! {
     /// Commits offsets of a group in a transaction.
-    pub(crate) struct TxnOffsetCommitRequest {
+    pub struct TxnOffsetCommitRequest {
         transactional_id: String,
         group_id: Arc<str>,
         producer_id: i64,
@@ -77,14 +77,14 @@ message! {
     }
 
     /// The offsets of a topic.
-    pub(crate) struct TxnOffsetCommitRequestTopic {
+    pub struct TxnOffsetCommitRequestTopic {
         [..=5] name: TopicName,
         [6..] topic_id: TopicId,
         partitions: Vec<TxnOffsetCommitRequestPartition>,
     }
 
     /// The offset of a partition.
-    pub(crate) struct TxnOffsetCommitRequestPartition {
+    pub struct TxnOffsetCommitRequestPartition {
         partition_index: i32,
         committed_offset: i64,
         [2..] committed_leader_epoch: i32 = -1,
@@ -92,20 +92,20 @@ message! {
     }
 
     /// The outcome of a commit in a transaction.
-    pub(crate) struct TxnOffsetCommitResponse {
+    pub struct TxnOffsetCommitResponse {
         throttle_time_ms: i32,
         topics: Vec<TxnOffsetCommitResponseTopic>,
     }
 
     /// The outcome for a topic.
-    pub(crate) struct TxnOffsetCommitResponseTopic {
+    pub struct TxnOffsetCommitResponseTopic {
         [..=5] name: TopicName,
         [6..] topic_id: TopicId,
         partitions: Vec<TxnOffsetCommitResponsePartition>,
     }
 
     /// The outcome for a partition.
-    pub(crate) struct TxnOffsetCommitResponsePartition {
+    pub struct TxnOffsetCommitResponsePartition {
         partition_index: i32,
         error_code: i16,
     }

@@ -1,14 +1,14 @@
 //! ShareAcknowledge: v1 (KIP-932) · v2 renewal of locks (KIP-1222).
 
 use super::api::api;
-use crate::base::{LeaderEpoch, NodeId, TopicId};
-use crate::protocol::codec::message;
+use crate::codec::message;
+use barnabas_base::{LeaderEpoch, NodeId, TopicId};
 
 api!(79 [1..=2] ShareAcknowledgeRequest => ShareAcknowledgeResponse);
 
 message! {
     /// Acknowledges records that a member of a share group holds.
-    pub(crate) struct ShareAcknowledgeRequest {
+    pub struct ShareAcknowledgeRequest {
         group_id: Option<String>,
         member_id: Option<String> = Some(String::new()),
         share_session_epoch: i32,
@@ -17,27 +17,27 @@ message! {
     }
 
     /// A topic in ShareAcknowledge or ShareFetch.
-    pub(crate) struct AcknowledgeTopic {
+    pub struct AcknowledgeTopic {
         topic_id: TopicId,
         partitions: Vec<AcknowledgePartition>,
     }
 
     /// A partition in ShareAcknowledge or ShareFetch, with its acknowledgements.
-    pub(crate) struct AcknowledgePartition {
+    pub struct AcknowledgePartition {
         partition_index: i32,
         acknowledgement_batches: Vec<AcknowledgementBatch>,
     }
 
     /// A range of offsets, with one type for all or one for each: 0 gap, 1 accept, 2 release,
     /// 3 reject, 4 renew.
-    pub(crate) struct AcknowledgementBatch {
+    pub struct AcknowledgementBatch {
         first_offset: i64,
         last_offset: i64,
         acknowledge_types: Vec<i8>,
     }
 
     /// The outcome of the acknowledgements.
-    pub(crate) struct ShareAcknowledgeResponse {
+    pub struct ShareAcknowledgeResponse {
         throttle_time_ms: i32,
         error_code: i16,
         error_message: Option<String>,
@@ -47,13 +47,13 @@ message! {
     }
 
     /// The outcome for a topic.
-    pub(crate) struct ShareAcknowledgeTopicResponse {
+    pub struct ShareAcknowledgeTopicResponse {
         topic_id: TopicId,
         partitions: Vec<ShareAcknowledgePartitionResponse>,
     }
 
     /// The outcome for a partition.
-    pub(crate) struct ShareAcknowledgePartitionResponse {
+    pub struct ShareAcknowledgePartitionResponse {
         partition_index: i32,
         error_code: i16,
         error_message: Option<String>,
@@ -61,13 +61,13 @@ message! {
     }
 
     /// The leader of a partition. Kafka sends zeros unless the error concerns the leader.
-    pub(crate) struct LeaderIdAndEpoch {
+    pub struct LeaderIdAndEpoch {
         leader_id: NodeId = NodeId(0),
         leader_epoch: LeaderEpoch = LeaderEpoch(0),
     }
 
     /// The address of a leader that the response names.
-    pub(crate) struct NodeEndpoint {
+    pub struct NodeEndpoint {
         node_id: NodeId = NodeId(0),
         host: String,
         port: i32,

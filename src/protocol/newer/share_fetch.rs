@@ -4,15 +4,15 @@ use bytes::Bytes;
 
 use super::api::api;
 use super::share_acknowledge::{AcknowledgeTopic, LeaderIdAndEpoch, NodeEndpoint};
-use crate::base::TopicId;
-use crate::protocol::codec::message;
+use crate::codec::message;
+use barnabas_base::TopicId;
 
 api!(78 [1..=2] ShareFetchRequest => ShareFetchResponse);
 
 message! {
     /// Acknowledges records and acquires others. The acquire mode is 0 for whole batches and 1 for
     /// at most `max_records`.
-    pub(crate) struct ShareFetchRequest {
+    pub struct ShareFetchRequest {
         group_id: Option<String>,
         member_id: Option<String> = Some(String::new()),
         share_session_epoch: i32,
@@ -28,13 +28,13 @@ message! {
     }
 
     /// Partitions that leave the share session.
-    pub(crate) struct ForgottenTopic {
+    pub struct ForgottenTopic {
         topic_id: TopicId,
         partitions: Vec<i32>,
     }
 
     /// The acquired records, and the outcome of the acknowledgements.
-    pub(crate) struct ShareFetchResponse {
+    pub struct ShareFetchResponse {
         throttle_time_ms: i32,
         error_code: i16,
         error_message: Option<String>,
@@ -44,13 +44,13 @@ message! {
     }
 
     /// The outcome for a topic.
-    pub(crate) struct ShareFetchTopicResponse {
+    pub struct ShareFetchTopicResponse {
         topic_id: TopicId,
         partitions: Vec<ShareFetchPartitionResponse>,
     }
 
     /// The outcome for a partition. Clients of Kafka 4.4 refuse null for `records`.
-    pub(crate) struct ShareFetchPartitionResponse {
+    pub struct ShareFetchPartitionResponse {
         partition_index: i32,
         error_code: i16,
         error_message: Option<String>,
@@ -62,7 +62,7 @@ message! {
     }
 
     /// A range of offsets that the member now holds.
-    pub(crate) struct AcquiredRecords {
+    pub struct AcquiredRecords {
         first_offset: i64,
         last_offset: i64,
         delivery_count: i16,

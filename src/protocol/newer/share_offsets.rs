@@ -1,37 +1,37 @@
 //! DescribeShareGroupOffsets: v0 (KIP-932) · v1 lag (KIP-1226).
 
 use super::api::api;
-use crate::base::TopicId;
-use crate::protocol::codec::message;
+use crate::codec::message;
+use barnabas_base::TopicId;
 
 api!(90 [0..=1] DescribeShareGroupOffsetsRequest => DescribeShareGroupOffsetsResponse);
 
 message! {
     /// Asks for the start offsets of share groups.
-    pub(crate) struct DescribeShareGroupOffsetsRequest {
+    pub struct DescribeShareGroupOffsetsRequest {
         groups: Vec<DescribeShareGroupOffsetsRequestGroup>,
     }
 
     /// A group. Null for `topics` stands for all of its topics.
-    pub(crate) struct DescribeShareGroupOffsetsRequestGroup {
+    pub struct DescribeShareGroupOffsetsRequestGroup {
         group_id: String,
         topics: Option<Vec<DescribeShareGroupOffsetsRequestTopic>> = Some(Vec::new()),
     }
 
     /// Partitions of a topic.
-    pub(crate) struct DescribeShareGroupOffsetsRequestTopic {
+    pub struct DescribeShareGroupOffsetsRequestTopic {
         topic_name: String,
         partitions: Vec<i32>,
     }
 
     /// The start offsets of share groups.
-    pub(crate) struct DescribeShareGroupOffsetsResponse {
+    pub struct DescribeShareGroupOffsetsResponse {
         throttle_time_ms: i32,
         groups: Vec<DescribeShareGroupOffsetsResponseGroup>,
     }
 
     /// The outcome for a group.
-    pub(crate) struct DescribeShareGroupOffsetsResponseGroup {
+    pub struct DescribeShareGroupOffsetsResponseGroup {
         group_id: String,
         topics: Vec<DescribeShareGroupOffsetsResponseTopic>,
         error_code: i16,
@@ -39,14 +39,14 @@ message! {
     }
 
     /// The outcome for a topic.
-    pub(crate) struct DescribeShareGroupOffsetsResponseTopic {
+    pub struct DescribeShareGroupOffsetsResponseTopic {
         topic_name: String,
         topic_id: TopicId,
         partitions: Vec<DescribeShareGroupOffsetsResponsePartition>,
     }
 
     /// The outcome for a partition.
-    pub(crate) struct DescribeShareGroupOffsetsResponsePartition {
+    pub struct DescribeShareGroupOffsetsResponsePartition {
         partition_index: i32,
         start_offset: i64,
         leader_epoch: i32,

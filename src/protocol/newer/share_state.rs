@@ -2,27 +2,27 @@
 //! records (KIP-1226).
 
 use super::api::api;
-use crate::base::TopicId;
-use crate::protocol::codec::message;
+use crate::codec::message;
+use barnabas_base::TopicId;
 
 api!(85 [0..=1] WriteShareGroupStateRequest => WriteShareGroupStateResponse);
 api!(87 [0..=1] ReadShareGroupStateSummaryRequest => ReadShareGroupStateSummaryResponse);
 
 message! {
     /// Stores changes of the share partitions of a group.
-    pub(crate) struct WriteShareGroupStateRequest {
+    pub struct WriteShareGroupStateRequest {
         group_id: String,
         topics: Vec<WriteStateData>,
     }
 
     /// The changes in a topic.
-    pub(crate) struct WriteStateData {
+    pub struct WriteStateData {
         topic_id: TopicId,
         partitions: Vec<WritePartitionData>,
     }
 
     /// The change of a share partition.
-    pub(crate) struct WritePartitionData {
+    pub struct WritePartitionData {
         partition: i32,
         state_epoch: i32,
         leader_epoch: i32,
@@ -34,7 +34,7 @@ message! {
     /// A range of offsets with one delivery count and one state: 0 available, 2 acknowledged,
     /// 3 archiving, 4 archived. The records of `__share_group_state` have the same encoding.
     #[derive(Copy, Eq)]
-    pub(crate) struct StateBatch {
+    pub struct StateBatch {
         first_offset: i64,
         last_offset: i64,
         delivery_state: i8,
@@ -42,54 +42,54 @@ message! {
     }
 
     /// The outcome of the changes.
-    pub(crate) struct WriteShareGroupStateResponse {
+    pub struct WriteShareGroupStateResponse {
         results: Vec<WriteStateResult>,
     }
 
     /// The outcome for a topic.
-    pub(crate) struct WriteStateResult {
+    pub struct WriteStateResult {
         topic_id: TopicId,
         partitions: Vec<WritePartitionResult>,
     }
 
     /// The outcome for a share partition.
-    pub(crate) struct WritePartitionResult {
+    pub struct WritePartitionResult {
         partition: i32,
         error_code: i16,
         error_message: Option<String>,
     }
 
     /// Asks for the state of the share partitions of a group, without their ranges.
-    pub(crate) struct ReadShareGroupStateSummaryRequest {
+    pub struct ReadShareGroupStateSummaryRequest {
         group_id: String,
         topics: Vec<ReadStateSummaryData>,
     }
 
     /// Share partitions in a topic.
-    pub(crate) struct ReadStateSummaryData {
+    pub struct ReadStateSummaryData {
         topic_id: TopicId,
         partitions: Vec<SummaryPartitionData>,
     }
 
     /// A share partition.
-    pub(crate) struct SummaryPartitionData {
+    pub struct SummaryPartitionData {
         partition: i32,
         leader_epoch: i32,
     }
 
     /// The summaries of share partitions.
-    pub(crate) struct ReadShareGroupStateSummaryResponse {
+    pub struct ReadShareGroupStateSummaryResponse {
         results: Vec<ReadStateSummaryResult>,
     }
 
     /// The summaries in a topic.
-    pub(crate) struct ReadStateSummaryResult {
+    pub struct ReadStateSummaryResult {
         topic_id: TopicId,
         partitions: Vec<SummaryPartitionResult>,
     }
 
     /// The summary of a share partition.
-    pub(crate) struct SummaryPartitionResult {
+    pub struct SummaryPartitionResult {
         partition: i32,
         error_code: i16,
         error_message: Option<String>,

@@ -3,17 +3,17 @@
 
 use std::sync::Arc;
 
-use crate::protocol::codec::message;
+use crate::codec::message;
 
 message! {
     /// The topics that a Streams application reads and writes.
-    pub(crate) struct Topology {
+    pub struct Topology {
         epoch: i32,
         subtopologies: Vec<Subtopology>,
     }
 
     /// A part of a topology that runs as one task for each partition of its input.
-    pub(crate) struct Subtopology {
+    pub struct Subtopology {
         subtopology_id: Arc<str>,
         source_topics: Vec<Arc<str>>,
         source_topic_regex: Vec<Arc<str>>,
@@ -24,14 +24,14 @@ message! {
     }
 
     /// Topics that need the same number of partitions, as indexes into the lists of a subtopology.
-    pub(crate) struct CopartitionGroup {
+    pub struct CopartitionGroup {
         source_topics: Vec<i16>,
         source_topic_regex: Vec<i16>,
         repartition_source_topics: Vec<i16>,
     }
 
     /// A repartition or changelog topic. Zero leaves a number to the broker.
-    pub(crate) struct TopicInfo {
+    pub struct TopicInfo {
         name: Arc<str>,
         partitions: i32,
         replication_factor: i16,
@@ -39,25 +39,25 @@ message! {
     }
 
     /// An option or a tag.
-    pub(crate) struct KeyValue {
+    pub struct KeyValue {
         key: Arc<str>,
         value: Arc<str>,
     }
 
     /// The address at which an instance of an application serves interactive queries.
-    pub(crate) struct Endpoint {
+    pub struct Endpoint {
         host: Arc<str>,
         port: u16,
     }
 
     /// Tasks of one subtopology.
-    pub(crate) struct TaskIds {
+    pub struct TaskIds {
         subtopology_id: Arc<str>,
         partitions: Vec<i32>,
     }
 
     /// The sum of the changelog offsets of a task.
-    pub(crate) struct TaskOffset {
+    pub struct TaskOffset {
         subtopology_id: Arc<str>,
         partition: i32,
         offset: i64,
@@ -68,17 +68,17 @@ message! {
 /// negative for null.
 macro_rules! nullable_structs {
     ($($name:ty),+) => { $(
-        impl $crate::protocol::codec::Field for Option<$name> {
+        impl $crate::codec::Field for Option<$name> {
             fn read(
-                reader: &mut $crate::protocol::codec::Reader<'_>,
-            ) -> Result<Self, $crate::protocol::codec::Malformed> {
-                use $crate::protocol::codec::Field;
+                reader: &mut $crate::codec::Reader<'_>,
+            ) -> Result<Self, $crate::codec::Malformed> {
+                use $crate::codec::Field;
                 let is_present = <i8 as Field>::read(reader)? >= 0;
                 is_present.then(|| Field::read(reader)).transpose()
             }
 
-            fn write(&self, writer: &mut $crate::protocol::codec::Writer<'_>) {
-                use $crate::protocol::codec::Field;
+            fn write(&self, writer: &mut $crate::codec::Writer<'_>) {
+                use $crate::codec::Field;
                 Field::write(if self.is_some() { &1_i8 } else { &-1_i8 }, writer);
                 if let Some(value) = self {
                     Field::write(value, writer);
@@ -94,13 +94,13 @@ nullable_structs!(Topology, Endpoint);
 
 impl Subtopology {
     /// The source topics, and the repartition topics that this subtopology reads.
-    pub(crate) fn input_topics(&self) -> impl Iterator<Item = &Arc<str>> {
+    pub fn input_topics(&self) -> impl Iterator<Item = &Arc<str>> {
         let repartitioned = self.repartition_source_topics.iter().map(|it| &it.name);
         self.source_topics.iter().chain(repartitioned)
     }
 
     /// The topics that the broker creates.
-    pub(crate) fn internal_topics(&self) -> impl Iterator<Item = &TopicInfo> {
+    pub fn internal_topics(&self) -> impl Iterator<Item = &TopicInfo> {
         let repartitioned = self.repartition_source_topics.iter();
         repartitioned.chain(&self.state_changelog_topics)
     }

@@ -5,31 +5,31 @@ use std::sync::Arc;
 
 use super::api::api;
 use super::streams::{Endpoint, KeyValue, TaskIds, TaskOffset, TopicInfo, nullable_structs};
-use crate::protocol::codec::message;
+use crate::codec::message;
 
 api!(89 [0..=1] StreamsGroupDescribeRequest => StreamsGroupDescribeResponse);
 api!(93 [0..=0] StreamsGroupTopologyDescriptionUpdateRequest
     => StreamsGroupTopologyDescriptionUpdateResponse);
 
 /// The value of `topology_description_status` for a description that was requested and is missing.
-pub(crate) const DESCRIPTION_NOT_STORED: i8 = 1;
+pub const DESCRIPTION_NOT_STORED: i8 = 1;
 
 message! {
     /// Asks for the state of streams groups.
-    pub(crate) struct StreamsGroupDescribeRequest {
+    pub struct StreamsGroupDescribeRequest {
         group_ids: Vec<Arc<str>>,
         include_authorized_operations: bool,
         [1..] include_topology_description: bool,
     }
 
     /// The state of streams groups.
-    pub(crate) struct StreamsGroupDescribeResponse {
+    pub struct StreamsGroupDescribeResponse {
         throttle_time_ms: i32,
         groups: Vec<DescribedGroup>,
     }
 
     /// The outcome for a group.
-    pub(crate) struct DescribedGroup {
+    pub struct DescribedGroup {
         error_code: i16,
         error_message: Option<String>,
         group_id: Arc<str>,
@@ -45,13 +45,13 @@ message! {
     }
 
     /// The topology of a group.
-    pub(crate) struct DescribedTopology {
+    pub struct DescribedTopology {
         epoch: i32,
         subtopologies: Option<Vec<DescribedSubtopology>>,
     }
 
     /// The topics of a subtopology.
-    pub(crate) struct DescribedSubtopology {
+    pub struct DescribedSubtopology {
         subtopology_id: Arc<str>,
         source_topics: Vec<Arc<str>>,
         repartition_sink_topics: Vec<Arc<str>>,
@@ -60,7 +60,7 @@ message! {
     }
 
     /// A member, which is one thread of an application.
-    pub(crate) struct DescribedMember {
+    pub struct DescribedMember {
         member_id: Arc<str>,
         member_epoch: i32,
         instance_id: Option<Arc<str>>,
@@ -79,7 +79,7 @@ message! {
     }
 
     /// The tasks of a member in each role. The record of a target assignment has the same layout.
-    pub(crate) struct Assignment {
+    pub struct Assignment {
         active_tasks: Vec<TaskIds>,
         standby_tasks: Vec<TaskIds>,
         warmup_tasks: Vec<TaskIds>,
@@ -88,7 +88,7 @@ message! {
 
 message! {
     /// A member sends the graph of its processors.
-    pub(crate) struct StreamsGroupTopologyDescriptionUpdateRequest {
+    pub struct StreamsGroupTopologyDescriptionUpdateRequest {
         group_id: Arc<str>,
         member_id: Arc<str>,
         topology_epoch: i32,
@@ -96,26 +96,26 @@ message! {
     }
 
     /// The outcome of storing a description.
-    pub(crate) struct StreamsGroupTopologyDescriptionUpdateResponse {
+    pub struct StreamsGroupTopologyDescriptionUpdateResponse {
         throttle_time_ms: i32,
         error_code: i16,
         error_message: Option<String>,
     }
 
     /// The graph of the processors of an application.
-    pub(crate) struct TopologyDescription {
+    pub struct TopologyDescription {
         subtopologies: Vec<TopologyDescriptionSubtopology>,
         global_stores: Vec<TopologyDescriptionGlobalStore>,
     }
 
     /// The processors of a subtopology.
-    pub(crate) struct TopologyDescriptionSubtopology {
+    pub struct TopologyDescriptionSubtopology {
         subtopology_id: String,
         nodes: Vec<TopologyDescriptionNode>,
     }
 
     /// A source, a processor or a sink.
-    pub(crate) struct TopologyDescriptionNode {
+    pub struct TopologyDescriptionNode {
         name: String,
         node_type: i8,
         source_topics: Vec<String>,
@@ -125,7 +125,7 @@ message! {
     }
 
     /// A store that every instance has in full.
-    pub(crate) struct TopologyDescriptionGlobalStore {
+    pub struct TopologyDescriptionGlobalStore {
         source: TopologyDescriptionNode,
         processor: TopologyDescriptionNode,
     }

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use super::api::api;
 use super::streams::{Endpoint, KeyValue, TaskIds, TaskOffset, Topology};
-use crate::protocol::codec::message;
+use crate::codec::message;
 
 api!(88 [0..=1] StreamsGroupHeartbeatRequest => StreamsGroupHeartbeatResponse);
 
 message! {
     /// A member joins, stays or leaves. Null stands for a field that has not changed.
-    pub(crate) struct StreamsGroupHeartbeatRequest {
+    pub struct StreamsGroupHeartbeatRequest {
         group_id: Arc<str>,
         member_id: Arc<str>,
         member_epoch: i32,
@@ -32,7 +32,7 @@ message! {
     }
 
     /// The epoch and the tasks of a member. Null stands for a field that has not changed.
-    pub(crate) struct StreamsGroupHeartbeatResponse {
+    pub struct StreamsGroupHeartbeatResponse {
         throttle_time_ms: i32,
         error_code: i16,
         error_message: Option<String>,
@@ -52,20 +52,20 @@ message! {
     }
 
     /// A condition of the group or the member that is no error of the request.
-    pub(crate) struct Status {
+    pub struct Status {
         status_code: i8,
         status_detail: String,
     }
 
     /// The input partitions of the tasks of one member.
-    pub(crate) struct EndpointToPartitions {
+    pub struct EndpointToPartitions {
         user_endpoint: Endpoint,
         active_partitions: Vec<TopicPartition>,
         standby_partitions: Vec<TopicPartition>,
     }
 
     /// Partitions of a topic.
-    pub(crate) struct TopicPartition {
+    pub struct TopicPartition {
         topic: Arc<str>,
         partitions: Vec<i32>,
     }
@@ -73,7 +73,7 @@ message! {
 
 /// The values of `Status::status_code`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StatusCode {
+pub enum StatusCode {
     StaleTopology = 0,
     MissingSourceTopics = 1,
     IncorrectlyPartitionedTopics = 2,
@@ -84,7 +84,7 @@ pub(crate) enum StatusCode {
 }
 
 impl StatusCode {
-    pub(crate) fn with_detail(self, detail: impl Into<String>) -> Status {
+    pub fn with_detail(self, detail: impl Into<String>) -> Status {
         Status {
             status_code: self as i8,
             status_detail: detail.into(),

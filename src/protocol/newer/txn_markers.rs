@@ -4,18 +4,18 @@ use std::sync::Arc;
 
 use super::api::api;
 use super::unchanged::unchanged;
-use crate::protocol::codec::{TagContent, message};
+use crate::codec::{TagContent, message};
 
 api!(27 [1..=2] WriteTxnMarkersRequest => existing WriteTxnMarkersResponse);
 
 message! {
     /// Ends transactions in partitions of the receiver.
-    pub(crate) struct WriteTxnMarkersRequest {
+    pub struct WriteTxnMarkersRequest {
         markers: Vec<WritableTxnMarker>,
     }
 
     /// The end of one transaction. The tag is that of `protocol/tags.rs`.
-    pub(crate) struct WritableTxnMarker {
+    pub struct WritableTxnMarker {
         producer_id: i64,
         producer_epoch: i16,
         transaction_result: bool,
@@ -27,7 +27,7 @@ message! {
     }
 
     /// Partitions of a topic.
-    pub(crate) struct WritableTxnMarkerTopic {
+    pub struct WritableTxnMarkerTopic {
         name: Arc<str>,
         partition_indexes: Vec<i32>,
     }
@@ -43,12 +43,12 @@ const EPOCH_BUMP_VERSION: i8 = 2;
 
 impl WritableTxnMarker {
     /// Whether the marker has the epoch of the producer's next transaction.
-    pub(crate) fn has_next_epoch(&self) -> bool {
+    pub fn has_next_epoch(&self) -> bool {
         self.transaction_version >= EPOCH_BUMP_VERSION || self.has_next_epoch.0.is_some()
     }
 
     /// States this in the form of each version.
-    pub(crate) fn set_has_next_epoch(&mut self) {
+    pub fn set_has_next_epoch(&mut self) {
         self.transaction_version = EPOCH_BUMP_VERSION;
         self.has_next_epoch = TagContent(Some(Default::default()));
     }

@@ -6,7 +6,7 @@ macro_rules! unchanged {
     ($(#[$meta:meta])* $name:ident in version $newest:literal) => {
         $(#[$meta])*
         #[derive(Clone, Debug, Default, PartialEq)]
-        pub(crate) struct $name(pub(crate) kafka_protocol::messages::$name);
+        pub struct $name(pub kafka_protocol::messages::$name);
 
         const _: () = {
             use anyhow::Result;

@@ -6,7 +6,7 @@ use super::legacy::LegacyBatch;
 
 /// A complete batch in any message format.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum AnyBatch<'a> {
+pub enum AnyBatch<'a> {
     /// A batch in format 2.
     Current(Batch<'a>),
     /// A batch in format 0 or 1.
@@ -23,7 +23,7 @@ impl<'a> AnyBatch<'a> {
     }
 
     /// The bytes of the whole batch.
-    pub(crate) fn bytes(&self) -> &'a [u8] {
+    pub fn bytes(&self) -> &'a [u8] {
         match self {
             Self::Current(batch) => batch.bytes(),
             Self::Legacy(batch) => batch.bytes(),
@@ -31,7 +31,7 @@ impl<'a> AnyBatch<'a> {
     }
 
     /// Compares the checksum in the batch with the checksum of its bytes.
-    pub(crate) fn check_crc(&self) -> Result<(), BadBatch> {
+    pub fn check_crc(&self) -> Result<(), BadBatch> {
         match self {
             Self::Current(batch) => batch.check_crc(),
             Self::Legacy(batch) => batch.check_crc(),
@@ -39,7 +39,7 @@ impl<'a> AnyBatch<'a> {
     }
 
     /// The offset of the last record in the batch.
-    pub(crate) fn last_offset(&self) -> i64 {
+    pub fn last_offset(&self) -> i64 {
         match self {
             Self::Current(batch) => batch.header.last_offset(),
             Self::Legacy(batch) => batch.last_offset(),
@@ -49,7 +49,7 @@ impl<'a> AnyBatch<'a> {
     /// The header of the batch. For old formats, an equivalent header of format 2 is computed. Old
     /// wrapper messages do not contain their first offset, so `previous_end_offset`, the end offset of the
     /// previous batch, is used.
-    pub(crate) fn header(&self, previous_end_offset: i64) -> BatchHeader {
+    pub fn header(&self, previous_end_offset: i64) -> BatchHeader {
         match self {
             Self::Current(batch) => batch.header,
             Self::Legacy(batch) => {
@@ -68,12 +68,12 @@ impl<'a> AnyBatch<'a> {
 
 /// Iterates over the batches in a buffer and ignores an incomplete one at the end.
 #[derive(Clone, Debug)]
-pub(crate) struct AnyBatches<'a> {
+pub struct AnyBatches<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> AnyBatches<'a> {
-    pub(crate) fn new(bytes: &'a [u8]) -> Self {
+    pub fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes }
     }
 }

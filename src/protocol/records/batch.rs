@@ -8,13 +8,13 @@ use super::checksum::{crc_difference_after, crc32c, crc32c_append};
 use super::compress::Codec;
 
 /// The length of a batch header in bytes.
-pub(crate) const HEADER_LEN: usize = 61;
+pub const HEADER_LEN: usize = 61;
 /// The bytes of the base offset and the length field, which the length does not include.
-pub(crate) const LOG_OVERHEAD: usize = 12;
+pub const LOG_OVERHEAD: usize = 12;
 /// The bytes with the offset, length and magic, which are at the same place in all formats.
-pub(crate) const COMMON_HEADER_LEN: usize = 17;
+pub const COMMON_HEADER_LEN: usize = 17;
 /// The position of the first byte that the checksum covers.
-pub(crate) const CRC_START: usize = 21;
+pub const CRC_START: usize = 21;
 /// The smallest valid length field: a message in format 0 with null key and value.
 const LENGTH_MIN: i32 = 14;
 
@@ -26,7 +26,7 @@ const DELETE_HORIZON: i16 = 0x40;
 
 /// Whether the timestamps of a batch come from the producer or the broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub(crate) enum TimestampType {
+pub enum TimestampType {
     /// The producer sets the timestamp of each record.
     #[default]
     CreateTime,
@@ -36,7 +36,7 @@ pub(crate) enum TimestampType {
 
 /// The reason why bytes are not a valid batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum BadBatch {
+pub enum BadBatch {
     #[error("the batch is incomplete: {have} of {need} bytes")]
     CutShort { have: usize, need: usize },
     #[error("the batch length {0} is too small")]
@@ -53,17 +53,17 @@ pub(crate) enum BadBatch {
 
 /// The first 17 bytes of a batch, which have the same fields in all formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct CommonHeader {
+pub struct CommonHeader {
     /// The base offset in format 2, the offset of the last message in formats 0 and 1.
-    pub(crate) offset: i64,
+    pub offset: i64,
     /// The size in bytes of the whole batch, including the offset and length fields.
-    pub(crate) size: usize,
-    pub(crate) magic: i8,
+    pub size: usize,
+    pub magic: i8,
 }
 
 impl CommonHeader {
     /// Parses the first 17 bytes of a batch. The rest of the batch may be missing.
-    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, BadBatch> {
+    pub fn parse(bytes: &[u8]) -> Result<Self, BadBatch> {
         let short = BadBatch::CutShort {
             have: bytes.len(),
             need: COMMON_HEADER_LEN,
@@ -87,46 +87,46 @@ impl CommonHeader {
 }
 
 /// Whether the transactional bit is set in the bytes of a batch that has not been validated yet.
-pub(crate) fn has_transactional_bit(bytes: &[u8]) -> bool {
+pub fn has_transactional_bit(bytes: &[u8]) -> bool {
     let attributes = bytes.get(CRC_START..CRC_START + 2);
     attributes.is_some_and(|bits| be_i16(bits, 0) & TRANSACTIONAL != 0)
 }
 
 /// Whether the bytes of a batch that has not been validated yet name a codec.
-pub(crate) fn is_compressed(bytes: &[u8]) -> bool {
+pub fn is_compressed(bytes: &[u8]) -> bool {
     let attributes = bytes.get(CRC_START..CRC_START + 2);
     attributes.is_some_and(|bits| be_i16(bits, 0) & CODEC_MASK != 0)
 }
 
 /// The header of a record batch in message format 2.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct BatchHeader {
-    pub(crate) base_offset: i64,
+pub struct BatchHeader {
+    pub base_offset: i64,
     /// The number of bytes in the batch after its length field.
-    pub(crate) batch_length: i32,
-    pub(crate) partition_leader_epoch: i32,
-    pub(crate) crc: u32,
-    pub(crate) attributes: i16,
-    pub(crate) last_offset_delta: i32,
+    pub batch_length: i32,
+    pub partition_leader_epoch: i32,
+    pub crc: u32,
+    pub attributes: i16,
+    pub last_offset_delta: i32,
     /// The base of the timestamp deltas; the delete horizon if that bit is set.
-    pub(crate) base_timestamp: i64,
-    pub(crate) max_timestamp: i64,
-    pub(crate) producer_id: i64,
-    pub(crate) producer_epoch: i16,
-    pub(crate) base_sequence: i32,
-    pub(crate) records_count: i32,
+    pub base_timestamp: i64,
+    pub max_timestamp: i64,
+    pub producer_id: i64,
+    pub producer_epoch: i16,
+    pub base_sequence: i32,
+    pub records_count: i32,
 }
 
 impl BatchHeader {
     /// Parses a format 2 header and validates length and offsets. The records may be missing.
-    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, BadBatch> {
+    pub fn parse(bytes: &[u8]) -> Result<Self, BadBatch> {
         let header = Self::parse_without_offset_check(bytes)?;
         header.validate_offsets()?;
         Ok(header)
     }
 
     /// Parses a batch header in format 2 without validating its offsets.
-    pub(crate) fn parse_without_offset_check(bytes: &[u8]) -> Result<Self, BadBatch> {
+    pub fn parse_without_offset_check(bytes: &[u8]) -> Result<Self, BadBatch> {
         let short = |need| BadBatch::CutShort {
             have: bytes.len(),
             need,
@@ -160,7 +160,7 @@ impl BatchHeader {
     }
 
     /// Encodes the header with the current value of its `crc` field.
-    pub(crate) fn to_bytes(self) -> [u8; HEADER_LEN] {
+    pub fn to_bytes(self) -> [u8; HEADER_LEN] {
         let mut out = [0; HEADER_LEN];
         let mut at = 0;
         let mut put = |bytes: &[u8]| {
@@ -184,12 +184,12 @@ impl BatchHeader {
     }
 
     /// Sets the checksum of the batch, which covers this header and `records`.
-    pub(crate) fn set_checksum(&mut self, records: &[u8]) {
+    pub fn set_checksum(&mut self, records: &[u8]) {
         self.crc = crc32c_append(crc32c(&self.to_bytes()[CRC_START..]), records);
     }
 
     /// Sets the log append time. The checksum is updated without reading the records.
-    pub(crate) fn set_log_append_time(&mut self, now_ms: i64) {
+    pub fn set_log_append_time(&mut self, now_ms: i64) {
         let checksum = |header: &Self| crc32c(&header.to_bytes()[CRC_START..]);
         let before = checksum(self);
         self.max_timestamp = now_ms;
@@ -197,7 +197,7 @@ impl BatchHeader {
         self.crc ^= crc_difference_after(before ^ checksum(self), records_len);
     }
 
-    pub(crate) fn validate_offsets(&self) -> Result<(), BadBatch> {
+    pub fn validate_offsets(&self) -> Result<(), BadBatch> {
         let possible = self.last_offset_delta >= 0
             && self.base_offset >= 0
             && self
@@ -214,33 +214,33 @@ impl BatchHeader {
         }
     }
 
-    pub(crate) fn size(&self) -> usize {
+    pub fn size(&self) -> usize {
         usize::try_from(self.batch_length).map_or(0, |length| length.saturating_add(LOG_OVERHEAD))
     }
 
     /// The offset of the last record of the batch, even if compaction has removed this record.
-    pub(crate) fn last_offset(&self) -> i64 {
+    pub fn last_offset(&self) -> i64 {
         self.base_offset
             .saturating_add(i64::from(self.last_offset_delta))
     }
 
     /// The offset after the last record of the batch.
-    pub(crate) fn next_offset(&self) -> i64 {
+    pub fn next_offset(&self) -> i64 {
         self.last_offset().saturating_add(1)
     }
 
     /// The codec that compresses the records.
-    pub(crate) fn codec(&self) -> Result<Codec, BadBatch> {
+    pub fn codec(&self) -> Result<Codec, BadBatch> {
         Codec::from_bits(self.attributes & CODEC_MASK)
             .ok_or(BadBatch::Codec(self.attributes & CODEC_MASK))
     }
 
-    pub(crate) fn set_codec(&mut self, codec: Codec) {
+    pub fn set_codec(&mut self, codec: Codec) {
         self.attributes = (self.attributes & !CODEC_MASK) | codec.bits();
     }
 
     /// Whether the timestamps come from the producer or the broker.
-    pub(crate) fn timestamp_type(&self) -> TimestampType {
+    pub fn timestamp_type(&self) -> TimestampType {
         if self.attributes & LOG_APPEND_TIME == 0 {
             TimestampType::CreateTime
         } else {
@@ -248,37 +248,37 @@ impl BatchHeader {
         }
     }
 
-    pub(crate) fn set_timestamp_type(&mut self, timestamp_type: TimestampType) {
+    pub fn set_timestamp_type(&mut self, timestamp_type: TimestampType) {
         match timestamp_type {
             TimestampType::CreateTime => self.attributes &= !LOG_APPEND_TIME,
             TimestampType::LogAppendTime => self.attributes |= LOG_APPEND_TIME,
         }
     }
 
-    pub(crate) fn is_transactional(&self) -> bool {
+    pub fn is_transactional(&self) -> bool {
         self.attributes & TRANSACTIONAL != 0
     }
 
-    pub(crate) fn set_transactional(&mut self, yes: bool) {
+    pub fn set_transactional(&mut self, yes: bool) {
         self.set_bit(TRANSACTIONAL, yes);
     }
 
     /// Whether this is a control batch, whose records are not returned to applications.
-    pub(crate) fn is_control(&self) -> bool {
+    pub fn is_control(&self) -> bool {
         self.attributes & CONTROL != 0
     }
 
-    pub(crate) fn set_control(&mut self, yes: bool) {
+    pub fn set_control(&mut self, yes: bool) {
         self.set_bit(CONTROL, yes);
     }
 
     /// The time from which tombstones and transaction markers may be removed (KIP-534).
-    pub(crate) fn delete_horizon_ms(&self) -> Option<i64> {
+    pub fn delete_horizon_ms(&self) -> Option<i64> {
         (self.attributes & DELETE_HORIZON != 0).then_some(self.base_timestamp)
     }
 
     /// Marks the base timestamp as the delete horizon, or as a normal timestamp.
-    pub(crate) fn set_delete_horizon_bit(&mut self, yes: bool) {
+    pub fn set_delete_horizon_bit(&mut self, yes: bool) {
         self.set_bit(DELETE_HORIZON, yes);
     }
 
@@ -291,12 +291,12 @@ impl BatchHeader {
     }
 
     /// Whether the batch was written by an idempotent or transactional producer.
-    pub(crate) fn has_producer_id(&self) -> bool {
+    pub fn has_producer_id(&self) -> bool {
         self.producer_id > -1
     }
 
     /// The sequence number of the last record, or -1 if the producer is not idempotent.
-    pub(crate) fn last_sequence(&self) -> i32 {
+    pub fn last_sequence(&self) -> i32 {
         if self.base_sequence == -1 {
             -1
         } else {
@@ -305,7 +305,7 @@ impl BatchHeader {
     }
 
     /// Computes the timestamp of a record from its timestamp delta.
-    pub(crate) fn record_timestamp(&self, timestamp_delta: i64) -> i64 {
+    pub fn record_timestamp(&self, timestamp_delta: i64) -> i64 {
         match self.timestamp_type() {
             TimestampType::CreateTime => self.base_timestamp.wrapping_add(timestamp_delta),
             TimestampType::LogAppendTime => self.max_timestamp,
@@ -314,7 +314,7 @@ impl BatchHeader {
 }
 
 /// Adds to a sequence number, wrapping to 0 (DefaultRecordBatch.incrementSequence).
-pub(crate) fn add_sequence(sequence: i32, increment: i32) -> i32 {
+pub fn add_sequence(sequence: i32, increment: i32) -> i32 {
     match sequence.checked_add(increment) {
         Some(sum) => sum,
         // The numbers of a damaged batch can both be negative.
@@ -324,14 +324,14 @@ pub(crate) fn add_sequence(sequence: i32, increment: i32) -> i32 {
 
 /// A complete batch in format 2 with a valid length. The checksum is only verified by `check_crc`.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Batch<'a> {
-    pub(crate) header: BatchHeader,
+pub struct Batch<'a> {
+    pub header: BatchHeader,
     bytes: &'a [u8],
 }
 
 impl<'a> Batch<'a> {
     /// Parses the batch at the start of `bytes`.
-    pub(crate) fn parse(bytes: &'a [u8]) -> Result<Self, BadBatch> {
+    pub fn parse(bytes: &'a [u8]) -> Result<Self, BadBatch> {
         let batch = Self::parse_without_offset_check(bytes)?;
         batch.header.validate_offsets()?;
         Ok(batch)
@@ -339,7 +339,7 @@ impl<'a> Batch<'a> {
 
     /// Parses the first batch without validating its offsets: produce requests have their own
     /// errors.
-    pub(crate) fn parse_without_offset_check(bytes: &'a [u8]) -> Result<Self, BadBatch> {
+    pub fn parse_without_offset_check(bytes: &'a [u8]) -> Result<Self, BadBatch> {
         let header = BatchHeader::parse_without_offset_check(bytes)?;
         let Some(bytes) = bytes.get(..header.size()) else {
             return Err(BadBatch::CutShort {
@@ -351,17 +351,17 @@ impl<'a> Batch<'a> {
     }
 
     /// The bytes of the whole batch.
-    pub(crate) fn bytes(&self) -> &'a [u8] {
+    pub fn bytes(&self) -> &'a [u8] {
         self.bytes
     }
 
     /// The bytes after the header, compressed if the batch has a codec.
-    pub(crate) fn records_bytes(&self) -> &'a [u8] {
+    pub fn records_bytes(&self) -> &'a [u8] {
         &self.bytes[HEADER_LEN..]
     }
 
     /// Compares the checksum in the header with the checksum of the bytes.
-    pub(crate) fn check_crc(&self) -> Result<(), BadBatch> {
+    pub fn check_crc(&self) -> Result<(), BadBatch> {
         let computed = crc32c(&self.bytes[CRC_START..]);
         if computed == self.header.crc {
             Ok(())
@@ -376,17 +376,17 @@ impl<'a> Batch<'a> {
 
 /// Iterates over the batches in a buffer and ignores an incomplete one at the end of a fetch.
 #[derive(Clone, Debug)]
-pub(crate) struct Batches<'a> {
+pub struct Batches<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Batches<'a> {
-    pub(crate) fn new(bytes: &'a [u8]) -> Self {
+    pub fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes }
     }
 
     /// The bytes after the last returned batch.
-    pub(crate) fn remaining(&self) -> &'a [u8] {
+    pub fn remaining(&self) -> &'a [u8] {
         self.rest
     }
 }

@@ -7,16 +7,16 @@ use std::io;
 use super::batch::{BadBatch, BatchHeader, HEADER_LEN, LOG_OVERHEAD, TimestampType};
 use super::compress::{Codec, Compression};
 use super::record::Record;
-use crate::base::varint;
+use barnabas_base::varint;
 
 /// The headers of a record, each with its key and a value that may be null.
-pub(crate) type RecordHeaders<'a> = &'a [(&'a [u8], Option<&'a [u8]>)];
+pub type RecordHeaders<'a> = &'a [(&'a [u8], Option<&'a [u8]>)];
 
 /// Maximum size in bytes of the length field of a record.
 const LENGTH_BYTES_MAX: usize = 5;
 
 #[derive(Clone, Debug)]
-pub(crate) struct BatchBuilder {
+pub struct BatchBuilder {
     header: BatchHeader,
     compression: Compression,
     records: Vec<u8>,
@@ -29,7 +29,7 @@ pub(crate) struct BatchBuilder {
 
 impl BatchBuilder {
     /// Starts an uncompressed batch without a producer id and with leader epoch -1.
-    pub(crate) fn new(base_offset: i64) -> Self {
+    pub fn new(base_offset: i64) -> Self {
         Self {
             header: BatchHeader {
                 base_offset,
@@ -55,7 +55,7 @@ impl BatchBuilder {
 
     /// Starts a batch that will get some records of an existing one, with the same header fields.
     /// The delete horizon, if any, is stored as its base timestamp (KIP-534).
-    pub(crate) fn with_header_fields_of(
+    pub fn with_header_fields_of(
         source: &BatchHeader,
         delete_horizon_ms: Option<i64>,
     ) -> Result<Self, BadBatch> {
@@ -80,22 +80,22 @@ impl BatchBuilder {
     }
 
     #[must_use]
-    pub(crate) fn compression(mut self, compression: Compression) -> Self {
+    pub fn compression(mut self, compression: Compression) -> Self {
         self.compression = compression;
         self.header.set_codec(compression.codec);
         self
     }
 
-    #[cfg(test)]
+    #[cfg(any(test, feature = "sim"))]
     #[must_use]
-    pub(crate) fn leader_epoch(mut self, epoch: i32) -> Self {
+    pub fn leader_epoch(mut self, epoch: i32) -> Self {
         self.header.partition_leader_epoch = epoch;
         self
     }
 
     /// Sets the producer and the sequence number of the first record.
     #[must_use]
-    pub(crate) fn producer(mut self, id: i64, epoch: i16, base_sequence: i32) -> Self {
+    pub fn producer(mut self, id: i64, epoch: i16, base_sequence: i32) -> Self {
         self.header.producer_id = id;
         self.header.producer_epoch = epoch;
         self.header.base_sequence = base_sequence;
@@ -103,28 +103,28 @@ impl BatchBuilder {
     }
 
     #[must_use]
-    pub(crate) fn transactional(mut self) -> Self {
+    pub fn transactional(mut self) -> Self {
         self.header.set_transactional(true);
         self
     }
 
     /// Marks the batch as a control batch.
     #[must_use]
-    pub(crate) fn control(mut self) -> Self {
+    pub fn control(mut self) -> Self {
         self.header.set_control(true);
         self
     }
 
     /// Sets the log append time as the timestamp of all records.
     #[must_use]
-    pub(crate) fn log_append_time(mut self, now_ms: i64) -> Self {
+    pub fn log_append_time(mut self, now_ms: i64) -> Self {
         self.header.set_timestamp_type(TimestampType::LogAppendTime);
         self.max_timestamp = Some(now_ms);
         self
     }
 
     /// Adds a record at the next offset of the batch.
-    pub(crate) fn append(
+    pub fn append(
         &mut self,
         timestamp: i64,
         key: Option<&[u8]>,
@@ -142,7 +142,7 @@ impl BatchBuilder {
     }
 
     /// Adds a record without headers. Its offset delta must be greater than the last one.
-    pub(crate) fn append_at_offset_delta(
+    pub fn append_at_offset_delta(
         &mut self,
         offset_delta: i32,
         timestamp: i64,
@@ -154,7 +154,7 @@ impl BatchBuilder {
     }
 
     /// Copies a record with its headers. Its offset delta must be greater than the last one.
-    pub(crate) fn append_record(&mut self, offset_delta: i32, timestamp: i64, record: &Record<'_>) {
+    pub fn append_record(&mut self, offset_delta: i32, timestamp: i64, record: &Record<'_>) {
         debug_assert!(offset_delta > self.last_offset_delta, "offsets grow");
         let headers = (record.headers_count(), record.headers_bytes());
         self.put_record(offset_delta, timestamp, record.key, record.value, headers);
@@ -195,26 +195,26 @@ impl BatchBuilder {
     }
 
     /// Sets the last offset delta, which compaction preserves when it removes the last record.
-    pub(crate) fn set_last_offset_delta(&mut self, last_offset_delta: i32) {
+    pub fn set_last_offset_delta(&mut self, last_offset_delta: i32) {
         self.header.last_offset_delta = last_offset_delta;
     }
 
     /// The current header of the batch, without its final length and checksum.
-    pub(crate) fn header(&self) -> BatchHeader {
+    pub fn header(&self) -> BatchHeader {
         self.header
     }
 
-    pub(crate) fn records_count(&self) -> i32 {
+    pub fn records_count(&self) -> i32 {
         self.header.records_count
     }
 
     /// The current size of the batch in bytes, before compression.
-    pub(crate) fn size(&self) -> usize {
+    pub fn size(&self) -> usize {
         HEADER_LEN + self.records.len()
     }
 
     /// Compresses the records and returns the encoded batch.
-    pub(crate) fn build(mut self) -> io::Result<Vec<u8>> {
+    pub fn build(mut self) -> io::Result<Vec<u8>> {
         if let Some(newest) = self.max_timestamp {
             self.header.max_timestamp = newest;
         }

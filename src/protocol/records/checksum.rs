@@ -3,12 +3,12 @@
 use crc_fast::{CrcAlgorithm, Digest};
 
 /// Computes the checksum of `bytes`.
-pub(crate) fn crc32c(bytes: &[u8]) -> u32 {
+pub fn crc32c(bytes: &[u8]) -> u32 {
     crc_as_u32(crc_fast::checksum(CrcAlgorithm::Crc32Iscsi, bytes))
 }
 
 /// Extends the checksum `crc` of earlier bytes by the following `bytes`.
-pub(crate) fn crc32c_append(crc: u32, bytes: &[u8]) -> u32 {
+pub fn crc32c_append(crc: u32, bytes: &[u8]) -> u32 {
     let mut digest = Digest::new_with_init_state(CrcAlgorithm::Crc32Iscsi, u64::from(!crc));
     digest.update(bytes);
     crc_as_u32(digest.finalize())

@@ -16,7 +16,7 @@ const LZ4_DEFAULT_LEVEL: i32 = 9;
 
 /// The codec that compresses the records of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
-pub(crate) enum Codec {
+pub enum Codec {
     #[default]
     None = 0,
     Gzip,
@@ -29,7 +29,7 @@ impl Codec {
     pub(super) const ALL: [Self; 5] = [Self::None, Self::Gzip, Self::Snappy, Self::Lz4, Self::Zstd];
 
     /// Returns the codec for the lowest three bits of the batch attributes.
-    pub(crate) fn from_bits(bits: i16) -> Option<Self> {
+    pub fn from_bits(bits: i16) -> Option<Self> {
         Self::ALL.into_iter().find(|codec| codec.bits() == bits)
     }
 
@@ -41,10 +41,10 @@ impl Codec {
 
 /// A codec and its compression level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub(crate) struct Compression {
-    pub(crate) codec: Codec,
+pub struct Compression {
+    pub codec: Codec,
     /// The compression level; `None` for the codec's default. Snappy has no levels.
-    pub(crate) level: Option<i32>,
+    pub level: Option<i32>,
 }
 
 impl From<Codec> for Compression {
@@ -54,7 +54,7 @@ impl From<Codec> for Compression {
 }
 
 impl Compression {
-    pub(crate) fn compress(self, records: &[u8]) -> io::Result<Vec<u8>> {
+    pub fn compress(self, records: &[u8]) -> io::Result<Vec<u8>> {
         match self.codec {
             Codec::None => Ok(records.to_vec()),
             Codec::Gzip => {
@@ -92,7 +92,7 @@ impl Compression {
 }
 
 /// Decompresses `bytes` into memory. Fails if the result has more than `limit` bytes.
-pub(crate) fn decompress(codec: Codec, bytes: &[u8], size_limit: u64) -> io::Result<Vec<u8>> {
+pub fn decompress(codec: Codec, bytes: &[u8], size_limit: u64) -> io::Result<Vec<u8>> {
     let mut out = Vec::new();
     Decompressor::new(codec, bytes, size_limit)?.read_to_end(&mut out)?;
     Ok(out)
@@ -327,7 +327,7 @@ fn size_limit_error() -> io::Error {
 }
 
 /// Whether decompression failed because the result would exceed the size limit.
-pub(crate) fn is_size_limit_error(error: &io::Error) -> bool {
+pub fn is_size_limit_error(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::FileTooLarge
 }
 

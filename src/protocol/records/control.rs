@@ -5,8 +5,8 @@
 //! The key contains a version and a record type. The value is a struct that begins with its
 //! version.
 
-use crate::base::Uuid;
-use crate::protocol::codec::{self, Field, Malformed, Reader, Writer, message};
+use crate::codec::{self, Field, Malformed, Reader, Writer, message};
+use barnabas_base::Uuid;
 
 const ABORT: i16 = 0;
 const COMMIT: i16 = 1;
@@ -17,7 +17,7 @@ const KRAFT_VERSION: i16 = 5;
 const KRAFT_VOTERS: i16 = 6;
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum ControlRecord {
+pub enum ControlRecord {
     /// A transaction marker, with the epoch of the transaction coordinator that wrote it.
     EndTransaction {
         committed: bool,
@@ -36,7 +36,7 @@ pub(crate) enum ControlRecord {
 
 message! {
     /// Marks the start of a new leader's epoch in a Raft log.
-    pub(crate) struct LeaderChange {
+    pub struct LeaderChange {
         // Version 1 contains directory ids, but Kafka 4.1 writes version 0.
         version: i16,
         leader_id: i32,
@@ -45,27 +45,27 @@ message! {
     }
 
     /// A voter in a leader change record.
-    pub(crate) struct LeaderChangeVoter {
+    pub struct LeaderChangeVoter {
         id: i32,
         [1..] directory: Uuid,
     }
 
     /// A voter of a Raft log with its endpoints.
-    pub(crate) struct Voter {
+    pub struct Voter {
         id: i32,
         directory: Uuid,
         endpoints: Vec<VoterEndpoint>,
         kraft_versions: KraftVersions,
     }
 
-    pub(crate) struct VoterEndpoint {
+    pub struct VoterEndpoint {
         name: String,
         host: String,
         port: u16,
     }
 
     /// The levels of the feature kraft.version that a voter supports.
-    pub(crate) struct KraftVersions {
+    pub struct KraftVersions {
         min: i16,
         max: i16 = 1,
     }
@@ -74,7 +74,7 @@ message! {
 impl Eq for VoterEndpoint {}
 
 impl ControlRecord {
-    pub(crate) fn key(&self) -> [u8; 4] {
+    pub fn key(&self) -> [u8; 4] {
         let kind = match self {
             Self::EndTransaction {
                 committed: false, ..
@@ -94,7 +94,7 @@ impl ControlRecord {
     }
 
     /// Encodes the value of this record. The value of an unknown type is empty.
-    pub(crate) fn value(&self) -> Vec<u8> {
+    pub fn value(&self) -> Vec<u8> {
         match self {
             Self::EndTransaction {
                 coordinator_epoch, ..
@@ -115,7 +115,7 @@ impl ControlRecord {
     }
 
     /// Decodes a control record from its key and value.
-    pub(crate) fn read(key: &[u8], value: &[u8]) -> Result<Self, Malformed> {
+    pub fn read(key: &[u8], value: &[u8]) -> Result<Self, Malformed> {
         let [_, _, high, low, ..] = *key else {
             return Err(Malformed::Short);
         };

@@ -8,7 +8,7 @@ use super::control::ControlRecord;
 use super::legacy::LegacyBatch;
 use super::legacy::samples::{message, wrapper};
 use super::record::{Records, validate_records};
-use crate::os::random::TestRng;
+use barnabas_os::random::TestRng;
 
 fn sample(codec: Codec) -> Vec<u8> {
     let mut builder = BatchBuilder::new(0).compression(Compression::from(codec));

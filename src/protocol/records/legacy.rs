@@ -22,7 +22,7 @@ use super::record::{BadMessages, BadRecord};
 /// more bytes. These are the timestamp in format 1, and the sizes of key and value in format 0.
 const MESSAGE_HEADER_LEN: usize = 26;
 /// The position of the first byte that the checksum covers.
-pub(crate) const CRC_START: usize = 16;
+pub const CRC_START: usize = 16;
 /// The smallest valid size field of a message.
 const SIZE_MIN: i32 = 14;
 
@@ -30,18 +30,18 @@ const CODEC_MASK: i8 = 0x07;
 const LOG_APPEND_TIME: i8 = 0x08;
 
 /// Maximum decompressed bytes: Kafka's limit less the larger size of records in format 2.
-pub(crate) const DECOMPRESSED_BYTES_MAX: u64 = i32::MAX as u64 - 1024;
+pub const DECOMPRESSED_BYTES_MAX: u64 = i32::MAX as u64 - 1024;
 
 /// A complete batch in format 0 or 1.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct LegacyBatch<'a> {
+pub struct LegacyBatch<'a> {
     head: MessageHeader,
     bytes: &'a [u8],
 }
 
 impl<'a> LegacyBatch<'a> {
     /// Parses the batch at the start of `bytes`.
-    pub(crate) fn parse(bytes: &'a [u8]) -> Result<Self, BadBatch> {
+    pub fn parse(bytes: &'a [u8]) -> Result<Self, BadBatch> {
         let frame = CommonHeader::parse(bytes)?;
         if !matches!(frame.magic, 0 | 1) {
             return Err(BadBatch::Magic(frame.magic));
@@ -67,13 +67,13 @@ impl<'a> LegacyBatch<'a> {
     }
 
     /// The checksum in the batch.
-    pub(crate) fn crc(&self) -> u32 {
+    pub fn crc(&self) -> u32 {
         let stored = self.bytes[..CRC_START].last_chunk();
         u32::from_be_bytes(*stored.expect("it has a checksum"))
     }
 
     /// Compares the checksum in the batch with the checksum of its bytes.
-    pub(crate) fn check_crc(&self) -> Result<(), BadBatch> {
+    pub fn check_crc(&self) -> Result<(), BadBatch> {
         let stored = self.crc();
         let mut crc = flate2::Crc::new();
         crc.update(&self.bytes[CRC_START..]);
@@ -84,27 +84,27 @@ impl<'a> LegacyBatch<'a> {
     }
 
     /// The offset of the last message in the batch.
-    pub(crate) fn last_offset(&self) -> i64 {
+    pub fn last_offset(&self) -> i64 {
         self.head.offset
     }
 
     /// The maximum timestamp of the batch; -1 in format 0, which has no timestamps.
-    pub(crate) fn max_timestamp(&self) -> i64 {
+    pub fn max_timestamp(&self) -> i64 {
         self.head.timestamp()
     }
 
     /// Whether the producer or the broker set the timestamps. Format 0 counts as the producer.
-    pub(crate) fn timestamp_type(&self) -> TimestampType {
+    pub fn timestamp_type(&self) -> TimestampType {
         self.head.timestamp_type()
     }
 
     /// The codec that compresses the messages.
-    pub(crate) fn codec(&self) -> Result<Codec, BadBatch> {
+    pub fn codec(&self) -> Result<Codec, BadBatch> {
         self.head.codec()
     }
 
     /// Decompresses the messages if necessary, up to `limit` bytes.
-    pub(crate) fn messages(&self, limit: u64) -> Result<Messages<'a>, BadRecord> {
+    pub fn messages(&self, limit: u64) -> Result<Messages<'a>, BadRecord> {
         let Some(wrapped) = self.wrapper_value()? else {
             return Ok(Messages {
                 bytes: Cow::Borrowed(self.bytes),
@@ -126,7 +126,7 @@ impl<'a> LegacyBatch<'a> {
 
     /// Calls `visit` with the offset and timestamp of each message. Up to `limit` bytes are
     /// decompressed twice, but not kept in memory.
-    pub(crate) fn visit_messages(
+    pub fn visit_messages(
         &self,
         limit: u64,
         mut visit: impl FnMut(i64, i64),
@@ -254,7 +254,7 @@ impl WrapperContext {
 
 /// The decompressed messages of a batch.
 #[derive(Debug)]
-pub(crate) struct Messages<'a> {
+pub struct Messages<'a> {
     bytes: Cow<'a, [u8]>,
     inside: WrapperContext,
 }
@@ -262,7 +262,7 @@ pub(crate) struct Messages<'a> {
 impl Messages<'_> {
     /// Iterates over the messages up to the first invalid one. Like Kafka, it ignores an incomplete
     /// one at the end.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = Result<Message<'_>, BadRecord>> {
+    pub fn iter(&self) -> impl Iterator<Item = Result<Message<'_>, BadRecord>> {
         let mut rest = &*self.bytes;
         std::iter::from_fn(move || {
             let next = self.next(&mut rest).transpose();
@@ -291,10 +291,10 @@ impl Messages<'_> {
 
 /// A message in format 0 or 1. The sizes of key and value are validated when they are read.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Message<'a> {
-    pub(crate) offset: i64,
+pub struct Message<'a> {
+    pub offset: i64,
     /// The timestamp of the message, or -1 if it has none.
-    pub(crate) timestamp: i64,
+    pub timestamp: i64,
     magic: i8,
     /// The bytes of the message, including its offset and size.
     bytes: &'a [u8],
@@ -302,24 +302,24 @@ pub(crate) struct Message<'a> {
 
 impl<'a> Message<'a> {
     /// The message as a batch of its own, which has its checksum.
-    pub(crate) fn as_batch(&self) -> Option<LegacyBatch<'a>> {
+    pub fn as_batch(&self) -> Option<LegacyBatch<'a>> {
         let head = MessageHeader::parse(self.bytes.first_chunk()?);
         let bytes = self.bytes;
         Some(LegacyBatch { head, bytes })
     }
 
     /// The key of the message; `None` for null.
-    pub(crate) fn key(&self) -> Result<Option<&'a [u8]>, BadMessages> {
+    pub fn key(&self) -> Result<Option<&'a [u8]>, BadMessages> {
         self.bytes_at(self.key_position())
     }
 
     /// The value of the message; `None` for null.
-    pub(crate) fn value(&self) -> Result<Option<&'a [u8]>, BadMessages> {
+    pub fn value(&self) -> Result<Option<&'a [u8]>, BadMessages> {
         self.bytes_at(self.value_position()?)
     }
 
     /// Whether the value is not null. The value may be incomplete.
-    pub(crate) fn has_value(&self) -> Result<bool, BadMessages> {
+    pub fn has_value(&self) -> Result<bool, BadMessages> {
         Ok(self.size_at(self.value_position()?)?.is_some())
     }
 
@@ -415,7 +415,7 @@ impl MessageHeader {
     }
 }
 
-pub(crate) fn validate_offset(offset: i64) -> Result<(), BadBatch> {
+pub fn validate_offset(offset: i64) -> Result<(), BadBatch> {
     match offset {
         base @ (..0 | i64::MAX) => Err(BadBatch::Offsets { base, delta: 0 }),
         _ => Ok(()),
@@ -480,12 +480,13 @@ fn validate_size_field(prefix: &[u8; LOG_OVERHEAD]) -> Result<(), BadMessages> {
 }
 
 /// Creates messages in old formats for tests.
-#[cfg(test)]
-pub(crate) mod samples {
+#[cfg(any(test, feature = "sim"))]
+#[allow(clippy::unwrap_used, reason = "only tests run this code")]
+pub mod samples {
     use super::super::compress::{Codec, Compression};
 
     /// Encodes a message with the given fields.
-    pub(crate) fn message(
+    pub fn message(
         (offset, magic, attributes): (i64, u8, u8),
         timestamp: i64,
         key: Option<&[u8]>,
@@ -511,7 +512,7 @@ pub(crate) mod samples {
     }
 
     /// Encodes a wrapper message around compressed messages, with the timestamp 2000.
-    pub(crate) fn wrapper((offset, magic): (i64, u8), codec: Codec, messages: &[u8]) -> Vec<u8> {
+    pub fn wrapper((offset, magic): (i64, u8), codec: Codec, messages: &[u8]) -> Vec<u8> {
         let value = Compression::from(codec).compress(messages).unwrap();
         let codec = u8::try_from(codec.bits()).unwrap();
         message((offset, magic, codec), 2000, None, Some(&value))

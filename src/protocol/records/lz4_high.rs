@@ -182,7 +182,7 @@ fn put_length_remainder(out: &mut Vec<u8>, len: usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::records::compress::{Codec, Compression, decompress};
+    use crate::records::compress::{Codec, Compression, decompress};
 
     /// Generates text of a few words in a random order.
     fn random_words(len: usize) -> Vec<u8> {

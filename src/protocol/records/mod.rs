@@ -13,15 +13,15 @@
 //!
 //! These functions do no I/O and validate every length in their input.
 
-pub(crate) mod any_batch;
-pub(crate) mod batch;
-pub(crate) mod build;
-pub(crate) mod checksum;
-pub(crate) mod compress;
-pub(crate) mod control;
-pub(crate) mod legacy;
+pub mod any_batch;
+pub mod batch;
+pub mod build;
+pub mod checksum;
+pub mod compress;
+pub mod control;
+pub mod legacy;
 mod lz4_high;
-pub(crate) mod record;
+pub mod record;
 
 #[cfg(test)]
 mod hostile_test;

@@ -9,14 +9,14 @@ use std::io::{self, Read};
 
 use super::batch::{BadBatch, Batch};
 use super::compress::{self, Codec, Decompressor};
-use crate::base::varint;
+use barnabas_base::varint;
 
 /// The default and the highest value of `max.decompressed.message.bytes`.
-pub(crate) const RECORD_BYTES_MAX: u64 = 2_147_483_639;
+pub const RECORD_BYTES_MAX: u64 = 2_147_483_639;
 
 /// The reason why the messages of a batch in format 0 or 1 are invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum BadMessages {
+pub enum BadMessages {
     #[error("a wrapper message has no value")]
     NoValue,
     #[error("a wrapper message contains no messages")]
@@ -35,7 +35,7 @@ pub(crate) enum BadMessages {
 
 /// The reason why the records of a batch are invalid.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum BadRecord {
+pub enum BadRecord {
     #[error(transparent)]
     Batch(#[from] BadBatch),
     #[error("cannot decompress the records: {0}")]
@@ -54,20 +54,20 @@ pub(crate) enum BadRecord {
 
 /// The offset, timestamp and sizes of a record, without its content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RecordSummary {
+pub struct RecordSummary {
     /// The index of the record in its batch, from 0.
-    pub(crate) index: i32,
-    pub(crate) timestamp_delta: i64,
-    pub(crate) offset_delta: i32,
+    pub index: i32,
+    pub timestamp_delta: i64,
+    pub offset_delta: i32,
     /// The length of the key in bytes; `None` for null.
-    pub(crate) key_len: Option<u64>,
+    pub key_len: Option<u64>,
     /// The length of the value in bytes; `None` for null.
-    pub(crate) value_len: Option<u64>,
+    pub value_len: Option<u64>,
 }
 
 /// Validates all records of a batch, and that no data follows the last one. Calls `visit` for each
 /// record. At most `limit` bytes are decompressed.
-pub(crate) fn validate_records(
+pub fn validate_records(
     batch: &Batch<'_>,
     limit: u64,
     visit: impl FnMut(RecordSummary),
@@ -76,7 +76,7 @@ pub(crate) fn validate_records(
 }
 
 /// The same with a limit for each record of a compressed batch. A larger record is not decompressed.
-pub(crate) fn validate_limited_records(
+pub fn validate_limited_records(
     batch: &Batch<'_>,
     limit: u64,
     record_bytes_max: u64,
@@ -356,11 +356,11 @@ fn take<'a>(input: &mut &'a [u8], count: u64, index: i32) -> Result<&'a [u8], Ba
 
 /// A record that borrows its key, value and headers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Record<'a> {
-    pub(crate) timestamp_delta: i64,
-    pub(crate) offset_delta: i32,
-    pub(crate) key: Option<&'a [u8]>,
-    pub(crate) value: Option<&'a [u8]>,
+pub struct Record<'a> {
+    pub timestamp_delta: i64,
+    pub offset_delta: i32,
+    pub key: Option<&'a [u8]>,
+    pub value: Option<&'a [u8]>,
     headers_count: i32,
     headers: &'a [u8],
 }
@@ -410,12 +410,12 @@ impl<'a> Record<'a> {
     }
 
     /// Iterates over the keys and values of the record headers.
-    pub(crate) fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + use<'a> {
+    pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + use<'a> {
         let mut rest = self.headers;
         (0..self.headers_count).map_while(move |index| take_header(&mut rest, index).ok())
     }
 
-    pub(crate) fn headers_count(&self) -> i32 {
+    pub fn headers_count(&self) -> i32 {
         self.headers_count
     }
 
@@ -443,14 +443,14 @@ fn take_header<'a>(
 
 /// The decompressed records of a batch.
 #[derive(Debug)]
-pub(crate) struct Records<'a> {
+pub struct Records<'a> {
     bytes: Cow<'a, [u8]>,
     count: i32,
 }
 
 impl<'a> Records<'a> {
     /// Decompresses up to `limit` bytes. Uncompressed records are not copied.
-    pub(crate) fn decompress(batch: &Batch<'a>, limit: u64) -> Result<Self, BadRecord> {
+    pub fn decompress(batch: &Batch<'a>, limit: u64) -> Result<Self, BadRecord> {
         let bytes = batch.records_bytes();
         let codec = batch.header.codec()?;
         let bytes = if codec == Codec::None {
@@ -465,7 +465,7 @@ impl<'a> Records<'a> {
     }
 
     /// Iterates over the records and ends after the first invalid one.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = Result<Record<'_>, BadRecord>> {
+    pub fn iter(&self) -> impl Iterator<Item = Result<Record<'_>, BadRecord>> {
         let mut rest = &*self.bytes;
         let mut next = 0;
         std::iter::from_fn(move || {

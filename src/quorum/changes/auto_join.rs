@@ -10,12 +10,12 @@ use kafka_protocol::messages::add_raft_voter_request::Listener;
 use kafka_protocol::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::base::logging::{info, warn};
-use crate::base::{Backoff, Uuid};
-use crate::client::{ClientError, Connection};
-use crate::os::clock;
-use crate::protocol::error::ErrorCode;
-use crate::quorum::view::QuorumView;
+use crate::view::QuorumView;
+use barnabas_base::logging::{info, warn};
+use barnabas_base::{Backoff, Uuid};
+use barnabas_client::{ClientError, Connection};
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::quorum::changes::auto_join";
 
@@ -37,7 +37,7 @@ enum Obstacle {
 
 impl QuorumView {
     /// Ends when the log of the leader lists this controller as a voter.
-    pub(crate) async fn join_voters(&self) {
+    pub async fn join_voters(&self) {
         let (mut backoff, mut logged) = (Backoff::doubling(RETRY_DELAY_MIN), String::new());
         loop {
             match self.try_to_join().await {

@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use super::probe::probe;
 use super::rules::by_id;
-use crate::base::logging::{info, warn};
-use crate::base::{Backoff, NodeId};
-use crate::metadata::record::Record;
-use crate::os::clock;
-use crate::protocol::error::Refusal;
-use crate::protocol::records::control::VoterEndpoint;
-use crate::quorum::addresses::address_of;
-use crate::quorum::raft::voter::RunningVoter;
-use crate::quorum::storage::members::Member;
-use crate::quorum::view::QuorumView;
+use crate::addresses::address_of;
+use crate::raft::voter::RunningVoter;
+use crate::storage::members::Member;
+use crate::view::QuorumView;
+use barnabas_base::logging::{info, warn};
+use barnabas_base::{Backoff, NodeId};
+use barnabas_metadata::record::Record;
+use barnabas_os::clock;
+use barnabas_protocol::error::Refusal;
+use barnabas_protocol::records::control::VoterEndpoint;
 
 const LOGGER: &str = "barnabas::quorum::changes::moved";
 
@@ -29,7 +29,7 @@ const LOGGED_ATTEMPT: u32 = 8;
 impl QuorumView {
     /// Keeps the addresses in the log current while this node leads. `commit` passes a record
     /// through the active controller.
-    pub(crate) async fn record_moved_voters<F: Future<Output = Result<(), Refusal>>>(
+    pub async fn record_moved_voters<F: Future<Output = Result<(), Refusal>>>(
         &self,
         commit: impl Fn(Record) -> F,
     ) {

@@ -1,14 +1,14 @@
 //! Asks a controller, on a new connection, whether it can take part in the quorum at an address.
 
 use super::rules::Absence;
-use crate::base::NodeId;
-use crate::os::clock;
-use crate::protocol::voter::VoterMessageRequest;
-use crate::quorum::addresses::address_of;
-use crate::quorum::rpc::connections::content_of;
-use crate::quorum::rpc::peers::{Peers, RequestError, decode_response};
-use crate::quorum::rpc::wire::{PreVoteRequest, PreVoteResponse, RequestHeader, VoterRequest};
-use crate::quorum::storage::members::Member;
+use crate::addresses::address_of;
+use crate::rpc::connections::content_of;
+use crate::rpc::peers::{Peers, RequestError, decode_response};
+use crate::rpc::wire::{PreVoteRequest, PreVoteResponse, RequestHeader, VoterRequest};
+use crate::storage::members::Member;
+use barnabas_base::NodeId;
+use barnabas_os::clock;
+use barnabas_protocol::voter::VoterMessageRequest;
 
 /// Returns the end offset of the controller's log. The recent responses of a voter would not do: its
 /// process may have ended a moment ago.

@@ -6,22 +6,22 @@ use futures_util::future::join_all;
 
 use super::probe::probe;
 use super::rules::{Absence, VoterChange, change_in_progress};
-use crate::base::NodeId;
-use crate::metadata::record::Record;
-use crate::os::clock;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::quorum::election::action::ResignationCause;
-use crate::quorum::raft::journal::VotersVersion;
-use crate::quorum::raft::voter::RunningVoter;
-use crate::quorum::storage::members::{Member, Members};
-use crate::quorum::view::QuorumView;
+use crate::election::action::ResignationCause;
+use crate::raft::journal::VotersVersion;
+use crate::raft::voter::RunningVoter;
+use crate::storage::members::{Member, Members};
+use crate::view::QuorumView;
+use barnabas_base::NodeId;
+use barnabas_metadata::record::Record;
+use barnabas_os::clock;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// The interval at which a change looks at the progress of another controller.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How a leader has ended a change that it did not refuse.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum ChangeOutcome {
+pub enum ChangeOutcome {
     Committed,
     /// The leader is the voter to remove. It has resigned, and its successor must get the request.
     HandedOver,
@@ -30,7 +30,7 @@ pub(crate) enum ChangeOutcome {
 impl QuorumView {
     /// Executes a change. `commit` passes its record through the active controller. A node that does
     /// not lead returns NOT_LEADER_OR_FOLLOWER.
-    pub(crate) async fn change_voters<F: Future<Output = Result<(), Refusal>>>(
+    pub async fn change_voters<F: Future<Output = Result<(), Refusal>>>(
         &self,
         change: &VoterChange,
         commit: impl FnOnce(Record) -> F,

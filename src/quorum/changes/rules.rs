@@ -3,23 +3,21 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::base::{NodeId, Uuid};
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::records::control::VoterEndpoint;
-use crate::quorum::storage::members::{
-    LISTENERS_MAX, Member, Members, TEXT_BYTES_MAX, are_within_limits,
-};
+use crate::storage::members::{LISTENERS_MAX, Member, Members, TEXT_BYTES_MAX, are_within_limits};
+use barnabas_base::{NodeId, Uuid};
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::records::control::VoterEndpoint;
 
 /// A controller with one particular metadata directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct VoterKey {
-    pub(crate) id: NodeId,
-    pub(crate) directory: Uuid,
+pub struct VoterKey {
+    pub id: NodeId,
+    pub directory: Uuid,
 }
 
 /// A change that an operator requests.
 #[derive(Clone, Debug)]
-pub(crate) enum VoterChange {
+pub enum VoterChange {
     Add(VoterKey, Vec<VoterEndpoint>),
     Remove(VoterKey),
 }
@@ -36,7 +34,7 @@ pub(super) enum Absence {
 }
 
 impl VoterChange {
-    pub(crate) fn voter(&self) -> VoterKey {
+    pub fn voter(&self) -> VoterKey {
         match self {
             Self::Add(voter, _) | Self::Remove(voter) => *voter,
         }

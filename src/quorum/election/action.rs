@@ -1,7 +1,7 @@
 //! What the elections ask their driver to do.
 
-use crate::base::NodeId;
-use crate::quorum::storage::eligibility::LostPromises;
+use crate::storage::eligibility::LostPromises;
+use barnabas_base::NodeId;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ElectionAction {

@@ -18,9 +18,9 @@ use std::time::{Duration, Instant};
 use super::action::{ElectionAction, ElectionWarning};
 use super::facts::VoterFacts;
 use super::pre_vote::{PreVoteAnswer, PreVoteTally};
-use crate::base::{Backoff, NodeId};
-use crate::quorum::rpc::wire::PreVoteResponse;
-use crate::quorum::settings::Timeouts;
+use crate::rpc::wire::PreVoteResponse;
+use crate::settings::Timeouts;
+use barnabas_base::{Backoff, NodeId};
 
 /// The time between the first pre-votes of two voters that lose their leader at the same moment.
 pub(super) const TURN: Duration = Duration::from_millis(20);

@@ -2,8 +2,8 @@
 
 use std::time::Instant;
 
-use crate::base::NodeId;
-use crate::quorum::storage::eligibility::{Eligibility, EpochAndOffset};
+use crate::storage::eligibility::{Eligibility, EpochAndOffset};
+use barnabas_base::NodeId;
 
 /// The state of this voter at the time of an event.
 #[derive(Clone, Debug)]

@@ -5,8 +5,8 @@
 //! vote and every commit involved a majority, so enough of the other voters together remember them
 //! too. Until a voter has their responses, it neither votes nor acknowledges.
 
-use crate::quorum::rpc::wire::PreVoteResponse;
-use crate::quorum::storage::eligibility::{EpochAndOffset, LostPromises};
+use crate::rpc::wire::PreVoteResponse;
+use crate::storage::eligibility::{EpochAndOffset, LostPromises};
 
 /// The result of a pre-vote request to one voter.
 #[derive(Debug)]

@@ -26,10 +26,10 @@ use super::campaign::{Campaign, CampaignInputs, Jitter, TURN};
 use super::facts::VoterFacts;
 use super::leading::{HEARTBEATS_PER_TIMEOUT, LeaderTimers};
 use super::pre_vote::PreVoteAnswer;
-use crate::base::{NodeId, Uuid};
-use crate::quorum::rpc::wire::{PreVoteRequest, PreVoteResponse};
-use crate::quorum::settings::{Settings, Timeouts};
-use crate::quorum::storage::eligibility::EpochAndOffset;
+use crate::rpc::wire::{PreVoteRequest, PreVoteResponse};
+use crate::settings::{Settings, Timeouts};
+use crate::storage::eligibility::EpochAndOffset;
+use barnabas_base::{NodeId, Uuid};
 
 /// The election state of this voter.
 #[derive(Debug)]

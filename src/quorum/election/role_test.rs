@@ -12,11 +12,11 @@ use super::campaign::Jitter;
 use super::facts::{OtherVoter, VoterFacts};
 use super::pre_vote::PreVoteAnswer::{self, Failure, Refusal, Response};
 use super::role::VoterRole;
-use crate::base::{DirectoryId, NodeId, Uuid};
-use crate::os::clock;
-use crate::quorum::rpc::wire::{PreVoteRequest, PreVoteResponse};
-use crate::quorum::settings::Settings;
-use crate::quorum::storage::eligibility::{Eligibility, EpochAndOffset, LostPromises};
+use crate::rpc::wire::{PreVoteRequest, PreVoteResponse};
+use crate::settings::Settings;
+use crate::storage::eligibility::{Eligibility, EpochAndOffset, LostPromises};
+use barnabas_base::{DirectoryId, NodeId, Uuid};
+use barnabas_os::clock;
 
 const EPOCH: i32 = 3;
 const OLDER: EpochAndOffset = EpochAndOffset {

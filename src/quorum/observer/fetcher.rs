@@ -15,20 +15,20 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Encodable, StrBytes};
 
 use super::log_copy::{FetchInterruption, FetchSource, LogCopy};
-use crate::base::logging::warn;
-use crate::base::{LeaderEpoch, NodeId, Uuid};
-use crate::client::{ClientError, Connection, HostAndPort};
-use crate::metadata::names::CLUSTER_METADATA_TOPIC;
-use crate::metadata::support::check_levels;
-use crate::os::clock;
-use crate::os::node_denial::NodeDenialLog;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::tags;
-use crate::quorum::fault::Fault;
-use crate::quorum::rpc::peers::decode_response;
-use crate::quorum::shared::{LeaderAndEpoch, Shared};
-use crate::quorum::storage::received::check_batches;
-use crate::quorum::storage::snapshot::{self, SnapshotId};
+use crate::fault::Fault;
+use crate::rpc::peers::decode_response;
+use crate::shared::{LeaderAndEpoch, Shared};
+use crate::storage::received::check_batches;
+use crate::storage::snapshot::{self, SnapshotId};
+use barnabas_base::logging::warn;
+use barnabas_base::{LeaderEpoch, NodeId, Uuid};
+use barnabas_client::{ClientError, Connection, HostAndPort};
+use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
+use barnabas_metadata::support::check_levels;
+use barnabas_os::clock;
+use barnabas_os::node_denial::NodeDenialLog;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::tags;
 
 const LOGGER: &str = "barnabas::quorum::observer::fetcher";
 

@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 
-use crate::client::{ClientError, HostAndPort};
-use crate::protocol::error::ErrorCode;
-use crate::protocol::records::batch::Batch;
-use crate::quorum::fault::Fault;
-use crate::quorum::rpc::wire::LeaderLog;
-use crate::quorum::shared::LeaderAndEpoch;
-use crate::quorum::storage::snapshot::{SnapshotContent, SnapshotId};
+use crate::fault::Fault;
+use crate::rpc::wire::LeaderLog;
+use crate::shared::LeaderAndEpoch;
+use crate::storage::snapshot::{SnapshotContent, SnapshotId};
+use barnabas_client::{ClientError, HostAndPort};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::records::batch::Batch;
 
 /// A copy of the metadata log that fetches extend.
 pub(crate) trait LogCopy {

@@ -7,18 +7,18 @@ use std::time::Instant;
 use bytes::Bytes;
 
 use super::log_copy::{FetchInterruption, FetchSource, LogCopy};
-use crate::base::logging::info;
-use crate::client::HostAndPort;
-use crate::os::clock;
-use crate::protocol::records::batch::Batch;
-use crate::quorum::fault::{Fault, IoContext};
-use crate::quorum::metadata_loader::MetadataLoader;
-use crate::quorum::settings::FETCH_BYTES_MAX;
-use crate::quorum::shared::{LeaderAndEpoch, Shared};
-use crate::quorum::storage::retention;
-use crate::quorum::storage::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
-use crate::quorum::storage::state_files::{LogStart, LogStartFile};
-use crate::quorum::storage::voter_history::VoterInfo;
+use crate::fault::{Fault, IoContext};
+use crate::metadata_loader::MetadataLoader;
+use crate::settings::FETCH_BYTES_MAX;
+use crate::shared::{LeaderAndEpoch, Shared};
+use crate::storage::retention;
+use crate::storage::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
+use crate::storage::state_files::{LogStart, LogStartFile};
+use crate::storage::voter_history::VoterInfo;
+use barnabas_base::logging::info;
+use barnabas_client::HostAndPort;
+use barnabas_os::clock;
+use barnabas_protocol::records::batch::Batch;
 
 const LOGGER: &str = "barnabas::quorum::observer::observer_log";
 

@@ -1,9 +1,9 @@
 //! Decides whether a request is meant for this controller and belongs to its quorum.
 
-use crate::base::Uuid;
-use crate::quorum::rpc::rejection::RejectedRequest;
-use crate::quorum::rpc::wire::{RequestHeader, VoterRequest};
-use crate::quorum::shared::Shared;
+use crate::rpc::rejection::RejectedRequest;
+use crate::rpc::wire::{RequestHeader, VoterRequest};
+use crate::shared::Shared;
+use barnabas_base::Uuid;
 
 pub(super) fn decode_and_check(
     shared: &Shared,

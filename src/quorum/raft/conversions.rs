@@ -5,10 +5,8 @@ use openraft::raft::{AppendEntriesResponse, VoteResponse};
 
 use super::entry::{EntryId, epoch_of, log_id, term_of};
 use super::store::election_from_vote;
-use crate::quorum::rpc::wire::{
-    AppendBatchesResponse, EntryPosition, GrantVoteResponse, VoteState,
-};
-use crate::quorum::storage::log::MetadataLog;
+use crate::rpc::wire::{AppendBatchesResponse, EntryPosition, GrantVoteResponse, VoteState};
+use crate::storage::log::MetadataLog;
 
 impl From<&Vote<i32>> for VoteState {
     fn from(vote: &Vote<i32>) -> Self {

@@ -14,19 +14,19 @@ use tokio::sync::{Notify, watch};
 
 use super::entry::{RaftTypes, epoch_of, log_id};
 use super::errors::consensus_fault;
-use crate::base::NodeId;
-use crate::base::logging::{info, warn};
-use crate::os::tasks::Tasks;
-use crate::os::{clock, random};
-use crate::quorum::election::action::{ElectionAction, ElectionWarning, ResignationCause};
-use crate::quorum::election::facts::{OtherVoter, VoterFacts};
-use crate::quorum::election::pre_vote::PreVoteAnswer;
-use crate::quorum::election::role::VoterRole;
-use crate::quorum::fault::Fault;
-use crate::quorum::rpc::peers::{Peers, RequestError};
-use crate::quorum::rpc::wire::{PreVoteRequest, PreVoteResponse, VoteState, VoterRequest};
-use crate::quorum::shared::Shared;
-use crate::quorum::storage::eligibility::EpochAndOffset;
+use crate::election::action::{ElectionAction, ElectionWarning, ResignationCause};
+use crate::election::facts::{OtherVoter, VoterFacts};
+use crate::election::pre_vote::PreVoteAnswer;
+use crate::election::role::VoterRole;
+use crate::fault::Fault;
+use crate::rpc::peers::{Peers, RequestError};
+use crate::rpc::wire::{PreVoteRequest, PreVoteResponse, VoteState, VoterRequest};
+use crate::shared::Shared;
+use crate::storage::eligibility::EpochAndOffset;
+use barnabas_base::NodeId;
+use barnabas_base::logging::{info, warn};
+use barnabas_os::tasks::Tasks;
+use barnabas_os::{clock, random};
 
 const LOGGER: &str = "barnabas::quorum::raft::elections";
 

@@ -15,8 +15,8 @@ use openraft::impls::OneshotResponder;
 use openraft::{CommittedLeaderId, LogId, RaftLogId, RaftTypeConfig};
 
 use super::runtime::RaftRuntime;
-use crate::quorum::storage::members::{Member, Members};
-use crate::quorum::storage::snapshot::SnapshotId;
+use crate::storage::members::{Member, Members};
+use crate::storage::snapshot::SnapshotId;
 
 /// The type parameters for openraft.
 #[derive(Debug, Clone, Copy, Default, Eq, PartialEq, Ord, PartialOrd)]

@@ -3,8 +3,8 @@
 use openraft::{AnyError, ErrorSubject, ErrorVerb, StorageIOError};
 
 use super::entry::StorageError;
-use crate::quorum::fault::Fault;
-use crate::quorum::shared::Shared;
+use crate::fault::Fault;
+use crate::shared::Shared;
 
 /// Wraps an error of openraft in a fault.
 pub(super) fn consensus_fault(error: impl std::error::Error + Send + Sync + 'static) -> Fault {

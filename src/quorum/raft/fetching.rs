@@ -15,21 +15,21 @@ use tokio::sync::{mpsc, oneshot};
 use super::elections::Elections;
 use super::numbering;
 use super::voter_requests::FetchedRequest;
-use crate::base::logging::warn;
-use crate::base::{NodeId, Uuid};
-use crate::client::HostAndPort;
-use crate::os::clock;
-use crate::protocol::records::batch::Batch;
-use crate::quorum::fault::Fault;
-use crate::quorum::observer::fetcher::Observer;
-use crate::quorum::observer::log_copy::{FetchInterruption, FetchSource, LogCopy};
-use crate::quorum::rpc::peers::Peers;
-use crate::quorum::rpc::wire::{
+use crate::fault::Fault;
+use crate::observer::fetcher::Observer;
+use crate::observer::log_copy::{FetchInterruption, FetchSource, LogCopy};
+use crate::rpc::peers::Peers;
+use crate::rpc::wire::{
     AppendBatchesRequest, EntryPosition, InstallSnapshotRequest, LeaderLog, PreVoteRequest,
     PreVoteResponse, RequestHeader, VoteState, VoterRequest,
 };
-use crate::quorum::shared::{LeaderAndEpoch, Shared};
-use crate::quorum::storage::snapshot::{SnapshotContent, SnapshotId};
+use crate::shared::{LeaderAndEpoch, Shared};
+use crate::storage::snapshot::{SnapshotContent, SnapshotId};
+use barnabas_base::logging::warn;
+use barnabas_base::{NodeId, Uuid};
+use barnabas_client::HostAndPort;
+use barnabas_os::clock;
+use barnabas_protocol::records::batch::Batch;
 
 const LOGGER: &str = "barnabas::quorum::raft::fetching";
 

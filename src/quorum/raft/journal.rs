@@ -23,19 +23,19 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use super::entry::{Proposal, RaftTypes, StaleFlag};
-use crate::machine::journal::{CommitFuture, Journal, LeadershipLost, NotAppended};
-use crate::metadata::image::features::KRAFT_VERSION;
-use crate::metadata::record::{NoOpRecord, Record};
-use crate::metadata::version::MetadataVersion;
-use crate::os::clock;
-use crate::os::tasks::Tasks;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::records::build::BatchBuilder;
-use crate::protocol::records::control::ControlRecord;
-use crate::quorum::rpc::peers::Peers;
-use crate::quorum::shared::Shared;
-use crate::quorum::storage::control;
-use crate::quorum::storage::members::Members;
+use crate::rpc::peers::Peers;
+use crate::shared::Shared;
+use crate::storage::control;
+use crate::storage::members::Members;
+use barnabas_machine::journal::{CommitFuture, Journal, LeadershipLost, NotAppended};
+use barnabas_metadata::image::features::KRAFT_VERSION;
+use barnabas_metadata::record::{NoOpRecord, Record};
+use barnabas_metadata::version::MetadataVersion;
+use barnabas_os::clock;
+use barnabas_os::tasks::Tasks;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::records::build::BatchBuilder;
+use barnabas_protocol::records::control::ControlRecord;
 
 /// The batch size from which on no further append is added to a batch
 /// (KafkaRaftClient.MAX_BATCH_SIZE_BYTES).
@@ -270,7 +270,7 @@ fn requested_kraft_version(record: &Record) -> Option<i16> {
 }
 
 /// The journal of the metadata log for one leadership of this node.
-pub(crate) struct QuorumJournal {
+pub struct QuorumJournal {
     queue: Arc<ProposalQueue>,
     epoch: i32,
     end_offset: i64,

@@ -6,8 +6,8 @@
 //! reaches openraft has the index of this log.
 
 use super::entry::{EntryId, log_id};
-use crate::quorum::rpc::wire::EntryPosition;
-use crate::quorum::storage::log::MetadataLog;
+use crate::rpc::wire::EntryPosition;
+use crate::storage::log::MetadataLog;
 
 /// The place of another voter's batch in this log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -42,9 +42,9 @@ impl AsyncRuntime for RaftRuntime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        #[cfg(test)]
-        if crate::os::sim::is_active() {
-            return crate::os::sim::process::spawn(future);
+        #[cfg(any(test, feature = "sim"))]
+        if barnabas_os::sim::is_active() {
+            return barnabas_os::sim::process::spawn(future);
         }
         Tokio::spawn(future)
     }

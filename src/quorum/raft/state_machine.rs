@@ -8,18 +8,18 @@ use openraft::{OptionalSend, RaftSnapshotBuilder, Snapshot, SnapshotMeta, Stored
 
 use super::entry::{Entry, EntryId, RaftTypes, StorageError, log_id};
 use super::errors::storage_result;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::version::MetadataVersion;
-use crate::os::{clock, tasks};
-use crate::protocol::records::batch::Batch;
-use crate::protocol::records::control::ControlRecord;
-use crate::quorum::fault::Fault;
-use crate::quorum::metadata_loader::MetadataLoader;
-use crate::quorum::shared::{ElectedLeader, Shared};
-use crate::quorum::storage::control;
-use crate::quorum::storage::members::Member;
-use crate::quorum::storage::retention;
-use crate::quorum::storage::snapshot::{self, SnapshotHeader, SnapshotId};
+use crate::fault::Fault;
+use crate::metadata_loader::MetadataLoader;
+use crate::shared::{ElectedLeader, Shared};
+use crate::storage::control;
+use crate::storage::members::Member;
+use crate::storage::retention;
+use crate::storage::snapshot::{self, SnapshotHeader, SnapshotId};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::version::MetadataVersion;
+use barnabas_os::{clock, tasks};
+use barnabas_protocol::records::batch::Batch;
+use barnabas_protocol::records::control::ControlRecord;
 
 type RaftSnapshotMeta = SnapshotMeta<i32, Member>;
 type StoredMembers = StoredMembership<i32, Member>;

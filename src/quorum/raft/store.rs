@@ -18,18 +18,18 @@ use super::entry::{
     Entry, EntryContent, EntryId, Proposal, RaftTypes, StorageError, epoch_of, log_id, term_of,
 };
 use super::errors::storage_result;
-use crate::base::NodeId;
-use crate::os::clock;
-use crate::protocol::codec::RawTaggedFields;
-use crate::protocol::records::batch::Batch;
-use crate::quorum::fault::{Fault, IoContext};
-use crate::quorum::shared::Shared;
-use crate::quorum::storage::control;
-use crate::quorum::storage::log::MetadataLog;
-use crate::quorum::storage::state_files::{
+use crate::fault::{Fault, IoContext};
+use crate::shared::Shared;
+use crate::storage::control;
+use crate::storage::log::MetadataLog;
+use crate::storage::state_files::{
     ElectionState, LogStart, LogStartFile, QuorumState, QuorumStateFormat,
 };
-use crate::quorum::storage::voter_state::VoterState;
+use crate::storage::voter_state::VoterState;
+use barnabas_base::NodeId;
+use barnabas_os::clock;
+use barnabas_protocol::codec::RawTaggedFields;
+use barnabas_protocol::records::batch::Batch;
 
 /// The maximum size of the entries in one request to a voter, unless a single entry is larger.
 const REPLICATE_BYTES: usize = 1 << 20;

@@ -13,18 +13,18 @@ use openraft::{OptionalSend, Snapshot, Vote};
 use tokio::sync::watch;
 
 use super::entry::{Entry, EntryId, RaftTypes};
-use crate::base::{Backoff, NodeId, Uuid};
-use crate::os::{clock, tasks};
-use crate::protocol::codec::Field;
-use crate::protocol::records::checksum::crc32c;
-use crate::quorum::rpc::fragments::FragmentSize;
-use crate::quorum::rpc::peers::{Peers, RequestError, decode_response};
-use crate::quorum::rpc::wire::{
+use crate::rpc::fragments::FragmentSize;
+use crate::rpc::peers::{Peers, RequestError, decode_response};
+use crate::rpc::wire::{
     AppendBatchesRequest, AppendBatchesResponse, EntryPosition, FragmentRequest, FragmentResponse,
     GrantVoteRequest, GrantVoteResponse, InstallSnapshotRequest, RequestHeader, VoteState,
     VoterRequest,
 };
-use crate::quorum::storage::members::Member;
+use crate::storage::members::Member;
+use barnabas_base::{Backoff, NodeId, Uuid};
+use barnabas_os::{clock, tasks};
+use barnabas_protocol::codec::Field;
+use barnabas_protocol::records::checksum::crc32c;
 
 /// The longest delay between two attempts to replicate to a voter that does not respond.
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(500);

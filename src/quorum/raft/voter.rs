@@ -16,17 +16,17 @@ use super::journal::{self, ProposalQueue};
 use super::state_machine::StateMachine;
 use super::store::LogStore;
 use super::voter_requests::{QueuedRequest, VoterRequests};
-use crate::base::logging::info;
-use crate::base::{LeaderEpoch, NodeId};
-use crate::os::tasks::{self, Tasks};
-use crate::quorum::fault::Fault;
-use crate::quorum::metadata_loader::MetadataLoader;
-use crate::quorum::rpc::connections::VoterConnections;
-use crate::quorum::rpc::peers::{Peers, VoterTransport};
-use crate::quorum::settings::Settings;
-use crate::quorum::shared::{ElectedLeader, LeaderAndEpoch, Shared};
-use crate::quorum::storage::state_files::ElectionState;
-use crate::quorum::storage::{retention, snapshot};
+use crate::fault::Fault;
+use crate::metadata_loader::MetadataLoader;
+use crate::rpc::connections::VoterConnections;
+use crate::rpc::peers::{Peers, VoterTransport};
+use crate::settings::Settings;
+use crate::shared::{ElectedLeader, LeaderAndEpoch, Shared};
+use crate::storage::state_files::ElectionState;
+use crate::storage::{retention, snapshot};
+use barnabas_base::logging::info;
+use barnabas_base::{LeaderEpoch, NodeId};
+use barnabas_os::tasks::{self, Tasks};
 
 const LOGGER: &str = "barnabas::quorum::raft::voter";
 

@@ -16,25 +16,25 @@ use super::entry::{Entry, EntryContent, EntryId, RaftTypes, log_id};
 use super::errors::consensus_fault;
 use super::numbering::{self, BatchPlace};
 use super::state_machine::raft_snapshot;
-use crate::base::NodeId;
-use crate::base::logging::{info, warn};
-use crate::protocol::records::batch::{Batch, Batches};
-use crate::quorum::election::action::ResignationCause;
-use crate::quorum::fault::{Fault, IoContext};
-use crate::quorum::rpc::fragments::{Reassembled, Reassembly};
-use crate::quorum::rpc::peers::Peers;
-use crate::quorum::rpc::rejection::{RejectedRequest, RejectionLog};
-use crate::quorum::rpc::wire::{
+use crate::election::action::ResignationCause;
+use crate::fault::{Fault, IoContext};
+use crate::rpc::fragments::{Reassembled, Reassembly};
+use crate::rpc::peers::Peers;
+use crate::rpc::rejection::{RejectedRequest, RejectionLog};
+use crate::rpc::wire::{
     self, AppendBatchesRequest, AppendBatchesResponse, EntryPosition, FragmentRequest,
     FragmentResponse, GrantVoteRequest, GrantVoteResponse, InstallSnapshotRequest, PreVoteRequest,
     RequestHeader, VoteState, VoterRequest,
 };
-use crate::quorum::shared::Shared;
-use crate::quorum::storage::control;
-use crate::quorum::storage::eligibility::EpochAndOffset;
-use crate::quorum::storage::received::check_batches;
-use crate::quorum::storage::snapshot::{self, SnapshotId};
-use crate::quorum::storage::state_files::{LogStart, LogStartFile};
+use crate::shared::Shared;
+use crate::storage::control;
+use crate::storage::eligibility::EpochAndOffset;
+use crate::storage::received::check_batches;
+use crate::storage::snapshot::{self, SnapshotId};
+use crate::storage::state_files::{LogStart, LogStartFile};
+use barnabas_base::NodeId;
+use barnabas_base::logging::{info, warn};
+use barnabas_protocol::records::batch::{Batch, Batches};
 
 const LOGGER: &str = "barnabas::quorum::raft::voter_requests";
 

@@ -4,36 +4,36 @@
 use std::collections::HashMap;
 use std::path::Path;
 
-use crate::base::NodeId;
-use crate::metadata::image::MetadataImage;
-use crate::os::disk::{Disk, OpenMode};
-use crate::protocol::records::batch::Batch;
-use crate::quorum::fault::{Fault, IoContext};
-use crate::quorum::metadata_loader::{ImagePublisher, MetadataLoader};
-use crate::quorum::storage::open::PARTITION_DIR;
-use crate::quorum::storage::scan::{self, ExpectedBatch};
-use crate::quorum::storage::segment::{file_name, offset_in_file_name};
-use crate::quorum::storage::snapshot::{self, SnapshotContent, SnapshotId};
-use crate::quorum::storage::state_files::QuorumState;
-use crate::quorum::storage::voter_history::{VoterHistory, VoterInfo};
-use crate::quorum::storage::voter_state::{VoterFile, read_committed_offset};
+use crate::fault::{Fault, IoContext};
+use crate::metadata_loader::{ImagePublisher, MetadataLoader};
+use crate::storage::open::PARTITION_DIR;
+use crate::storage::scan::{self, ExpectedBatch};
+use crate::storage::segment::{file_name, offset_in_file_name};
+use crate::storage::snapshot::{self, SnapshotContent, SnapshotId};
+use crate::storage::state_files::QuorumState;
+use crate::storage::voter_history::{VoterHistory, VoterInfo};
+use crate::storage::voter_state::{VoterFile, read_committed_offset};
+use barnabas_base::NodeId;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_os::disk::{Disk, OpenMode};
+use barnabas_protocol::records::batch::Batch;
 
 /// What one directory holds of the metadata, including records that may not have been committed.
 #[derive(Debug)]
-pub(crate) struct MetadataCopy {
-    pub(crate) image: MetadataImage,
+pub struct MetadataCopy {
+    pub image: MetadataImage,
     /// The end offset and the leader epoch of the last readable batch.
-    pub(crate) end: SnapshotId,
+    pub end: SnapshotId,
     /// The time of that batch, in milliseconds since 1970.
-    pub(crate) last_timestamp: i64,
+    pub last_timestamp: i64,
     /// The offset before which the records are known to be committed.
-    pub(crate) committed_offset: i64,
+    pub committed_offset: i64,
     /// The voters; empty if the copy does not name them, as that of a broker.
-    pub(crate) voters: Vec<NodeId>,
+    pub voters: Vec<NodeId>,
     /// Whether the controller was still copying the log from its leader.
-    pub(crate) is_catching_up: bool,
+    pub is_catching_up: bool,
     /// What could not be read.
-    pub(crate) damage: Vec<String>,
+    pub damage: Vec<String>,
     /// The newest leader epoch that the node has seen.
     pub(super) epoch: i32,
     /// The number of rebuilds that the node has seen.
@@ -45,7 +45,7 @@ pub(crate) struct MetadataCopy {
 
 impl MetadataCopy {
     /// Reads the metadata log in a data directory. A missing log is an empty copy.
-    pub(crate) fn read(disk: Disk, data_dir: &Path) -> Result<Self, Fault> {
+    pub fn read(disk: Disk, data_dir: &Path) -> Result<Self, Fault> {
         let dir = data_dir.join(PARTITION_DIR);
         let mut reader = CopyReader::new();
         if disk.exists(&dir) {
@@ -84,12 +84,12 @@ impl MetadataCopy {
     }
 
     /// Whether the log itself names the voters and their addresses (kraft.version 1).
-    pub(crate) fn names_voters(&self) -> bool {
+    pub fn names_voters(&self) -> bool {
         self.voter_info.kraft_version > 0
     }
 
     /// Whether the batches prove that this copy has every record of the other one.
-    pub(crate) fn continues(&self, other: &Self) -> bool {
+    pub fn continues(&self, other: &Self) -> bool {
         let end = other.end.end_offset;
         let last = other.batches.get(&end);
         end == 0 || (end <= self.end.end_offset && last.is_some() && last == self.batches.get(&end))

@@ -7,18 +7,18 @@
 use std::path::{Path, PathBuf};
 
 use super::copy::MetadataCopy;
-use crate::base::{DirectoryId, NodeId, ProducerId};
-use crate::metadata::record::Record;
-use crate::os::disk::Disk;
-use crate::os::{clock, random};
-use crate::quorum::fault::{Fault, IoContext};
-use crate::quorum::storage::members::static_members;
-use crate::quorum::storage::open::PARTITION_DIR;
-use crate::quorum::storage::origin::LogOrigin;
-use crate::quorum::storage::snapshot::{self, SnapshotHeader, SnapshotId};
-use crate::quorum::storage::state_files::{ElectionState, QuorumState, QuorumStateFormat};
-use crate::quorum::storage::voter_history::VoterInfo;
-use crate::quorum::storage::voter_state::VoterFile;
+use crate::fault::{Fault, IoContext};
+use crate::storage::members::static_members;
+use crate::storage::open::PARTITION_DIR;
+use crate::storage::origin::LogOrigin;
+use crate::storage::snapshot::{self, SnapshotHeader, SnapshotId};
+use crate::storage::state_files::{ElectionState, QuorumState, QuorumStateFormat};
+use crate::storage::voter_history::VoterInfo;
+use crate::storage::voter_state::VoterFile;
+use barnabas_base::{DirectoryId, NodeId, ProducerId};
+use barnabas_metadata::record::Record;
+use barnabas_os::disk::Disk;
+use barnabas_os::{clock, random};
 
 /// How far offsets and producer ids jump: more than an unknown copy can be ahead.
 const OFFSET_GAP: i64 = 1_000_000_000;
@@ -26,28 +26,28 @@ const OFFSET_GAP: i64 = 1_000_000_000;
 const EPOCH_GAP: i32 = 100_000;
 
 /// Whether a rebuild lies between two metadata images with these end offsets.
-pub(crate) fn spans_rebuild(earlier_offset: i64, later_offset: i64) -> bool {
+pub fn spans_rebuild(earlier_offset: i64, later_offset: i64) -> bool {
     later_offset - earlier_offset > OFFSET_GAP / 2
 }
 
 /// The copy with which a quorum continues.
-pub(crate) struct Rebuild<'a> {
-    pub(crate) chosen: &'a MetadataCopy,
+pub struct Rebuild<'a> {
+    pub chosen: &'a MetadataCopy,
     /// The copies that it replaces, as far as they are at hand.
-    pub(crate) replaced: Vec<&'a MetadataCopy>,
+    pub replaced: Vec<&'a MetadataCopy>,
     /// The voters of the rebuilt quorum, in ascending order.
-    pub(crate) voters: Vec<NodeId>,
+    pub voters: Vec<NodeId>,
 }
 
 impl Rebuild<'_> {
     /// Whether the log names the voters no longer, so that `kraft.version` returns to 0.
-    pub(crate) fn lowers_kraft_version(&self) -> bool {
+    pub fn lowers_kraft_version(&self) -> bool {
         self.chosen.names_voters() && self.chosen.voters != self.voters
     }
 
     /// Writes the new log in a locked data directory. Returns the directory with the former files.
     /// After a crash in between, the command can be repeated.
-    pub(crate) fn write(
+    pub fn write(
         &self,
         disk: Disk,
         data_dir: &Path,

@@ -9,11 +9,11 @@ use kafka_protocol::messages::VoteRequest;
 
 use super::kafka::KafkaVoter;
 use super::peers::{RequestError, ResponseFuture, VoterTransport};
-use crate::base::NodeId;
-use crate::client::{ConnectionPool, HostAndPort};
-use crate::os::clock;
-use crate::protocol::voter::{VoterMessageRequest, VoterMessageResponse};
-use crate::quorum::shared::Shared;
+use crate::shared::Shared;
+use barnabas_base::NodeId;
+use barnabas_client::{ConnectionPool, HostAndPort};
+use barnabas_os::clock;
+use barnabas_protocol::voter::{VoterMessageRequest, VoterMessageResponse};
 
 /// How long a stopping leader tries to reach the voters that run Apache Kafka.
 const END_EPOCH_TIMEOUT: Duration = Duration::from_millis(500);

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use super::wire::FragmentRequest;
-use crate::protocol::records::checksum::crc32c;
+use barnabas_protocol::records::checksum::crc32c;
 
 const BYTES_MIN: usize = 16 << 10;
 const BYTES_MAX: usize = 1 << 20;

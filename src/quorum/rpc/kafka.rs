@@ -25,14 +25,14 @@ use super::wire::{
     AppendBatchesResponse, GrantVoteRequest, GrantVoteResponse, PreVoteRequest, PreVoteResponse,
     VoteState, VoterRequest, encode_response,
 };
-use crate::base::{NodeId, Uuid};
-use crate::client::{ConnectionPool, HostAndPort};
-use crate::metadata::names::CLUSTER_METADATA_TOPIC;
-use crate::os::clock;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::records::batch::Batches;
-use crate::quorum::shared::Shared;
-use crate::quorum::storage::eligibility::EpochAndOffset;
+use crate::shared::Shared;
+use crate::storage::eligibility::EpochAndOffset;
+use barnabas_base::{NodeId, Uuid};
+use barnabas_client::{ConnectionPool, HostAndPort};
+use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::records::batch::Batches;
 
 /// One voter that runs Apache Kafka.
 pub(super) struct KafkaVoter<'a> {

@@ -12,13 +12,13 @@ use tokio::sync::watch;
 
 use super::rejection::{RejectedRequest, STOPPING};
 use super::wire::{PreVoteRequest, RequestHeader};
-use crate::base::logging::{info, warn};
-use crate::base::{NodeId, Uuid};
-use crate::os::clock;
-use crate::protocol::codec::{self, Field};
-use crate::protocol::records::control::VoterEndpoint;
-use crate::quorum::shared::Shared;
-use crate::quorum::storage::members::{Member, Members};
+use crate::shared::Shared;
+use crate::storage::members::{Member, Members};
+use barnabas_base::logging::{info, warn};
+use barnabas_base::{NodeId, Uuid};
+use barnabas_os::clock;
+use barnabas_protocol::codec::{self, Field};
+use barnabas_protocol::records::control::VoterEndpoint;
 
 const LOGGER: &str = "barnabas::quorum::rpc::peers";
 
@@ -30,7 +30,7 @@ pub(crate) type ResponseFuture = Pin<Box<dyn Future<Output = Result<Bytes, Reque
 
 /// Sends requests to other voters. The receiving node passes a request to
 /// `QuorumView::handle_voter_request`, which returns the response.
-pub(crate) trait VoterTransport: Send + Sync + 'static {
+pub trait VoterTransport: Send + Sync + 'static {
     /// Sends a request to a voter and waits for the response.
     fn send_request(&self, voter: NodeId, message: Bytes, timeout: Duration) -> ResponseFuture;
 
@@ -40,7 +40,7 @@ pub(crate) trait VoterTransport: Send + Sync + 'static {
 
 /// Why a request to another voter has no usable response.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum RequestError {
+pub enum RequestError {
     #[error(transparent)]
     Failed(Box<dyn std::error::Error + Send + Sync>),
     /// A node runs at the address, and has sent this reason.

@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use crate::base::logging::warn;
-use crate::os::clock;
-use crate::protocol::codec::Malformed;
-use crate::quorum::fault::Fault;
+use crate::fault::Fault;
+use barnabas_base::logging::warn;
+use barnabas_os::clock;
+use barnabas_protocol::codec::Malformed;
 
 const LOGGER: &str = "barnabas::quorum::rpc::rejection";
 
@@ -17,7 +17,7 @@ const REMEMBERED_MAX: usize = 16;
 
 /// The reason why a request of another voter is rejected.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum RejectedRequest {
+pub enum RejectedRequest {
     #[error("the request is malformed")]
     Malformed(#[from] Malformed),
     #[error("the sender has the cluster id {}, but the receiver has {ours}", .theirs.escape_debug())]
@@ -72,7 +72,7 @@ const WAY_OUT: &str = "`barnabas quorum describe` compares the copies, and `barn
 
 impl RejectedRequest {
     /// The text of the response. Faults name local files, which belong in the log of this node.
-    pub(crate) fn message_for_sender(&self) -> String {
+    pub fn message_for_sender(&self) -> String {
         if self.is_due_to_stop() {
             STOPPING.to_owned()
         } else if matches!(self, Self::Fault(_)) {

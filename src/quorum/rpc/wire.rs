@@ -7,11 +7,11 @@
 
 use bytes::Bytes;
 
-use crate::base::Uuid;
-use crate::protocol::codec::{self, Field, Malformed, message};
-use crate::protocol::records::control::VoterEndpoint;
-use crate::quorum::storage::members::are_within_limits;
-use crate::quorum::storage::origin::LogOrigin;
+use crate::storage::members::are_within_limits;
+use crate::storage::origin::LogOrigin;
+use barnabas_base::Uuid;
+use barnabas_protocol::codec::{self, Field, Malformed, message};
+use barnabas_protocol::records::control::VoterEndpoint;
 
 message! {
     /// Whom the sender means, and in which quorum. An address may lead to any node, and openraft

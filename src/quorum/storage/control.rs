@@ -10,16 +10,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::members::{Member, Members};
-use crate::base::Uuid;
-use crate::metadata::record::{NoOpRecord, Record};
-use crate::metadata::version::MetadataVersion;
-use crate::protocol::codec::{self, RawTaggedFields, message};
-use crate::protocol::records::batch::Batch;
-use crate::protocol::records::build::BatchBuilder;
-use crate::protocol::records::control::{
+use barnabas_base::Uuid;
+use barnabas_metadata::record::{NoOpRecord, Record};
+use barnabas_metadata::version::MetadataVersion;
+use barnabas_protocol::codec::{self, RawTaggedFields, message};
+use barnabas_protocol::records::batch::Batch;
+use barnabas_protocol::records::build::BatchBuilder;
+use barnabas_protocol::records::control::{
     ControlRecord, LeaderChange, LeaderChangeVoter, Voter, VoterEndpoint,
 };
-use crate::protocol::records::record::Records;
+use barnabas_protocol::records::record::Records;
 
 /// The tag number of the field with the exact Raft membership; Kafka's own tags start at 0.
 const MEMBERSHIP_TAG: u32 = 1000;

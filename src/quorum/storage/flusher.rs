@@ -7,8 +7,8 @@
 use std::io;
 use std::sync::Arc;
 
-use crate::os::disk::File;
-use crate::os::job_thread::JobThread;
+use barnabas_os::disk::File;
+use barnabas_os::job_thread::JobThread;
 
 /// The capacity of the job queue, which never fills up: openraft has one append in progress.
 const QUEUE: usize = 64;
@@ -96,8 +96,8 @@ mod tests {
     use std::sync::mpsc;
 
     use super::*;
-    use crate::os::disk::{Disk, OpenMode};
-    use crate::os::testkit::TempDir;
+    use barnabas_os::disk::{Disk, OpenMode};
+    use barnabas_os::testkit::TempDir;
 
     /// Creates a callback that sends the number of a sync and whether the sync succeeded.
     fn send_success(sender: &mpsc::Sender<(i32, bool)>, number: i32) -> SyncCallback {

@@ -17,10 +17,10 @@ use super::scan::{self, ExpectedBatch};
 use super::segment::{self, FileSize, MetadataSegment, file_name, offset_in_file_name};
 use super::state_files::LogStart;
 use super::voter_history::{VoterHistory, VoterInfo};
-use crate::base::logging::warn;
-use crate::os::disk::{DirEntry, Disk, File};
-use crate::protocol::records::batch::{Batch, BatchHeader};
-use crate::quorum::fault::{Fault, IoContext};
+use crate::fault::{Fault, IoContext};
+use barnabas_base::logging::warn;
+use barnabas_os::disk::{DirEntry, Disk, File};
+use barnabas_protocol::records::batch::{Batch, BatchHeader};
 
 const LOGGER: &str = "barnabas::quorum::storage::log";
 
@@ -543,7 +543,7 @@ impl MetadataLog {
         let none = 0i32.to_be_bytes();
         let mut content = Vec::with_capacity(10);
         content.put_i16(1);
-        content.put_u32(crate::protocol::records::checksum::crc32c(&none));
+        content.put_u32(barnabas_protocol::records::checksum::crc32c(&none));
         content.extend_from_slice(&none);
         self.write_file(&file_name(self.end_offset, "snapshot"), &content)
     }

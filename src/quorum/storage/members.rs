@@ -2,8 +2,8 @@
 
 use openraft::Membership;
 
-use crate::base::{NodeId, Uuid};
-use crate::protocol::records::control::VoterEndpoint;
+use barnabas_base::{NodeId, Uuid};
+use barnabas_protocol::records::control::VoterEndpoint;
 
 /// The voters, as openraft's own type.
 pub(crate) type Members = Membership<i32, Member>;

@@ -12,12 +12,12 @@ use super::snapshot::{self, SnapshotContent, SnapshotId};
 use super::state_files::{ElectionState, LogStart, LogStartFile, QuorumState, QuorumStateFormat};
 use super::voter_history::VoterInfo;
 use super::voter_state::{VoterFile, VoterState};
-use crate::base::logging::info;
-use crate::os::disk::{Disk, with_suffix};
-use crate::quorum::fault::{Fault, IoContext};
-use crate::quorum::settings::Settings;
+use crate::fault::{Fault, IoContext};
+use crate::settings::Settings;
+use barnabas_base::logging::info;
+use barnabas_os::disk::{Disk, with_suffix};
 
-pub(crate) use super::snapshot::PARTITION_DIR;
+pub use super::snapshot::PARTITION_DIR;
 
 const LOGGER: &str = "barnabas::quorum::storage::open";
 

@@ -3,8 +3,8 @@
 use std::ops::RangeInclusive;
 
 use super::control::INFLATE_MAX;
-use crate::protocol::records::batch::{Batch, Batches};
-use crate::protocol::records::record::Records;
+use barnabas_protocol::records::batch::{Batch, Batches};
+use barnabas_protocol::records::record::Records;
 
 /// Returns the whole batches at the start of `bytes`, and the rest. The batches must be intact and
 /// continue a log that ends at `offset`, with ascending leader epochs out of `epochs`.

@@ -13,10 +13,10 @@ use parking_lot::Mutex;
 use super::log::MetadataLog;
 use super::segment::FileSize;
 use super::snapshot::{self, SnapshotId};
-use crate::os::clock;
-use crate::os::disk::Disk;
-use crate::quorum::fault::{Fault, IoContext};
-use crate::quorum::settings::Retention;
+use crate::fault::{Fault, IoContext};
+use crate::settings::Retention;
+use barnabas_os::clock;
+use barnabas_os::disk::Disk;
 
 /// The minimum time between two retention checks while records are committed.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(60);

@@ -11,9 +11,9 @@ use std::io;
 use std::path::Path;
 
 use super::segment::{file_name, offset_in_file_name};
-use crate::os::disk::{Disk, File, OpenMode};
-use crate::protocol::records::batch::{BadBatch, Batch};
-use crate::quorum::fault::{Fault, IoContext};
+use crate::fault::{Fault, IoContext};
+use barnabas_os::disk::{Disk, File, OpenMode};
+use barnabas_protocol::records::batch::{BadBatch, Batch};
 
 /// The sector size: the number of bytes that a disk writes atomically.
 const SECTOR: u64 = 512;

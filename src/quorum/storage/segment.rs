@@ -8,9 +8,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::os::disk::{Disk, File, OpenMode};
-use crate::protocol::records::batch::BatchHeader;
-use crate::quorum::fault::{Fault, IoContext};
+use crate::fault::{Fault, IoContext};
+use barnabas_os::disk::{Disk, File, OpenMode};
+use barnabas_protocol::records::batch::BatchHeader;
 
 /// The bytes of batches between two index entries: Kafka's default, also used for its metadata log.
 const INDEX_INTERVAL: u64 = 4096;

@@ -11,27 +11,27 @@ use std::path::{Path, PathBuf};
 use super::control::{self, INFLATE_MAX, set_offset_and_epoch};
 use super::members::{Members, static_members};
 use super::voter_history::VoterInfo;
-use crate::base::NodeId;
-use crate::metadata::record::Record;
-use crate::metadata::version::MetadataVersion;
-use crate::os::clock;
-use crate::os::disk::{Disk, OpenMode, with_suffix};
-use crate::os::node_threads;
-use crate::protocol::codec::Malformed;
-use crate::protocol::records::batch::{Batch, Batches};
-use crate::protocol::records::control::{ControlRecord, Voter};
-use crate::protocol::records::record::Records;
-use crate::quorum::fault::{Fault, IoContext};
+use crate::fault::{Fault, IoContext};
+use barnabas_base::NodeId;
+use barnabas_metadata::record::Record;
+use barnabas_metadata::version::MetadataVersion;
+use barnabas_os::clock;
+use barnabas_os::disk::{Disk, OpenMode, with_suffix};
+use barnabas_os::node_threads;
+use barnabas_protocol::codec::Malformed;
+use barnabas_protocol::records::batch::{Batch, Batches};
+use barnabas_protocol::records::control::{ControlRecord, Voter};
+use barnabas_protocol::records::record::Records;
 
 /// The directory of the metadata log in a data directory.
-pub(crate) const PARTITION_DIR: &str = "__cluster_metadata-0";
+pub const PARTITION_DIR: &str = "__cluster_metadata-0";
 pub(super) const BOOTSTRAP: &str = "bootstrap.checkpoint";
 const SUFFIX: &str = ".checkpoint";
 const TEMPORARY_SUFFIX: &str = ".part";
 const DELETED_SUFFIX: &str = ".deleted";
 /// The file that marks a metadata log of `barnabas dev`. It has the name of an unfinished snapshot, so
 /// that every other node deletes it, of whatever release and also in Apache Kafka.
-pub(crate) const DEV_MARK: &str = "00000000000000000000-0000000000-barnabas-dev.checkpoint.part";
+pub const DEV_MARK: &str = "00000000000000000000-0000000000-barnabas-dev.checkpoint.part";
 /// The bytes to read for a snapshot's first batch, which contains the header and the voters.
 const HEADER_BYTES: usize = 64 << 10;
 /// The maximum number of records per batch, as in Kafka's RaftSnapshotWriter.
@@ -39,11 +39,11 @@ const BATCH_RECORDS: usize = 1024;
 
 /// The id of a snapshot, which contains all records before `end_offset`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct SnapshotId {
+pub struct SnapshotId {
     /// The offset after the last record in the snapshot.
-    pub(crate) end_offset: i64,
+    pub end_offset: i64,
     /// The leader epoch of the last record in the snapshot.
-    pub(crate) epoch: i32,
+    pub epoch: i32,
 }
 
 #[derive(Debug, Default)]
@@ -152,7 +152,7 @@ pub(crate) fn write(
 }
 
 /// Writes the records with which the controller of a new cluster starts, instead of the defaults.
-pub(crate) fn write_bootstrap_records(
+pub fn write_bootstrap_records(
     disk: Disk,
     dir: &Path,
     metadata_version: MetadataVersion,
@@ -175,7 +175,7 @@ pub(crate) fn write_bootstrap_records(
 
 /// Writes the first snapshot of a metadata log, which contains only the voters (KIP-853). `dir` is
 /// the directory of the log.
-pub(crate) fn write_initial_voters(disk: Disk, dir: &Path, voters: &[Voter]) -> Result<(), Fault> {
+pub fn write_initial_voters(disk: Disk, dir: &Path, voters: &[Voter]) -> Result<(), Fault> {
     disk.create_dir_all(dir).context("create", dir)?;
     let now_ms = clock::wall_ms();
     let header = SnapshotHeader {
@@ -255,7 +255,7 @@ pub(crate) fn read(disk: Disk, dir: &Path, id: SnapshotId) -> Result<SnapshotCon
 
 /// Reads the bootstrap records (features and SCRAM credentials) that `kafka-storage format` wrote,
 /// if any. From Kafka 4.4 on they are in the snapshot at offset 0 (KIP-1170).
-pub(crate) fn read_bootstrap_records(disk: Disk, dir: &Path) -> Result<Option<Vec<Record>>, Fault> {
+pub fn read_bootstrap_records(disk: Disk, dir: &Path) -> Result<Option<Vec<Record>>, Fault> {
     let first_snapshot = SnapshotId::default().file_name();
     match read_records(disk, dir.join(PARTITION_DIR).join(first_snapshot))? {
         Some(records) if !records.is_empty() => Ok(Some(records)),
@@ -349,9 +349,9 @@ fn read_metadata_batch(batch: &Batch<'_>, output: &mut Vec<Record>) -> Result<()
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::Uuid;
-    use crate::metadata::record::{ConfigRecord, NoOpRecord};
-    use crate::os::testkit::TempDir;
+    use barnabas_base::Uuid;
+    use barnabas_metadata::record::{ConfigRecord, NoOpRecord};
+    use barnabas_os::testkit::TempDir;
 
     fn snapshot_header(kraft_version: i16, from_records: bool) -> SnapshotHeader {
         SnapshotHeader {

@@ -14,10 +14,10 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::base::{DirectoryId, NodeId, Uuid};
-use crate::os::disk::Disk;
-use crate::quorum::fault::{Fault, IoContext};
-use crate::quorum::settings::Settings;
+use crate::fault::{Fault, IoContext};
+use crate::settings::Settings;
+use barnabas_base::{DirectoryId, NodeId, Uuid};
+use barnabas_os::disk::Disk;
 
 const QUORUM_STATE: &str = "quorum-state";
 const LOG_START: &str = "quorum-anchor";
@@ -229,7 +229,7 @@ pub(crate) fn read_json_file<T: DeserializeOwned>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::testkit::TempDir;
+    use barnabas_os::testkit::TempDir;
 
     #[test]
     fn quorum_state_is_written_in_kafkas_format() {

@@ -10,17 +10,17 @@ use super::control::{self, INFLATE_MAX};
 use super::open::PARTITION_DIR;
 use super::scan;
 use super::snapshot::{self, BOOTSTRAP, SnapshotId};
-use crate::metadata::image::features::KRAFT_VERSION;
-use crate::metadata::support::LevelScan;
-use crate::os::disk::Disk;
-use crate::protocol::records::batch::{Batch, Batches};
-use crate::protocol::records::control::ControlRecord;
-use crate::protocol::records::record::Records;
-use crate::quorum::fault::{Fault, IoContext};
+use crate::fault::{Fault, IoContext};
+use barnabas_metadata::image::features::KRAFT_VERSION;
+use barnabas_metadata::support::LevelScan;
+use barnabas_os::disk::Disk;
+use barnabas_protocol::records::batch::{Batch, Batches};
+use barnabas_protocol::records::control::ControlRecord;
+use barnabas_protocol::records::record::Records;
 
 /// Fails if the metadata log in `metadata_dir` needs another release. Without metadata in the log,
 /// the records of `format` decide.
-pub(crate) fn check_stored_levels(disk: Disk, metadata_dir: &Path) -> Result<(), Fault> {
+pub fn check_stored_levels(disk: Disk, metadata_dir: &Path) -> Result<(), Fault> {
     let dir = metadata_dir.join(PARTITION_DIR);
     let mut levels = LevelScan::default();
     if disk.exists(&dir) {
@@ -82,10 +82,10 @@ fn add_batch(levels: &mut LevelScan, batch: &Batch<'_>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::bootstrap::feature_records;
-    use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
-    use crate::os::testkit::TempDir;
-    use crate::quorum::storage::segment::file_name;
+    use crate::storage::segment::file_name;
+    use barnabas_metadata::bootstrap::feature_records;
+    use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
+    use barnabas_os::testkit::TempDir;
 
     /// Batches that each finalize one metadata.version, from offset 0 on.
     fn batches(levels: &[i16]) -> Vec<u8> {

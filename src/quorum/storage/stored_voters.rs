@@ -11,19 +11,19 @@ use super::scan;
 use super::snapshot;
 use super::state_files::QuorumState;
 use super::voter_state::VoterFile;
-use crate::base::NodeId;
-use crate::metadata::record::Record;
-use crate::os::disk::Disk;
-use crate::protocol::records::batch::Batch;
-use crate::protocol::records::control::ControlRecord;
-use crate::quorum::fault::Fault;
+use crate::fault::Fault;
+use barnabas_base::NodeId;
+use barnabas_metadata::record::Record;
+use barnabas_os::disk::Disk;
+use barnabas_protocol::records::batch::Batch;
+use barnabas_protocol::records::control::ControlRecord;
 
 /// The ids of voters.
-pub(crate) type VoterIds = BTreeSet<NodeId>;
+pub type VoterIds = BTreeSet<NodeId>;
 
 /// What a metadata directory contains about the voters.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum StoredVoters {
+pub enum StoredVoters {
     /// The log has no batch and no snapshot.
     EmptyLog,
     /// The log or a snapshot has a voter set (kraft.version 1), which no option replaces.
@@ -47,7 +47,7 @@ pub(crate) enum StoredVoters {
 impl StoredVoters {
     /// Reads the voters of the metadata log in `metadata_dir`. If `quorum-state` has the `expected`
     /// voters, as at nearly every start of a controller, the log is not read.
-    pub(crate) fn read(
+    pub fn read(
         disk: Disk,
         metadata_dir: &Path,
         expected: Option<&VoterIds>,
@@ -91,7 +91,7 @@ impl StoredVoters {
 }
 
 /// Whether one of several controllers has last written the metadata log in `metadata_dir`.
-pub(crate) fn is_log_of_controller(disk: Disk, metadata_dir: &Path) -> bool {
+pub fn is_log_of_controller(disk: Disk, metadata_dir: &Path) -> bool {
     VoterFile::exists(disk, &metadata_dir.join(PARTITION_DIR))
 }
 
@@ -150,10 +150,10 @@ fn voter_ids(members: &Members) -> VoterIds {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::testkit::TempDir;
-    use crate::quorum::storage::members::static_members;
-    use crate::quorum::storage::segment::file_name;
-    use crate::quorum::storage::state_files::{ElectionState, QuorumStateFormat};
+    use crate::storage::members::static_members;
+    use crate::storage::segment::file_name;
+    use crate::storage::state_files::{ElectionState, QuorumStateFormat};
+    use barnabas_os::testkit::TempDir;
 
     fn ids(ids: &[i32]) -> VoterIds {
         ids.iter().copied().map(NodeId).collect()

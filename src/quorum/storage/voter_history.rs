@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicI16, Ordering};
 
 use super::control;
 use super::members::Members;
-use crate::protocol::records::batch::Batch;
-use crate::protocol::records::control::ControlRecord;
+use barnabas_protocol::records::batch::Batch;
+use barnabas_protocol::records::control::ControlRecord;
 
 /// The voters and the kraft.version at one point of the log, such as the end of a snapshot.
 #[derive(Clone, Debug)]
@@ -114,8 +114,8 @@ impl VoterHistory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::NodeId;
-    use crate::quorum::storage::members::static_members;
+    use crate::storage::members::static_members;
+    use barnabas_base::NodeId;
 
     /// Three configured voters, of which the batch with index 5 records two at kraft.version 1.
     fn upgraded_at_index_5() -> VoterHistory {

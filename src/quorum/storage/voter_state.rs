@@ -14,11 +14,11 @@ use super::eligibility::{Eligibility, LostPromises};
 use super::log::MetadataLog;
 use super::origin::LogOrigin;
 use super::state_files::{QuorumState, read_json_file};
-use crate::base::Uuid;
-use crate::os::disk::{Disk, File, OpenMode};
-use crate::protocol::records::checksum::crc32c;
-use crate::quorum::fault::{Fault, IoContext};
-use crate::quorum::settings::Settings;
+use crate::fault::{Fault, IoContext};
+use crate::settings::Settings;
+use barnabas_base::Uuid;
+use barnabas_os::disk::{Disk, File, OpenMode};
+use barnabas_protocol::records::checksum::crc32c;
 
 const VOTER_FILE: &str = "quorum-voter";
 const COMMITTED_FILE: &str = "quorum-committed";

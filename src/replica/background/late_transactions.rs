@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use crate::base::logging::warn;
-use crate::log::producers::OpenTransaction;
-use crate::os::clock;
-use crate::os::tasks::{self, Tasks};
-use crate::replica::changed_partitions::PartitionKey;
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::Partition;
-use crate::replica::partition::config::duration_from_ms;
+use crate::changed_partitions::PartitionKey;
+use crate::manager::ReplicaManager;
+use crate::partition::Partition;
+use crate::partition::config::duration_from_ms;
+use barnabas_base::logging::warn;
+use barnabas_log::producers::OpenTransaction;
+use barnabas_os::clock;
+use barnabas_os::tasks::{self, Tasks};
 
 const LOGGER: &str = "barnabas::replica::background::late_transactions";
 
@@ -31,7 +31,7 @@ type LateTransactions = BTreeMap<PartitionKey, (Arc<Partition>, OpenTransaction)
 impl ReplicaManager {
     /// The oldest open transaction of a partition, if its last record is older than any timeout
     /// allows. Waits for the lock of the log until `deadline`.
-    pub(crate) fn late_transaction(
+    pub fn late_transaction(
         &self,
         partition: &Partition,
         deadline: Instant,

@@ -9,23 +9,23 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::base::logging::{debug, error, info};
-use crate::config::BrokerConfig;
-use crate::log::clean::cleanable::CleanableRange;
-use crate::log::clean::cleaner::{
+use crate::changed_partitions::{PartitionKey, VisitTimers, WallClockMs};
+use crate::cleaner_stats::{CleanerStats, UncleanableLogs, as_percent, recopy_percent};
+use crate::manager::ReplicaManager;
+use crate::partition::config::duration_from_ms;
+use crate::partition::{FetchIsolation, Partition};
+use crate::throttler::Throttler;
+use barnabas_base::logging::{debug, error, info};
+use barnabas_config::BrokerConfig;
+use barnabas_log::clean::cleanable::CleanableRange;
+use barnabas_log::clean::cleaner::{
     self, CleanerBuffers, CleaningError, CleaningJob, CleaningSignal, CompactionStats,
 };
-use crate::log::dirs::log_dir::LogDir;
-use crate::log::fault::Fault;
-use crate::log::record_ages::RecordAges;
-use crate::os::clock;
-use crate::os::tasks::{self, Tasks};
-use crate::replica::changed_partitions::{PartitionKey, VisitTimers, WallClockMs};
-use crate::replica::cleaner_stats::{CleanerStats, UncleanableLogs, as_percent, recopy_percent};
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::config::duration_from_ms;
-use crate::replica::partition::{FetchIsolation, Partition};
-use crate::replica::throttler::Throttler;
+use barnabas_log::dirs::log_dir::LogDir;
+use barnabas_log::fault::Fault;
+use barnabas_log::record_ages::RecordAges;
+use barnabas_os::clock;
+use barnabas_os::tasks::{self, Tasks};
 
 const LOGGER: &str = "barnabas::replica::background::log_cleaner";
 
@@ -150,7 +150,7 @@ impl ReplicaManager {
         tasks.spawn("log-cleaner", work);
     }
 
-    pub(crate) fn cleaner_stats(&self) -> CleanerStats {
+    pub fn cleaner_stats(&self) -> CleanerStats {
         let mut stats = self.cleaner_stats.lock().stats();
         stats.uncleanable = self
             .dirs()

@@ -4,29 +4,29 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::base::TopicPartition;
-use crate::base::logging::warn;
-use crate::config::options::Options;
-use crate::log::dirs::{Checkpoints, FailedDir};
-use crate::log::log::Log;
-use crate::os::clock;
-use crate::os::tasks::{self, Tasks};
-use crate::replica::dirs::failures::log_failed_dir;
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::config::duration_from_ms;
+use crate::dirs::failures::log_failed_dir;
+use crate::manager::ReplicaManager;
+use crate::partition::config::duration_from_ms;
+use barnabas_base::TopicPartition;
+use barnabas_base::logging::warn;
+use barnabas_config::options::Options;
+use barnabas_log::dirs::{Checkpoints, FailedDir};
+use barnabas_log::log::Log;
+use barnabas_os::clock;
+use barnabas_os::tasks::{self, Tasks};
 
 const LOGGER: &str = "barnabas::replica::background::maintenance";
 
 impl ReplicaManager {
     /// Writes the checkpoints and closes all logs. Nothing may be appended afterwards.
-    pub(crate) fn close_logs(&self, broker_epoch: i64) {
+    pub fn close_logs(&self, broker_epoch: i64) {
         self.handle_failed_dirs(self.checkpoint_high_watermarks());
         let failed = self.dirs.close(self.epoch_of_clean_shutdown(broker_epoch));
         failed.iter().for_each(log_failed_dir);
     }
 
     /// Starts the background tasks of all partitions. They run until the task group stops.
-    pub(crate) fn start_background_tasks(self: &Arc<Self>, tasks: &Tasks) {
+    pub fn start_background_tasks(self: &Arc<Self>, tasks: &Tasks) {
         let (this, group) = (self.clone(), tasks.clone());
         let work = async move { this.run_maintenance(&group).await };
         tasks.spawn("replica-background", work);
@@ -139,7 +139,7 @@ impl ReplicaManager {
         }
     }
 
-    pub(in crate::replica) fn checkpoint_high_watermarks(&self) -> Vec<FailedDir> {
+    pub(crate) fn checkpoint_high_watermarks(&self) -> Vec<FailedDir> {
         self.dirs.checkpoint_high_watermarks(&|topic, index| {
             let partitions = self.partitions.read();
             Some(partitions.get(&(topic, index))?.high_watermark())

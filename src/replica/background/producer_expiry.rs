@@ -7,12 +7,12 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use crate::os::clock;
-use crate::os::tasks::Tasks;
-use crate::replica::changed_partitions::WallClockMs;
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::Partition;
-use crate::replica::partition::config::duration_from_ms;
+use crate::changed_partitions::WallClockMs;
+use crate::manager::ReplicaManager;
+use crate::partition::Partition;
+use crate::partition::config::duration_from_ms;
+use barnabas_os::clock;
+use barnabas_os::tasks::Tasks;
 
 impl Partition {
     /// Returns the wall-clock time in milliseconds at which the next producer expires.
@@ -44,13 +44,13 @@ impl ReplicaManager {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::config::LogConfig;
-    use crate::log::producers::TransactionVerification;
-    use crate::log::rejection::{ProducerFault, RejectionReason};
-    use crate::log::testkit::{batch, producer_batch};
-    use crate::os::testkit::TempDir;
-    use crate::replica::partition::LeaderAppendError;
-    use crate::replica::testkit::leader;
+    use crate::partition::LeaderAppendError;
+    use crate::testkit::leader;
+    use barnabas_log::config::LogConfig;
+    use barnabas_log::producers::TransactionVerification;
+    use barnabas_log::rejection::{ProducerFault, RejectionReason};
+    use barnabas_log::testkit::{batch, producer_batch};
+    use barnabas_os::testkit::TempDir;
 
     #[tokio::test]
     async fn expiry_is_scheduled_only_while_there_are_producers() {

@@ -4,22 +4,22 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use crate::base::logging::{info, warn};
-use crate::log::record_ages::RecordAges;
-use crate::log::retention::{DeletionReason, RetentionPlan};
-use crate::os::clock;
-use crate::os::tasks::Tasks;
-use crate::replica::changed_partitions::WallClockMs;
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::Partition;
-use crate::replica::partition::config::duration_from_ms;
+use crate::changed_partitions::WallClockMs;
+use crate::manager::ReplicaManager;
+use crate::partition::Partition;
+use crate::partition::config::duration_from_ms;
+use barnabas_base::logging::{info, warn};
+use barnabas_log::record_ages::RecordAges;
+use barnabas_log::retention::{DeletionReason, RetentionPlan};
+use barnabas_os::clock;
+use barnabas_os::tasks::Tasks;
 
 const LOGGER: &str = "barnabas::replica::background::retention";
 
 impl Partition {
     /// Deletes segments by age and size. Returns the wall-clock time in milliseconds at which to
     /// check the partition again.
-    pub(in crate::replica) fn apply_retention(&self) -> Option<WallClockMs> {
+    pub(crate) fn apply_retention(&self) -> Option<WallClockMs> {
         // Any change from now on queues the partition for the next round.
         self.is_cleanup_queued.store(false, Ordering::Release);
         loop {

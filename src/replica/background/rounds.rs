@@ -5,13 +5,11 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::os::clock;
-use crate::os::tasks::{self, Tasks};
-use crate::replica::changed_partitions::{
-    ChangedPartitions, PartitionKey, VisitTimers, WallClockMs,
-};
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::Partition;
+use crate::changed_partitions::{ChangedPartitions, PartitionKey, VisitTimers, WallClockMs};
+use crate::manager::ReplicaManager;
+use crate::partition::Partition;
+use barnabas_os::clock;
+use barnabas_os::tasks::{self, Tasks};
 
 impl ReplicaManager {
     /// Visits partitions in rounds until the task group stops, but none while no partition has

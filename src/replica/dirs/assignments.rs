@@ -5,24 +5,24 @@
 
 use std::sync::Arc;
 
-use crate::base::{DirectoryId, TopicId};
-use crate::metadata::image::brokers::{EMPTY, LOST};
-use crate::replica::changed_partitions::PartitionKey;
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::Partition;
-use crate::replica::partition::isr::LeaderAndIsr;
+use crate::changed_partitions::PartitionKey;
+use crate::manager::ReplicaManager;
+use crate::partition::Partition;
+use crate::partition::isr::LeaderAndIsr;
+use barnabas_base::{DirectoryId, TopicId};
+use barnabas_metadata::image::brokers::{EMPTY, LOST};
 
 /// The log directories of replicas and the failed log directories to report to the controller.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct DirAssignmentReport {
-    pub(crate) replicas: Vec<(TopicId, i32, DirectoryId)>,
+pub struct DirAssignmentReport {
+    pub replicas: Vec<(TopicId, i32, DirectoryId)>,
     /// All log directories that have failed.
-    pub(crate) failed_dirs: Vec<DirectoryId>,
+    pub failed_dirs: Vec<DirectoryId>,
 }
 
 impl ReplicaManager {
     /// Queues a report of the replica's log directory if the metadata names another one.
-    pub(in crate::replica) fn report_dir_assignment(&self, partition: &Arc<Partition>) {
+    pub(crate) fn report_dir_assignment(&self, partition: &Arc<Partition>) {
         let assigned_dir = partition.assigned_dir();
         if assigned_dir.is_some_and(|assigned| assigned != partition.dir_to_register()) {
             self.background.dir_assignments.insert(partition.key());
@@ -31,7 +31,7 @@ impl ReplicaManager {
 
     /// Lets another replica lead a partition whose log cannot be created here (see `withdrawal.rs`).
     /// Followers stay, since no leader would remain if all disks are full.
-    pub(in crate::replica) fn withdraw_without_log(&self, key: PartitionKey, state: &LeaderAndIsr) {
+    pub(crate) fn withdraw_without_log(&self, key: PartitionKey, state: &LeaderAndIsr) {
         if state.leader == self.node && state.isr.len() > state.required_in_sync() {
             self.withdrawn_creations.lock().insert(key);
             self.background.dir_assignments.insert(key);
@@ -39,12 +39,12 @@ impl ReplicaManager {
     }
 
     /// Waits until there is a log directory change to report.
-    pub(crate) async fn wait_for_dir_changes(&self) {
+    pub async fn wait_for_dir_changes(&self) {
         self.background.dir_assignments.wake.notified().await;
     }
 
     /// Takes the next report for the controller, with a limited number of replicas.
-    pub(crate) fn take_dir_assignment_report(&self, replicas_max: usize) -> DirAssignmentReport {
+    pub fn take_dir_assignment_report(&self, replicas_max: usize) -> DirAssignmentReport {
         let mut unreported = self.background.dir_assignments.unreported.lock();
         let keys: Vec<PartitionKey> = unreported.iter().copied().take(replicas_max).collect();
         for key in &keys {
@@ -73,7 +73,7 @@ impl ReplicaManager {
     }
 
     /// Queues replicas again after their report could not be sent.
-    pub(crate) fn requeue_dir_assignments(&self, replicas: &[(TopicId, i32, DirectoryId)]) {
+    pub fn requeue_dir_assignments(&self, replicas: &[(TopicId, i32, DirectoryId)]) {
         let keys = replicas.iter().map(|(topic, index, _)| (*topic, *index));
         self.background
             .dir_assignments

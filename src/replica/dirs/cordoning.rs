@@ -1,14 +1,14 @@
 //! Applies `cordoned.log.dirs` to the log directories of this broker (KIP-1066).
 
-use crate::base::DirectoryId;
-use crate::base::logging::info;
-use crate::replica::manager::ReplicaManager;
+use crate::manager::ReplicaManager;
+use barnabas_base::DirectoryId;
+use barnabas_base::logging::info;
 
 const LOGGER: &str = "barnabas::replica::dirs::cordoning";
 
 impl ReplicaManager {
     /// Marks the directories that the current options name, and no others.
-    pub(crate) fn apply_cordoned_dirs(&self) {
+    pub fn apply_cordoned_dirs(&self) {
         let (options, online) = (self.options.current(), self.dirs.dirs());
         let entries = self.options.startup_config().data_dirs();
         for (entry, path) in entries.iter().zip(self.dirs.paths()) {
@@ -25,7 +25,7 @@ impl ReplicaManager {
     }
 
     /// The ids of the online directories that are cordoned.
-    pub(crate) fn cordoned_dirs(&self) -> Vec<DirectoryId> {
+    pub fn cordoned_dirs(&self) -> Vec<DirectoryId> {
         let dirs = self.dirs.dirs().into_iter();
         let cordoned = dirs.filter(|dir| dir.is_cordoned());
         cordoned.map(|dir| dir.id()).collect()

@@ -5,22 +5,22 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use crate::base::TopicPartition;
-use crate::base::logging::error;
-use crate::log::dirs::FailedDir;
-use crate::log::dirs::log_dir::LogDir;
-use crate::log::fault::Fault;
-use crate::os::clock;
-use crate::os::disk::Disk;
-use crate::replica::background_work::FailedOperation;
-use crate::replica::manager::ReplicaManager;
+use crate::background_work::FailedOperation;
+use crate::manager::ReplicaManager;
+use barnabas_base::TopicPartition;
+use barnabas_base::logging::error;
+use barnabas_log::dirs::FailedDir;
+use barnabas_log::dirs::log_dir::LogDir;
+use barnabas_log::fault::Fault;
+use barnabas_os::clock;
+use barnabas_os::disk::Disk;
 
 const LOGGER: &str = "barnabas::replica::dirs::failures";
 
 impl ReplicaManager {
     /// Whether the node can continue: a log directory works, and that of the metadata log has not
     /// failed.
-    pub(crate) fn has_required_dirs(&self) -> bool {
+    pub fn has_required_dirs(&self) -> bool {
         let dirs = self.dirs.dirs();
         if dirs.is_empty() {
             error!("all log directories have failed, shutting down");
@@ -38,13 +38,13 @@ impl ReplicaManager {
     }
 
     /// Watches the failures of log directories.
-    pub(crate) fn dir_failures(&self) -> watch::Receiver<()> {
+    pub fn dir_failures(&self) -> watch::Receiver<()> {
         self.dir_failures.subscribe()
     }
 
     /// Takes a log directory offline after a failed operation. If only files of one partition are
     /// missing, only this partition goes offline.
-    pub(in crate::replica) fn handle_failed_operation(
+    pub(crate) fn handle_failed_operation(
         &self,
         topic_partition: &TopicPartition,
         failure: &FailedOperation,
@@ -79,7 +79,7 @@ impl ReplicaManager {
     }
 
     /// Takes a log directory offline after a fault, together with its partitions.
-    pub(in crate::replica) fn take_dir_offline(&self, dir: &Arc<LogDir>, fault: Fault) {
+    pub(crate) fn take_dir_offline(&self, dir: &Arc<LogDir>, fault: Fault) {
         let failed = self.dirs.take_dir_offline(dir, fault);
         self.handle_failed_dirs(vec![failed]);
         // The maintenance loop wakes up and stops the node if it cannot run without this directory.
@@ -87,7 +87,7 @@ impl ReplicaManager {
     }
 
     /// Takes all partitions in failed log directories offline, and ends the moves to and from them.
-    pub(in crate::replica) fn handle_failed_dirs(&self, failed: Vec<FailedDir>) {
+    pub(crate) fn handle_failed_dirs(&self, failed: Vec<FailedDir>) {
         for failed in &failed {
             log_failed_dir(failed);
             for partition in self.partitions() {
@@ -111,7 +111,7 @@ impl ReplicaManager {
     }
 }
 
-pub(in crate::replica) fn log_failed_dir(failed: &FailedDir) {
+pub(crate) fn log_failed_dir(failed: &FailedDir) {
     let FailedDir { path, fault } = failed;
     error!(dir = %path.display(), %fault, "the log directory goes offline");
 }

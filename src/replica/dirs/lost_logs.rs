@@ -17,15 +17,15 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use crate::base::logging::{error, warn};
-use crate::base::{DirectoryId, TopicPartition};
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::brokers::{EMPTY, LOST};
-use crate::metadata::image::topics;
-use crate::metadata::version::MetadataVersion;
-use crate::replica::changed_partitions::PartitionKey;
-use crate::replica::manager::{ReplicaManager, is_created_lazily};
-use crate::replica::partition::Partition;
+use crate::changed_partitions::PartitionKey;
+use crate::manager::{ReplicaManager, is_created_lazily};
+use crate::partition::Partition;
+use barnabas_base::logging::{error, warn};
+use barnabas_base::{DirectoryId, TopicPartition};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::brokers::{EMPTY, LOST};
+use barnabas_metadata::image::topics;
+use barnabas_metadata::version::MetadataVersion;
 
 const LOGGER: &str = "barnabas::replica::dirs::lost_logs";
 
@@ -33,7 +33,7 @@ impl ReplicaManager {
     /// Waits until the controller can no longer elect a replica in place of its lost log, and knows
     /// the logs that are back. Kafka's controllers elect when they unfence a broker, but not when it
     /// reports a directory afterwards.
-    pub(crate) async fn wait_until_lost_logs_are_reported(&self) {
+    pub async fn wait_until_lost_logs_are_reported(&self) {
         let mut images = self.effective_image.subscribe();
         let is_back =
             |it: &Arc<Partition>| it.assigned_dir() == Some(EMPTY) && it.dir_to_register() != EMPTY;
@@ -115,7 +115,7 @@ impl ReplicaManager {
     /// Forgets the lost logs that `image` records as such, or no longer assigns to this node.
     /// Returns their topics. Their offsets must then leave the checkpoints before a new
     /// log is created.
-    pub(in crate::replica) fn forget_reported_logs(&self, image: &MetadataImage) -> Vec<Arc<str>> {
+    pub(crate) fn forget_reported_logs(&self, image: &MetadataImage) -> Vec<Arc<str>> {
         let mut lost = self.lost_logs.lock();
         let reported = lost.extract_if(|(topic, index), _| {
             let registration = image.partition_by_id(*topic, *index);
@@ -130,21 +130,18 @@ impl ReplicaManager {
     }
 
     /// Whether another replica leads, and this one cannot be elected before it has caught up.
-    pub(in crate::replica) fn can_copy_from_leader(
-        &self,
-        registration: &topics::Partition,
-    ) -> bool {
+    pub(crate) fn can_copy_from_leader(&self, registration: &topics::Partition) -> bool {
         self.has_other_leader(registration) && !registration.elr.contains(&self.node)
     }
 
     /// Whether another replica leads, and this one is out of sync.
-    pub(in crate::replica) fn has_other_leader(&self, registration: &topics::Partition) -> bool {
+    pub(crate) fn has_other_leader(&self, registration: &topics::Partition) -> bool {
         registration.has_leader() && !registration.isr.contains(&self.node)
     }
 
     /// The broker epoch that a clean shutdown records. The next process would take an eligible copy
     /// for a log that was put back, so the controller must take it out of the ELR as after a crash.
-    pub(in crate::replica) fn epoch_of_clean_shutdown(&self, broker_epoch: i64) -> i64 {
+    pub(crate) fn epoch_of_clean_shutdown(&self, broker_epoch: i64) -> i64 {
         match self.partitions().iter().any(|it| it.is_eligible_copy()) {
             true => -1,
             false => broker_epoch,

@@ -5,19 +5,19 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 
-use crate::base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch};
-use crate::config::BrokerConfig;
-use crate::config::options::Options;
-use crate::log::testkit::{batch, client_append, open_log_dirs};
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::brokers::EMPTY;
-use crate::metadata::image::changes::Changes;
-use crate::metadata::record::{FeatureLevelRecord, NO_LEADER, PartitionRecord, TopicRecord};
-use crate::metadata::version::METADATA_VERSION;
-use crate::os::disk::{Disk, OpenMode};
-use crate::os::testkit::TempDir;
-use crate::replica::dirs::moves_test::{ME, TOPIC};
-use crate::replica::manager::ReplicaManager;
+use crate::dirs::moves_test::{ME, TOPIC};
+use crate::manager::ReplicaManager;
+use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch};
+use barnabas_config::BrokerConfig;
+use barnabas_config::options::Options;
+use barnabas_log::testkit::{batch, client_append, open_log_dirs};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::brokers::EMPTY;
+use barnabas_metadata::image::changes::Changes;
+use barnabas_metadata::record::{FeatureLevelRecord, NO_LEADER, PartitionRecord, TopicRecord};
+use barnabas_metadata::version::METADATA_VERSION;
+use barnabas_os::disk::{Disk, OpenMode};
+use barnabas_os::testkit::TempDir;
 
 const OTHER: NodeId = NodeId(2);
 

@@ -8,7 +8,7 @@
 //! - `failures`: takes failed log directories offline.
 //! - `lost_logs`: keeps replicas that have lost their log from leading.
 
-pub(crate) mod assignments;
+pub mod assignments;
 mod cordoning;
 pub(super) mod failures;
 mod lost_logs;

@@ -15,24 +15,24 @@ use std::time::Duration;
 
 use parking_lot::MutexGuard;
 
-use crate::base::logging::{error, info, warn};
-use crate::base::{DirectoryId, TopicPartition};
-use crate::log::dirs::log_dir::{LogDir, NewLog};
-use crate::log::dirs::relocate::CopyError;
-use crate::log::dirs::{DirLookup, LogHandle};
-use crate::log::fault::Fault;
-use crate::log::layout;
-use crate::log::read::LogReader;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::brokers::{EMPTY, LOST};
-use crate::os::clock;
-use crate::os::tasks::{self, Tasks};
-use crate::replica::changed_partitions::PartitionKey;
-use crate::replica::fault::{DirMoveFault, PartitionFault};
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::Partition;
-use crate::replica::partition::replica_move::{MoveStage, ReplicaMove};
-use crate::replica::throttler::Throttler;
+use crate::changed_partitions::PartitionKey;
+use crate::fault::{DirMoveFault, PartitionFault};
+use crate::manager::ReplicaManager;
+use crate::partition::Partition;
+use crate::partition::replica_move::{MoveStage, ReplicaMove};
+use crate::throttler::Throttler;
+use barnabas_base::logging::{error, info, warn};
+use barnabas_base::{DirectoryId, TopicPartition};
+use barnabas_log::dirs::log_dir::{LogDir, NewLog};
+use barnabas_log::dirs::relocate::CopyError;
+use barnabas_log::dirs::{DirLookup, LogHandle};
+use barnabas_log::fault::Fault;
+use barnabas_log::layout;
+use barnabas_log::read::LogReader;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::brokers::{EMPTY, LOST};
+use barnabas_os::clock;
+use barnabas_os::tasks::{self, Tasks};
 
 const LOGGER: &str = "barnabas::replica::dirs::moves";
 
@@ -56,7 +56,7 @@ impl Partition {
     }
 
     /// The future log of the current move, and its directory.
-    pub(crate) fn future_log(&self) -> Option<(LogReader, Arc<LogDir>)> {
+    pub fn future_log(&self) -> Option<(LogReader, Arc<LogDir>)> {
         let moving = self.current_move.lock();
         let copy = &moving.as_ref()?.future_log;
         Some((copy.reader.clone(), copy.dir.clone()))
@@ -89,7 +89,7 @@ pub(super) enum MoveAttempt {
 
 impl ReplicaManager {
     /// Starts moving replicas to the directories at these paths. Returns the result for each.
-    pub(crate) fn alter_replica_log_dirs(
+    pub fn alter_replica_log_dirs(
         &self,
         requests: &[(TopicPartition, String)],
     ) -> Vec<Result<(), DirMoveFault>> {
@@ -209,7 +209,7 @@ impl ReplicaManager {
         self.moves.enqueue(partition.key());
     }
 
-    pub(in crate::replica) fn cancel_move(
+    pub(crate) fn cancel_move(
         &self,
         partition: &Partition,
         replica_move: Option<Arc<ReplicaMove>>,
@@ -241,7 +241,7 @@ impl ReplicaManager {
     }
 
     /// Continues a move that waits for the metadata, if the metadata names the new directory now.
-    pub(in crate::replica) fn confirm_move(&self, partition: &Partition) {
+    pub(crate) fn confirm_move(&self, partition: &Partition) {
         let registered = partition.assigned_dir();
         let moving = partition.current_move.lock();
         let Some(replica_move) = moving.as_ref() else {
@@ -257,7 +257,7 @@ impl ReplicaManager {
     }
 
     /// Starts the workers that move replicas (`num.replica.alter.log.dirs.threads`).
-    pub(in crate::replica) fn start_move_workers(self: &Arc<Self>, tasks: &Tasks) {
+    pub(crate) fn start_move_workers(self: &Arc<Self>, tasks: &Tasks) {
         let threads = self
             .options
             .startup_config()

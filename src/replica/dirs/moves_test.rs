@@ -5,45 +5,45 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::base::{
+use crate::fault::{DirMoveFault, PartitionFault};
+use crate::manager::ReplicaManager;
+use crate::partition::Partition;
+use crate::throttler::Throttler;
+use barnabas_base::{
     DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, TopicId, TopicPartition, Uuid,
 };
-use crate::config::BrokerConfig;
-use crate::config::options::Options;
-use crate::log::fault::Fault;
-use crate::log::log::AppendContext;
-use crate::log::read::ReadRange;
-use crate::log::testkit::{
+use barnabas_config::BrokerConfig;
+use barnabas_config::options::Options;
+use barnabas_log::fault::Fault;
+use barnabas_log::log::AppendContext;
+use barnabas_log::read::ReadRange;
+use barnabas_log::testkit::{
     batch, client_append, coordinator_append, found_slice, marker_batch, new_log, open_log_dirs,
     producer_batch, read_batches, segment_bytes, single, write_file,
 };
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::changes::Changes;
-use crate::metadata::record::{PartitionRecord, Record, TopicRecord};
-use crate::os::clock;
-use crate::os::disk::Disk;
-use crate::os::random::TestRng;
-use crate::os::sim_disk::{self, Failure, OperationLog};
-use crate::os::tasks::Tasks;
-use crate::os::testkit::TempDir;
-use crate::protocol::records::build::BatchBuilder;
-use crate::protocol::records::compress::Codec;
-use crate::protocol::records::legacy::samples::{message, wrapper};
-use crate::replica::fault::{DirMoveFault, PartitionFault};
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::Partition;
-use crate::replica::throttler::Throttler;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::changes::Changes;
+use barnabas_metadata::record::{PartitionRecord, Record, TopicRecord};
+use barnabas_os::clock;
+use barnabas_os::disk::Disk;
+use barnabas_os::random::TestRng;
+use barnabas_os::sim_disk::{self, Failure, OperationLog};
+use barnabas_os::tasks::Tasks;
+use barnabas_os::testkit::TempDir;
+use barnabas_protocol::records::build::BatchBuilder;
+use barnabas_protocol::records::compress::Codec;
+use barnabas_protocol::records::legacy::samples::{message, wrapper};
 
-pub(in crate::replica) const ME: NodeId = NodeId(1);
-pub(in crate::replica) const TOPIC: TopicId = TopicId(Uuid::ONE);
+pub(crate) const ME: NodeId = NodeId(1);
+pub(crate) const TOPIC: TopicId = TopicId(Uuid::ONE);
 
-pub(in crate::replica) fn topic_partition() -> TopicPartition {
+pub(crate) fn topic_partition() -> TopicPartition {
     TopicPartition::new("t", 0)
 }
 
 /// A node with the log directories `a` and `b` and one partition, initially in `a`.
-pub(in crate::replica) struct TestNode {
-    pub(in crate::replica) manager: ReplicaManager,
+pub(crate) struct TestNode {
+    pub(crate) manager: ReplicaManager,
     tasks: Tasks,
     throttler: Throttler,
     epoch: i32,
@@ -86,11 +86,7 @@ impl TestNode {
         Self::start_on(&paths(root), registered, epoch)
     }
 
-    pub(in crate::replica) fn start_on(
-        paths: &[PathBuf],
-        registered: Option<DirectoryId>,
-        epoch: i32,
-    ) -> Self {
+    pub(crate) fn start_on(paths: &[PathBuf], registered: Option<DirectoryId>, epoch: i32) -> Self {
         let dirs = open_log_dirs(paths);
         let list: Vec<_> = paths.iter().map(|path| path.to_str().unwrap()).collect();
         let properties = [
@@ -111,7 +107,7 @@ impl TestNode {
         }
     }
 
-    pub(in crate::replica) fn partition(&self) -> Arc<Partition> {
+    pub(crate) fn partition(&self) -> Arc<Partition> {
         self.manager.partition(TOPIC, 0).expect("it is here")
     }
 
@@ -119,23 +115,23 @@ impl TestNode {
         self.manager.dirs().dirs()[at].id()
     }
 
-    pub(in crate::replica) fn path(&self, at: usize) -> String {
+    pub(crate) fn path(&self, at: usize) -> String {
         self.manager.dirs().paths()[at].display().to_string()
     }
 
-    pub(in crate::replica) fn request_move(&self, path: &str) -> Result<(), DirMoveFault> {
+    pub(crate) fn request_move(&self, path: &str) -> Result<(), DirMoveFault> {
         let request = (topic_partition(), path.to_owned());
         self.manager.alter_replica_log_dirs(&[request])[0]
     }
 
-    pub(in crate::replica) fn continue_move(&self) {
+    pub(crate) fn continue_move(&self) {
         let key = (TOPIC, 0);
         self.manager
             .continue_move(key, &self.tasks, &self.throttler);
     }
 
     /// Continues a move to its end, including the update of the metadata.
-    pub(in crate::replica) fn complete_move(&self) {
+    pub(crate) fn complete_move(&self) {
         self.continue_move();
         self.apply_reported_dir();
         self.continue_move();
@@ -155,18 +151,18 @@ impl TestNode {
         self.manager.apply_metadata_changes(image, &changes);
     }
 
-    pub(in crate::replica) fn append(&self, records: usize) {
+    pub(crate) fn append(&self, records: usize) {
         let (batch, context) = (batch(records, 100), client_append(self.epoch));
         let appended = self.partition().with_log(|log| log.append(&batch, context));
         appended.unwrap();
     }
 
-    pub(in crate::replica) fn end(&self) -> i64 {
+    pub(crate) fn end(&self) -> i64 {
         self.partition().reader().log_end_offset()
     }
 
     /// The directory that contains the partition: `a` or `b`.
-    pub(in crate::replica) fn dir_name(&self) -> String {
+    pub(crate) fn dir_name(&self) -> String {
         let dir = self.partition().dir();
         let name = dir.path().file_name().unwrap();
         name.to_string_lossy().into_owned()
@@ -196,7 +192,7 @@ fn partition_dirs_in(log_dir: &Path) -> Vec<String> {
 }
 
 /// The bytes of all batches of a partition by offset.
-pub(in crate::replica) fn batches(partition: &Partition) -> BTreeMap<i64, Vec<u8>> {
+pub(crate) fn batches(partition: &Partition) -> BTreeMap<i64, Vec<u8>> {
     read_batches(partition.reader())
 }
 

@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::base::TopicPartition;
-use crate::base::logging::info;
-use crate::log::dirs::LogCounts;
-use crate::log::recovery::RecoveryProgress;
+use barnabas_base::TopicPartition;
+use barnabas_base::logging::info;
+use barnabas_log::dirs::LogCounts;
+use barnabas_log::recovery::RecoveryProgress;
 
 const LOGGER: &str = "barnabas::replica::dirs::recovery_progress";
 
@@ -82,7 +82,7 @@ impl RecoveryProgressLog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::clock;
+    use barnabas_os::clock;
 
     #[test]
     fn progress_is_logged_once_a_second_except_for_short_recoveries() {

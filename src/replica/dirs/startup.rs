@@ -8,25 +8,25 @@ use std::sync::atomic::Ordering;
 use parking_lot::Mutex;
 
 use super::recovery_progress::RecoveryProgressLog;
-use crate::base::logging::{error, info, warn};
-use crate::base::{TopicId, TopicPartition};
-use crate::log::dirs::log_dir::{LogDir, PartitionDir};
-use crate::log::dirs::{LoadOptions, LogHandle};
-use crate::log::fault::Fault;
-use crate::log::recovery::RecoveryProgress;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::topics::{self, Topic};
-use crate::os::clock;
-use crate::replica::manager::ReplicaManager;
-use crate::replica::metadata_updates::assigned_dir;
-use crate::replica::partition::config;
+use crate::manager::ReplicaManager;
+use crate::metadata_updates::assigned_dir;
+use crate::partition::config;
+use barnabas_base::logging::{error, info, warn};
+use barnabas_base::{TopicId, TopicPartition};
+use barnabas_log::dirs::log_dir::{LogDir, PartitionDir};
+use barnabas_log::dirs::{LoadOptions, LogHandle};
+use barnabas_log::fault::Fault;
+use barnabas_log::recovery::RecoveryProgress;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::topics::{self, Topic};
+use barnabas_os::clock;
 
 const LOGGER: &str = "barnabas::replica::dirs::startup";
 
 impl ReplicaManager {
     /// Opens all existing logs and creates the partitions of this node. Other logs are set aside as
     /// stray. Blocks on disk I/O.
-    pub(crate) fn load_logs(&self, image: &Arc<MetadataImage>) {
+    pub fn load_logs(&self, image: &Arc<MetadataImage>) {
         let mut applied = self.applied_image.lock();
         *applied = Some(image.clone());
         let started = clock::now();

@@ -8,12 +8,12 @@ use std::sync::Arc;
 use tokio::sync::Notify;
 
 use super::partition::Partition;
-use crate::base::LeaderEpoch;
-use crate::replica::fault::PartitionFault;
+use crate::fault::PartitionFault;
+use barnabas_base::LeaderEpoch;
 
 /// Waits without a timeout until all records below `end_offset` are committed, and flushed if the
 /// topic requires it. Fails if this node, which was the leader in `epoch`, gets another role.
-pub(crate) async fn wait_until_committed(
+pub async fn wait_until_committed(
     partition: &Arc<Partition>,
     end_offset: i64,
     epoch: LeaderEpoch,
@@ -25,7 +25,7 @@ pub(crate) async fn wait_until_committed(
 
 /// Waits like `wait_until_committed`, but for the followers only until `timeout` completes
 /// (DelayedProduce).
-pub(crate) async fn wait_until_committed_by(
+pub async fn wait_until_committed_by(
     partition: Arc<Partition>,
     end_offset: i64,
     epoch: LeaderEpoch,
@@ -41,7 +41,7 @@ pub(crate) async fn wait_until_committed_by(
 }
 
 /// Waits until no live replica has records below `offset` (DelayedDeleteRecords).
-pub(crate) async fn wait_until_deleted_by(
+pub async fn wait_until_deleted_by(
     partition: &Partition,
     offset: i64,
     timeout: impl Future<Output = ()>,

@@ -7,31 +7,31 @@ use parking_lot::{Mutex, MutexGuard};
 
 /// Held by a compaction, which gives way to a truncation.
 #[derive(Debug, Default)]
-pub(in crate::replica) struct CompactionLock {
+pub(crate) struct CompactionLock {
     lock: Mutex<()>,
     /// Changes before and after each truncation.
     generation: AtomicU32,
 }
 
 /// No compaction runs until this value is dropped.
-pub(in crate::replica) struct Interruption<'a> {
+pub(crate) struct Interruption<'a> {
     generation: &'a AtomicU32,
     _guard: MutexGuard<'a, ()>,
 }
 
 impl CompactionLock {
     /// A compaction reads this number before it selects records, and stops when it changes.
-    pub(in crate::replica) fn generation(&self) -> u32 {
+    pub(crate) fn generation(&self) -> u32 {
         self.generation.load(Ordering::Acquire)
     }
 
     /// Starts a compaction of the records that were selected in `generation`, if they are unchanged.
-    pub(in crate::replica) fn begin(&self, generation: u32) -> Option<MutexGuard<'_, ()>> {
+    pub(crate) fn begin(&self, generation: u32) -> Option<MutexGuard<'_, ()>> {
         Some(self.lock.lock()).filter(|_| self.generation() == generation)
     }
 
     /// Stops a running compaction and blocks until it has ended.
-    pub(in crate::replica) fn interrupt(&self) -> Interruption<'_> {
+    pub(crate) fn interrupt(&self) -> Interruption<'_> {
         self.generation.fetch_add(1, Ordering::AcqRel);
         Interruption {
             generation: &self.generation,

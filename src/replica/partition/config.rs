@@ -5,16 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::isr::IsrLimits;
-use crate::base::logging::warn;
-use crate::config::options::{EffectiveOptions, Options};
-use crate::config::{BrokerConfig, CompressionType, OptionValues, TimestampType, TopicConfig};
-use crate::log::config::LogConfig;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::configs::Resource;
-use crate::metadata::names::SHARE_GROUP_STATE_TOPIC;
-use crate::protocol::records::batch;
-use crate::protocol::records::compress::{Codec, Compression};
-use crate::replica::quota::lists::ThrottledReplicas;
+use crate::quota::lists::ThrottledReplicas;
+use barnabas_base::logging::warn;
+use barnabas_config::options::{EffectiveOptions, Options};
+use barnabas_config::{BrokerConfig, CompressionType, OptionValues, TimestampType, TopicConfig};
+use barnabas_log::config::LogConfig;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::configs::Resource;
+use barnabas_metadata::names::SHARE_GROUP_STATE_TOPIC;
+use barnabas_protocol::records::batch;
+use barnabas_protocol::records::compress::{Codec, Compression};
 
 const LOGGER: &str = "barnabas::replica::partition::config";
 
@@ -23,7 +23,7 @@ const LOGGER: &str = "barnabas::replica::partition::config";
 const DECOMPRESSED_BYTES_LIMIT_MIN: u64 = 128 << 20;
 
 /// A duration from an option in milliseconds; negative values become zero.
-pub(in crate::replica) fn duration_from_ms(ms: i64) -> Duration {
+pub(crate) fn duration_from_ms(ms: i64) -> Duration {
     Duration::from_millis(u64::try_from(ms).unwrap_or(0))
 }
 

@@ -10,12 +10,12 @@ use std::sync::atomic::Ordering;
 use super::config::duration_from_ms;
 use super::leadership::Leadership;
 use super::partition::Partition;
-use crate::log::fault::Fault;
-use crate::log::flush_state::{Flush, FlushDeadline};
-use crate::log::log::{Log, LogAppendInfo};
-use crate::metadata::names::SHARE_GROUP_STATE_TOPIC;
-use crate::os::{clock, tasks};
-use crate::replica::fault::PartitionFault;
+use crate::fault::PartitionFault;
+use barnabas_log::fault::Fault;
+use barnabas_log::flush_state::{Flush, FlushDeadline};
+use barnabas_log::log::{Log, LogAppendInfo};
+use barnabas_metadata::names::SHARE_GROUP_STATE_TOPIC;
+use barnabas_os::{clock, tasks};
 
 /// Maximum number of flushed bytes that a recovery has to scan again, by their batch headers.
 const UNCHECKPOINTED_BYTES_MAX: u64 = 4 << 20;
@@ -39,12 +39,12 @@ impl Partition {
         }
     }
 
-    pub(crate) fn flush_in_background(&self) {
+    pub fn flush_in_background(&self) {
         self.background.request_flush(&self.name);
     }
 
     /// Whether records below `end_offset` must be flushed before a response may be sent.
-    pub(crate) fn needs_flush_before_response(&self, end_offset: i64) -> bool {
+    pub fn needs_flush_before_response(&self, end_offset: i64) -> bool {
         self.durability.required_end_offset.load(Ordering::Acquire) >= end_offset
             && self.reader().durable_offset() < end_offset
     }
@@ -59,7 +59,7 @@ impl Partition {
     }
 
     /// Waits until records below `end_offset` are flushed, if a response may not be sent before.
-    pub(crate) async fn flush_if_required(
+    pub async fn flush_if_required(
         self: &Arc<Self>,
         end_offset: i64,
     ) -> Result<(), PartitionFault> {
@@ -77,18 +77,18 @@ impl Partition {
     }
 
     /// Flushes everything that was appended so far. Blocks on disk I/O.
-    pub(in crate::replica) fn flush_now(&self) -> Result<(), PartitionFault> {
+    pub(crate) fn flush_now(&self) -> Result<(), PartitionFault> {
         self.flush_with(|log| log.begin_flush())
     }
 
     /// Whether the first records of the log are deleted because later ones replace them.
-    pub(in crate::replica) fn is_pruned(&self) -> bool {
+    pub(crate) fn is_pruned(&self) -> bool {
         &*self.name.topic == SHARE_GROUP_STATE_TOPIC
     }
 
     /// Flushes a pruned log, so that a loss of power cannot take both the old records and the new
     /// ones. Blocks on disk I/O.
-    pub(in crate::replica) fn flush_before_pruning(&self) -> Result<(), PartitionFault> {
+    pub(crate) fn flush_before_pruning(&self) -> Result<(), PartitionFault> {
         match self.is_pruned() {
             true => self.flush_now(),
             false => Ok(()),
@@ -97,7 +97,7 @@ impl Partition {
 
     /// Flushes a long active segment and stores its end as the start of a later recovery, so that
     /// this needs to scan less. Blocks on disk I/O.
-    pub(in crate::replica) fn checkpoint_active_segment(&self) {
+    pub(crate) fn checkpoint_active_segment(&self) {
         if self.with_log(|log| log.is_resume_point_due(UNCHECKPOINTED_BYTES_MAX)) {
             // `flush_with` has already reported the fault.
             let _ = self.flush_with(|log| log.begin_flush_with_resume_point());
@@ -138,11 +138,11 @@ impl Partition {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::config::LogConfig;
-    use crate::log::producers::TransactionVerification;
-    use crate::log::testkit::batch;
-    use crate::os::testkit::TempDir;
-    use crate::replica::testkit::leader;
+    use crate::testkit::leader;
+    use barnabas_log::config::LogConfig;
+    use barnabas_log::producers::TransactionVerification;
+    use barnabas_log::testkit::batch;
+    use barnabas_os::testkit::TempDir;
 
     /// Appends one record and returns when it must be durable.
     async fn append(partition: &Arc<Partition>) -> FlushDeadline {

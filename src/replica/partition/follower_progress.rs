@@ -3,31 +3,31 @@
 use std::time::{Duration, Instant};
 
 use super::parked_fetch::{ParkedFollower, Parking};
-use crate::base::NodeId;
-use crate::metadata::image::brokers::Brokers;
+use barnabas_base::NodeId;
+use barnabas_metadata::image::brokers::Brokers;
 
 /// The broker epoch in fetches before version 15, and an offset that no fetch has reported.
 const UNKNOWN: i64 = -1;
 
 /// A fetch of a follower whose log does not diverge from the leader's.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct FollowerFetch {
-    pub(crate) follower: NodeId,
-    pub(crate) broker_epoch: i64,
-    pub(crate) log_start_offset: i64,
+pub struct FollowerFetch {
+    pub follower: NodeId,
+    pub broker_epoch: i64,
+    pub log_start_offset: i64,
     /// The fetch offset: the follower has stored all records below it.
-    pub(crate) log_end_offset: i64,
-    pub(crate) received: Instant,
+    pub log_end_offset: i64,
+    pub received: Instant,
 }
 
 /// The leader's record of one follower in one leader epoch.
 #[derive(Debug)]
 pub(super) struct FollowerProgress {
-    pub(in crate::replica) id: NodeId,
+    pub(crate) id: NodeId,
     /// The broker epoch in the last fetch.
-    pub(in crate::replica) broker_epoch: i64,
-    pub(in crate::replica) log_start_offset: i64,
-    pub(in crate::replica) log_end_offset: i64,
+    pub(crate) broker_epoch: i64,
+    pub(crate) log_start_offset: i64,
+    pub(crate) log_end_offset: i64,
     /// The time of the last fetch, and the leader's log end offset at that time.
     last_fetch: Option<(Instant, i64)>,
     /// The follower has all records that the leader had at this time; `None` once it lags.
@@ -41,7 +41,7 @@ pub(super) struct FollowerProgress {
 }
 
 impl FollowerProgress {
-    pub(in crate::replica) fn new(id: NodeId) -> Self {
+    pub(crate) fn new(id: NodeId) -> Self {
         Self {
             id,
             broker_epoch: UNKNOWN,
@@ -127,12 +127,7 @@ impl FollowerProgress {
     }
 
     /// Marks the follower as lagging if it lacks records and has not caught up for `lag_max`.
-    pub(in crate::replica) fn check_lag(
-        &mut self,
-        leader_end_offset: i64,
-        lag_max: Duration,
-        now: Instant,
-    ) {
+    pub(crate) fn check_lag(&mut self, leader_end_offset: i64, lag_max: Duration, now: Instant) {
         if self.log_end_offset != leader_end_offset {
             self.unpark();
             self.caught_up_at

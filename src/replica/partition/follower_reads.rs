@@ -3,24 +3,24 @@
 
 use super::leader_contact::Referral;
 use super::partition::{FetchIsolation, Partition};
-use crate::base::NodeId;
-use crate::os::clock;
+use barnabas_base::NodeId;
+use barnabas_os::clock;
 
 /// The permission for one read from a follower.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct FollowerRead {
+pub struct FollowerRead {
     truncations: u64,
 }
 
 impl Partition {
     /// The follower among `nearby` that should serve a consumer; `None` unless this node leads.
-    pub(crate) fn preferred_read_replica(&self, nearby: &[NodeId], offset: i64) -> Option<NodeId> {
+    pub fn preferred_read_replica(&self, nearby: &[NodeId], offset: i64) -> Option<NodeId> {
         self.leadership()
             .preferred_read_replica(nearby, offset, clock::now())
     }
 
     /// Decides whether this follower serves a consumer at `offset`.
-    pub(crate) fn admit_consumer(
+    pub fn admit_consumer(
         &self,
         offset: i64,
         isolation: FetchIsolation,
@@ -37,7 +37,7 @@ impl Partition {
 
     /// Whether a truncation has begun since the admission. The records that were found may then lack
     /// their aborted transactions.
-    pub(crate) fn was_truncated_during(&self, read: FollowerRead) -> bool {
+    pub fn was_truncated_during(&self, read: FollowerRead) -> bool {
         self.leadership().truncations() != read.truncations
     }
 }

@@ -8,19 +8,19 @@ use super::partition::Partition;
 
 /// A successful read without records, whose offsets the client has.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct EmptyRead {
-    pub(crate) fetch_offset: i64,
+pub struct EmptyRead {
+    pub fetch_offset: i64,
     /// The leader epoch that the client expects, or -1.
-    pub(crate) leader_epoch: i32,
-    pub(crate) log_start_offset: i64,
-    pub(crate) high_watermark: i64,
-    pub(crate) follower: Option<FollowerFetch>,
+    pub leader_epoch: i32,
+    pub log_start_offset: i64,
+    pub high_watermark: i64,
+    pub follower: Option<FollowerFetch>,
 }
 
 impl Partition {
     /// Parks the partition in a session, unless another read could have another result. Only a leader
     /// does so, because the response of a follower also depends on the time.
-    pub(crate) fn park(
+    pub fn park(
         &self,
         read: &EmptyRead,
         session: &Arc<SessionActivity>,
@@ -63,12 +63,12 @@ impl Partition {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::config::LogConfig;
-    use crate::log::producers::TransactionVerification;
-    use crate::log::testkit::batch;
-    use crate::os::clock;
-    use crate::os::testkit::TempDir;
-    use crate::replica::testkit::leader;
+    use crate::testkit::leader;
+    use barnabas_log::config::LogConfig;
+    use barnabas_log::producers::TransactionVerification;
+    use barnabas_log::testkit::batch;
+    use barnabas_os::clock;
+    use barnabas_os::testkit::TempDir;
 
     #[tokio::test]
     async fn a_partition_is_parked_only_if_nothing_has_changed_since_the_read() {

@@ -4,12 +4,12 @@
 use std::sync::atomic::Ordering;
 
 use super::partition::{INLINE_BYTES, LeaderAppendError, Partition};
-use crate::base::LeaderEpoch;
-use crate::log::log::{AppendContext, LogAppendInfo};
-use crate::log::producers::{AppendOrigin, TransactionVerification};
-use crate::log::validator::{self, ValidatedBatch, ValidationContext};
-use crate::os::clock;
-use crate::protocol::records::batch;
+use barnabas_base::LeaderEpoch;
+use barnabas_log::log::{AppendContext, LogAppendInfo};
+use barnabas_log::producers::{AppendOrigin, TransactionVerification};
+use barnabas_log::validator::{self, ValidatedBatch, ValidationContext};
+use barnabas_os::clock;
+use barnabas_protocol::records::batch;
 
 /// The largest compressed batch that is validated on the current thread.
 const COMPRESSED_BYTES_MAX: usize = 32 << 10;
@@ -19,15 +19,15 @@ const COMPRESSED_BYTES_MAX: usize = 32 << 10;
 const SKIPPED_ATTEMPTS: u8 = 200;
 
 /// The results of the leading batches of [`Partition::append_immediately`].
-pub(crate) struct ImmediateAppends {
-    pub(crate) leader_epoch: LeaderEpoch,
-    pub(crate) results: Vec<Result<LogAppendInfo, LeaderAppendError>>,
+pub struct ImmediateAppends {
+    pub leader_epoch: LeaderEpoch,
+    pub results: Vec<Result<LogAppendInfo, LeaderAppendError>>,
 }
 
 impl Partition {
     /// Appends the leading batches of a client that need no waiting, with as few writes as possible.
     /// All others are left for [`Self::append`], which also explains why a batch is invalid.
-    pub(crate) fn append_immediately<'a>(
+    pub fn append_immediately<'a>(
         &self,
         batches: impl Iterator<Item = &'a [u8]>,
         acks: i16,
@@ -106,12 +106,12 @@ impl Partition {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::config::LogConfig;
-    use crate::log::testkit;
-    use crate::os::testkit::TempDir;
-    use crate::protocol::records::build::BatchBuilder;
-    use crate::protocol::records::compress::Codec;
-    use crate::replica::testkit::leader;
+    use crate::testkit::leader;
+    use barnabas_log::config::LogConfig;
+    use barnabas_log::testkit;
+    use barnabas_os::testkit::TempDir;
+    use barnabas_protocol::records::build::BatchBuilder;
+    use barnabas_protocol::records::compress::Codec;
 
     fn compressed(value_bytes: usize) -> Vec<u8> {
         let builder = BatchBuilder::new(0).compression(Codec::Zstd.into());

@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use crate::base::{LeaderEpoch, NodeId, PartitionEpoch};
-use crate::metadata::image::topics;
-use crate::metadata::record::NO_LEADER;
+use barnabas_base::{LeaderEpoch, NodeId, PartitionEpoch};
+use barnabas_metadata::image::topics;
+use barnabas_metadata::record::NO_LEADER;
 
 /// The leader, the epochs and the replicas of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LeaderAndIsr {
-    pub(crate) leader: NodeId,
-    pub(crate) leader_epoch: LeaderEpoch,
+pub struct LeaderAndIsr {
+    pub leader: NodeId,
+    pub leader_epoch: LeaderEpoch,
     pub(crate) partition_epoch: PartitionEpoch,
-    pub(crate) replicas: Vec<NodeId>,
-    pub(crate) isr: Vec<NodeId>,
+    pub replicas: Vec<NodeId>,
+    pub isr: Vec<NodeId>,
     pub(crate) limits: IsrLimits,
 }
 
@@ -39,7 +39,7 @@ impl LeaderAndIsr {
     }
 
     /// The leader and ISR before the first metadata update.
-    pub(in crate::replica) fn unknown() -> Self {
+    pub(crate) fn unknown() -> Self {
         Self {
             leader: NO_LEADER,
             leader_epoch: LeaderEpoch(-1),
@@ -51,17 +51,17 @@ impl LeaderAndIsr {
     }
 
     /// `min.insync.replicas`, but never more than there are replicas (KAFKA-15579).
-    pub(crate) fn required_in_sync(&self) -> usize {
+    pub fn required_in_sync(&self) -> usize {
         self.limits.min_in_sync.min(self.replicas.len())
     }
 
     /// An only replica lacks nothing, although it is outside the ISR while its broker starts.
-    pub(in crate::replica) fn has_all_in_sync(&self) -> bool {
+    pub(crate) fn has_all_in_sync(&self) -> bool {
         self.replicas.len() == 1 || self.replicas.iter().all(|id| self.isr.contains(id))
     }
 
     /// Whether enough replicas are in sync for acks=all.
-    pub(crate) fn has_min_isr(&self) -> bool {
+    pub fn has_min_isr(&self) -> bool {
         self.isr.len() >= self.required_in_sync()
     }
 }

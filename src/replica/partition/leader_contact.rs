@@ -16,7 +16,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 
 use super::isr::LeaderAndIsr;
-use crate::base::NodeId;
+use barnabas_base::NodeId;
 
 /// What the responses of the leader have shown to a follower in one leader epoch.
 #[derive(Debug)]
@@ -33,21 +33,21 @@ pub(super) struct LeaderContact {
 
 /// The time of the last response to a fetcher. Responses omit idle partitions, and count for them too.
 #[derive(Debug, Default)]
-pub(in crate::replica) struct ResponseTime(Mutex<Option<Instant>>);
+pub(crate) struct ResponseTime(Mutex<Option<Instant>>);
 
 impl ResponseTime {
-    pub(in crate::replica) fn set(&self, now: Instant) {
+    pub(crate) fn set(&self, now: Instant) {
         *self.0.lock() = Some(now);
     }
 }
 
 /// A follower's refusal to serve a consumer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Referral {
-    pub(crate) leader: Option<NodeId>,
+pub struct Referral {
+    pub leader: Option<NodeId>,
     /// False while the leader may still select this follower. The request then waits as it would for
     /// records, so that the consumer does not alternate between the two brokers without a pause.
-    pub(crate) is_immediate: bool,
+    pub is_immediate: bool,
 }
 
 impl LeaderContact {

@@ -19,15 +19,15 @@ use super::isr::{IsrLimits, LeaderAndIsr};
 use super::leader_contact::{LeaderContact, Referral, ResponseTime};
 use super::parked_fetch::Parking;
 use super::selector;
-use crate::base::{LeaderEpoch, NodeId};
-use crate::metadata::image::brokers::Brokers;
-use crate::metadata::record::NO_LEADER;
-use crate::protocol::alter_partition::{IsrDecision, IsrProposal};
-use crate::replica::fault::PartitionFault;
+use crate::fault::PartitionFault;
+use barnabas_base::{LeaderEpoch, NodeId};
+use barnabas_metadata::image::brokers::Brokers;
+use barnabas_metadata::record::NO_LEADER;
+use barnabas_protocol::alter_partition::{IsrDecision, IsrProposal};
 
 /// The replication state of one replica.
 #[derive(Debug)]
-pub(in crate::replica) struct Leadership {
+pub(crate) struct Leadership {
     local_node: NodeId,
     state: Arc<LeaderAndIsr>,
     high_watermark: i64,
@@ -61,8 +61,8 @@ struct Leading {
 
 /// The end of the local log at the time of an event.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::replica) struct LogEnd {
-    pub(in crate::replica) offset: i64,
+pub(crate) struct LogEnd {
+    pub(crate) offset: i64,
     /// The end of the records that do not wait for a flush.
     pub(super) visible_offset: i64,
 }
@@ -70,7 +70,7 @@ pub(in crate::replica) struct LogEnd {
 /// What has to be done after an event.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[must_use]
-pub(in crate::replica) struct Effects {
+pub(crate) struct Effects {
     pub(super) high_watermark_moved: bool,
     pub(super) low_watermark_may_have_moved: bool,
     /// Whether a follower has begun to serve consumers.
@@ -81,7 +81,7 @@ pub(in crate::replica) struct Effects {
 
 // Queries.
 impl Leadership {
-    pub(in crate::replica) fn new(local_node: NodeId, high_watermark: i64) -> Self {
+    pub(crate) fn new(local_node: NodeId, high_watermark: i64) -> Self {
         Self {
             local_node,
             state: Arc::new(LeaderAndIsr::unknown()),
@@ -91,15 +91,15 @@ impl Leadership {
         }
     }
 
-    pub(in crate::replica) fn state(&self) -> &Arc<LeaderAndIsr> {
+    pub(crate) fn state(&self) -> &Arc<LeaderAndIsr> {
         &self.state
     }
 
-    pub(in crate::replica) fn high_watermark(&self) -> i64 {
+    pub(crate) fn high_watermark(&self) -> i64 {
         self.high_watermark
     }
 
-    pub(in crate::replica) fn is_following(&self, epoch: LeaderEpoch) -> bool {
+    pub(crate) fn is_following(&self, epoch: LeaderEpoch) -> bool {
         matches!(self.role, Role::Following { .. }) && self.state.leader_epoch == epoch
     }
 
@@ -110,12 +110,12 @@ impl Leadership {
             && self.state.isr.contains(&self.local_node)
     }
 
-    pub(in crate::replica) fn has_followers(&self) -> bool {
+    pub(crate) fn has_followers(&self) -> bool {
         self.leading().is_some_and(|it| !it.followers.is_empty())
     }
 
     /// The change of the ISR that waits for the controller.
-    pub(in crate::replica) fn proposal(&self) -> Option<&IsrProposal> {
+    pub(crate) fn proposal(&self) -> Option<&IsrProposal> {
         self.leading()?.proposal.as_ref()
     }
 
@@ -237,7 +237,7 @@ impl Leadership {
     }
 
     /// Applies changed registrations of brokers.
-    pub(in crate::replica) fn apply_brokers(&mut self, brokers: &Brokers, end: LogEnd) -> Effects {
+    pub(crate) fn apply_brokers(&mut self, brokers: &Brokers, end: LogEnd) -> Effects {
         if let Role::Leading(leading) = &mut self.role {
             leading.assign_followers(&self.state, brokers);
         }
@@ -247,7 +247,7 @@ impl Leadership {
         }
     }
 
-    pub(in crate::replica) fn apply_limits(&mut self, limits: IsrLimits, end: LogEnd) -> Effects {
+    pub(crate) fn apply_limits(&mut self, limits: IsrLimits, end: LogEnd) -> Effects {
         Arc::make_mut(&mut self.state).limits = limits;
         self.decide(end)
     }
@@ -261,7 +261,7 @@ impl Leadership {
     }
 
     /// Handles a fetch whose position was compared with the log in `epoch`.
-    pub(in crate::replica) fn fetched(
+    pub(crate) fn fetched(
         &mut self,
         fetch: &FollowerFetch,
         epoch: LeaderEpoch,
@@ -312,7 +312,7 @@ impl Leadership {
     }
 
     /// Proposes an ISR without the followers that lag.
-    pub(in crate::replica) fn check_lag(&mut self, end: LogEnd, now: Instant) -> Effects {
+    pub(crate) fn check_lag(&mut self, end: LogEnd, now: Instant) -> Effects {
         let Role::Leading(leading) = &mut self.role else {
             return Effects::default();
         };
@@ -329,7 +329,7 @@ impl Leadership {
     }
 
     /// Handles the controller's response to a proposal.
-    pub(in crate::replica) fn isr_decided(
+    pub(crate) fn isr_decided(
         &mut self,
         proposal: &IsrProposal,
         decision: IsrDecision,
@@ -369,7 +369,7 @@ impl Leadership {
     }
 
     /// Handles the high watermark of the leader in `epoch`, whose log contains the local one.
-    pub(in crate::replica) fn leader_committed(
+    pub(crate) fn leader_committed(
         &mut self,
         high_watermark: i64,
         epoch: LeaderEpoch,
@@ -386,7 +386,7 @@ impl Leadership {
     }
 
     /// The same between two responses. It is ignored while the log may differ from the leader's.
-    pub(in crate::replica) fn leader_committed_meanwhile(
+    pub(crate) fn leader_committed_meanwhile(
         &mut self,
         high_watermark: i64,
         epoch: LeaderEpoch,
@@ -399,7 +399,7 @@ impl Leadership {
     }
 
     /// Lets the responses of a fetcher count as contact with the leader in `epoch`.
-    pub(in crate::replica) fn share_responses(
+    pub(crate) fn share_responses(
         &mut self,
         epoch: LeaderEpoch,
         responses: &Arc<ResponseTime>,
@@ -412,7 +412,7 @@ impl Leadership {
     }
 
     /// Keeps consumers away from a log that is about to be truncated.
-    pub(in crate::replica) fn truncating(&mut self) -> Effects {
+    pub(crate) fn truncating(&mut self) -> Effects {
         self.truncations += 1;
         if let Some(contact) = self.contact_in(self.state.leader_epoch) {
             contact.is_log_verified = false;
@@ -428,7 +428,7 @@ impl Leadership {
     }
 
     /// Handles a truncation, after which the log may also start at another offset.
-    pub(in crate::replica) fn truncated(&mut self, log_start_offset: i64, end: LogEnd) -> Effects {
+    pub(crate) fn truncated(&mut self, log_start_offset: i64, end: LogEnd) -> Effects {
         self.set_high_watermark(self.high_watermark.max(log_start_offset).min(end.offset))
     }
 

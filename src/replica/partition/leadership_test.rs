@@ -9,11 +9,11 @@ use super::leader_contact::ResponseTime;
 use super::leadership::{Leadership, LogEnd};
 use super::parked_fetch::{Parking, SessionActivity};
 use super::wait_list::WaitList;
-use crate::base::{LeaderEpoch, NodeId, PartitionEpoch};
-use crate::metadata::image::MetadataImage;
-use crate::metadata::record::RegisterBrokerRecord;
-use crate::os::clock;
-use crate::protocol::alter_partition::IsrDecision;
+use barnabas_base::{LeaderEpoch, NodeId, PartitionEpoch};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::record::RegisterBrokerRecord;
+use barnabas_os::clock;
+use barnabas_protocol::alter_partition::IsrDecision;
 
 const BROKER_EPOCH: i64 = 100;
 

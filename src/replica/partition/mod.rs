@@ -21,18 +21,18 @@
 //! - `compaction_lock`: keeps compaction and truncation apart.
 //! - `replica_move`: the state of a move to another log directory.
 
-pub(crate) mod commit;
+pub mod commit;
 mod compaction_lock;
 pub(super) mod config;
 pub(crate) mod durability;
-pub(crate) mod follower_progress;
+pub mod follower_progress;
 mod follower_reads;
-pub(crate) mod idle_reads;
+pub mod idle_reads;
 mod immediate_append;
-pub(crate) mod isr;
-pub(crate) mod leader_contact;
+pub mod isr;
+pub mod leader_contact;
 pub(super) mod leadership;
-pub(crate) mod parked_fetch;
+pub mod parked_fetch;
 #[expect(
     clippy::module_inception,
     reason = "the folder also has the parts of a partition"
@@ -43,13 +43,12 @@ mod scheduling;
 mod selector;
 mod throttling;
 mod verify;
-pub(crate) mod wait_list;
+pub mod wait_list;
 mod withdrawal;
 
 #[cfg(test)]
 mod leadership_test;
 
 pub(super) use self::partition::INLINE_BYTES;
-pub(crate) use self::partition::{
-    FetchIsolation, LeaderAppendError, LogOffsetSnapshot, Partition, Removal,
-};
+pub(crate) use self::partition::Removal;
+pub use self::partition::{FetchIsolation, LeaderAppendError, LogOffsetSnapshot, Partition};

@@ -15,7 +15,7 @@ use super::wait_list::{WaitList, WaitRegistration};
 
 /// What a fetch session shares with its parked partitions.
 #[derive(Debug)]
-pub(crate) struct SessionActivity {
+pub struct SessionActivity {
     /// No other lock is taken while this one is held.
     state: Mutex<Activity>,
     changed: Notify,
@@ -29,7 +29,7 @@ struct Activity {
 }
 
 impl SessionActivity {
-    pub(crate) fn new(now: Instant) -> Arc<Self> {
+    pub fn new(now: Instant) -> Arc<Self> {
         Arc::new(Self {
             state: Mutex::new(Activity {
                 requested_at: now,
@@ -40,16 +40,16 @@ impl SessionActivity {
     }
 
     /// Counts a request as a fetch of all partitions that are still parked.
-    pub(crate) fn record_request(&self, now: Instant) {
+    pub fn record_request(&self, now: Instant) {
         self.state.lock().requested_at = now;
     }
 
     /// Returns the ranks of the partitions that have changed since the last call.
-    pub(crate) fn take_changed(&self) -> Vec<u64> {
+    pub fn take_changed(&self) -> Vec<u64> {
         std::mem::take(&mut self.state.lock().changed)
     }
 
-    pub(crate) async fn wait_for_change(&self) {
+    pub async fn wait_for_change(&self) {
         loop {
             let changed = self.changed.notified();
             if !self.state.lock().changed.is_empty() {
@@ -62,7 +62,7 @@ impl SessionActivity {
 
 /// The session's side of a parked partition. The parking ends when this value is dropped.
 #[derive(Debug)]
-pub(crate) struct Parking {
+pub struct Parking {
     fetch: Arc<ParkedFetch>,
     _registrations: [Option<WaitRegistration>; 2],
 }
@@ -152,7 +152,7 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::*;
-    use crate::os::clock;
+    use barnabas_os::clock;
 
     #[test]
     fn a_change_wakes_every_waiting_request_and_is_reported_once() {

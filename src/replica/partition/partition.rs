@@ -21,33 +21,33 @@ use super::parked_fetch::Parking;
 use super::replica_move::ReplicaMove;
 use super::wait_list::WaitList;
 use super::withdrawal::Withdrawal;
-use crate::base::{DirectoryId, LeaderEpoch, NodeId, TopicId, TopicPartition};
-use crate::log::batch_list::{BatchList, BatchRange};
-use crate::log::config::LogConfig;
-use crate::log::dirs::LogHandle;
-use crate::log::dirs::log_dir::LogDir;
-use crate::log::fault::{Fault, WithPath as _};
-use crate::log::flush_state::FlushDeadline;
-use crate::log::index::txn_index::AbortedTxn;
-use crate::log::log::{AppendContext, AppendError, Log, LogAppendInfo};
-use crate::log::producers::{AppendOrigin, TransactionVerification};
-use crate::log::read::{LogReader, LogSlice, LookupResult, ReadRange};
-use crate::log::rejection::Rejection;
-use crate::log::validator::{self, ValidatedBatch, ValidationContext};
-use crate::metadata::image::brokers::Brokers;
-use crate::os::{clock, disk, tasks};
-use crate::protocol::records::batch;
-use crate::replica::background_work::BackgroundWork;
-use crate::replica::fault::PartitionFault;
-use crate::replica::traffic::TrafficCounters;
+use crate::background_work::BackgroundWork;
+use crate::fault::PartitionFault;
+use crate::traffic::TrafficCounters;
+use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, TopicId, TopicPartition};
+use barnabas_log::batch_list::{BatchList, BatchRange};
+use barnabas_log::config::LogConfig;
+use barnabas_log::dirs::LogHandle;
+use barnabas_log::dirs::log_dir::LogDir;
+use barnabas_log::fault::{Fault, WithPath as _};
+use barnabas_log::flush_state::FlushDeadline;
+use barnabas_log::index::txn_index::AbortedTxn;
+use barnabas_log::log::{AppendContext, AppendError, Log, LogAppendInfo};
+use barnabas_log::producers::{AppendOrigin, TransactionVerification};
+use barnabas_log::read::{LogReader, LogSlice, LookupResult, ReadRange};
+use barnabas_log::rejection::Rejection;
+use barnabas_log::validator::{self, ValidatedBatch, ValidationContext};
+use barnabas_metadata::image::brokers::Brokers;
+use barnabas_os::{clock, disk, tasks};
+use barnabas_protocol::records::batch;
 
 /// Maximum size of an append on the current thread: it costs as much as a move to the blocking
 /// pool.
-pub(in crate::replica) const INLINE_BYTES: usize = 256 << 10;
+pub(crate) const INLINE_BYTES: usize = 256 << 10;
 
 /// The offset up to which a fetch returns records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FetchIsolation {
+pub enum FetchIsolation {
     /// Up to the log end offset, for followers.
     LogEnd,
     /// Up to the high watermark, for consumers with `read_uncommitted`.
@@ -58,16 +58,16 @@ pub(crate) enum FetchIsolation {
 
 /// The offsets of a partition, read at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LogOffsetSnapshot {
-    pub(crate) log_start_offset: i64,
-    pub(crate) last_stable_offset: i64,
-    pub(crate) high_watermark: i64,
-    pub(crate) log_end_offset: i64,
+pub struct LogOffsetSnapshot {
+    pub log_start_offset: i64,
+    pub last_stable_offset: i64,
+    pub high_watermark: i64,
+    pub log_end_offset: i64,
 }
 
 impl LogOffsetSnapshot {
     /// The offset after the last record that a fetch with this isolation may return.
-    pub(crate) fn end_offset(&self, isolation: FetchIsolation) -> i64 {
+    pub fn end_offset(&self, isolation: FetchIsolation) -> i64 {
         match isolation {
             FetchIsolation::LogEnd => self.log_end_offset,
             FetchIsolation::HighWatermark => self.high_watermark,
@@ -85,7 +85,7 @@ pub(crate) enum Removal {
 }
 
 #[derive(Debug)]
-pub(crate) enum LeaderAppendError {
+pub enum LeaderAppendError {
     /// The batch is invalid. The rejection goes to the client.
     Rejected(Box<Rejection>),
     /// This node cannot append to the partition now.
@@ -100,53 +100,53 @@ impl From<PartitionFault> for LeaderAppendError {
 
 /// The flushes that a partition owes.
 #[derive(Debug, Default)]
-pub(in crate::replica) struct Durability {
+pub(crate) struct Durability {
     /// Records below this offset must be flushed before they are acknowledged.
-    pub(in crate::replica) required_end_offset: AtomicI64,
+    pub(crate) required_end_offset: AtomicI64,
     pub(super) is_flush_scheduled: AtomicBool,
     /// Held while a flush for waiting requests is running.
     pub(super) flush_lock: tokio::sync::Mutex<()>,
 }
 
 /// A partition that has a replica on this node.
-pub(crate) struct Partition {
-    pub(crate) name: TopicPartition,
-    pub(crate) topic_id: TopicId,
-    pub(crate) local_node: NodeId,
+pub struct Partition {
+    pub name: TopicPartition,
+    pub topic_id: TopicId,
+    pub local_node: NodeId,
     dir: RwLock<Arc<LogDir>>,
     /// The log directory that the metadata names for this replica.
     assigned_dir: Mutex<Option<DirectoryId>>,
     is_eligible_copy: AtomicBool,
     /// The current move to another log directory. This lock is taken before the lock of `log`.
-    pub(in crate::replica) current_move: Mutex<Option<Arc<ReplicaMove>>>,
+    pub(crate) current_move: Mutex<Option<Arc<ReplicaMove>>>,
     reader: LogReader,
-    pub(in crate::replica) log: Arc<Mutex<Log>>,
+    pub(crate) log: Arc<Mutex<Log>>,
     /// This lock is taken after the lock of `log`, and never held during I/O.
     leadership: Mutex<Leadership>,
     /// A copy of the high watermark in `leadership`, for readers.
     high_watermark: AtomicI64,
     /// The high watermark in the last response that this replica fetched.
-    pub(in crate::replica) leader_high_watermark: AtomicI64,
+    pub(crate) leader_high_watermark: AtomicI64,
     pub(super) waiters: Arc<WaitList>,
     log_end_waiters: Arc<WaitList>,
     role_changed: Notify,
     removal: OnceLock<Removal>,
     is_offline: AtomicBool,
-    pub(in crate::replica) background: Arc<BackgroundWork>,
+    pub(crate) background: Arc<BackgroundWork>,
     /// Whether the partition is already queued for the next retention or compaction round.
-    pub(in crate::replica) is_cleanup_queued: AtomicBool,
+    pub(crate) is_cleanup_queued: AtomicBool,
     /// Whether the expiry of producer state is scheduled.
-    pub(in crate::replica) is_producer_expiry_scheduled: AtomicBool,
+    pub(crate) is_producer_expiry_scheduled: AtomicBool,
     /// Whether the partition is queued for the next check of open transactions.
-    pub(in crate::replica) is_transaction_watched: AtomicBool,
+    pub(crate) is_transaction_watched: AtomicBool,
     /// Whether the partition is excluded from compaction because its log could not be read.
-    pub(in crate::replica) is_uncleanable: AtomicBool,
+    pub(crate) is_uncleanable: AtomicBool,
     /// The compressed batches until the next one is validated on the thread of its connection.
     pub(super) validations_to_skip: AtomicU8,
-    pub(in crate::replica) durability: Durability,
-    pub(in crate::replica) compaction: CompactionLock,
-    pub(in crate::replica) withdrawal: Mutex<Withdrawal>,
-    pub(crate) traffic: TrafficCounters,
+    pub(crate) durability: Durability,
+    pub(crate) compaction: CompactionLock,
+    pub(crate) withdrawal: Mutex<Withdrawal>,
+    pub traffic: TrafficCounters,
     /// Whether the replica is throttled as a leader, and as a follower.
     pub(super) is_throttled: [AtomicBool; 2],
 }
@@ -195,58 +195,58 @@ impl Partition {
         }
     }
 
-    pub(crate) fn leader_and_isr(&self) -> Arc<LeaderAndIsr> {
+    pub fn leader_and_isr(&self) -> Arc<LeaderAndIsr> {
         self.leadership().state().clone()
     }
 
     /// Locks the replication state for a query. Changes go through [`Self::handle_event`].
-    pub(in crate::replica) fn leadership(&self) -> impl Deref<Target = Leadership> {
+    pub(crate) fn leadership(&self) -> impl Deref<Target = Leadership> {
         self.leadership.lock()
     }
 
-    pub(crate) fn dir(&self) -> Arc<LogDir> {
+    pub fn dir(&self) -> Arc<LogDir> {
         self.dir.read().clone()
     }
 
     /// Changes the log directory after a move. The caller holds the lock of the log.
-    pub(in crate::replica) fn set_dir(&self, dir: Arc<LogDir>) {
+    pub(crate) fn set_dir(&self, dir: Arc<LogDir>) {
         *self.dir.write() = dir;
     }
 
     /// The log directory that the metadata names for this replica.
-    pub(in crate::replica) fn assigned_dir(&self) -> Option<DirectoryId> {
+    pub(crate) fn assigned_dir(&self) -> Option<DirectoryId> {
         *self.assigned_dir.lock()
     }
 
-    pub(in crate::replica) fn set_assigned_dir(&self, dir: Option<DirectoryId>) {
+    pub(crate) fn set_assigned_dir(&self, dir: Option<DirectoryId>) {
         *self.assigned_dir.lock() = dir;
     }
 
     /// Whether the log replaces a lost one, and must not be elected in its place (see `lost_logs`).
-    pub(in crate::replica) fn is_eligible_copy(&self) -> bool {
+    pub(crate) fn is_eligible_copy(&self) -> bool {
         self.is_eligible_copy.load(Ordering::Acquire)
     }
 
-    pub(in crate::replica) fn set_eligible_copy(&self, is_copy: bool) {
+    pub(crate) fn set_eligible_copy(&self, is_copy: bool) {
         self.is_eligible_copy.store(is_copy, Ordering::Release);
     }
 
     /// Read access to the log, which does not take the lock of the log.
-    pub(crate) fn reader(&self) -> &LogReader {
+    pub fn reader(&self) -> &LogReader {
         &self.reader
     }
 
     /// The requests that wait for the high watermark or a change of the partition's state.
-    pub(crate) fn waiters(&self) -> &Arc<WaitList> {
+    pub fn waiters(&self) -> &Arc<WaitList> {
         &self.waiters
     }
 
     /// The requests that wait for an append or a change of the partition's state.
-    pub(crate) fn log_end_waiters(&self) -> &Arc<WaitList> {
+    pub fn log_end_waiters(&self) -> &Arc<WaitList> {
         &self.log_end_waiters
     }
 
-    pub(in crate::replica) fn wake_all(&self) {
+    pub(crate) fn wake_all(&self) {
         // A request that registers meanwhile either sees the change, or is seen in its list.
         fence(Ordering::SeqCst);
         self.waiters.wake_all();
@@ -255,7 +255,7 @@ impl Partition {
     }
 
     /// Waits until this node no longer serves the partition as its leader in `epoch`.
-    pub(crate) async fn wait_for_end_of_epoch(&self, epoch: LeaderEpoch) {
+    pub async fn wait_for_end_of_epoch(&self, epoch: LeaderEpoch) {
         loop {
             let changed = self.role_changed.notified();
             if self.check_leader(epoch.0).is_err() {
@@ -266,7 +266,7 @@ impl Partition {
     }
 
     /// Waits until `deadline` for metadata that makes this node the leader, if such is likely.
-    pub(crate) async fn wait_for_election(&self, deadline: Instant) {
+    pub async fn wait_for_election(&self, deadline: Instant) {
         while clock::now() < deadline {
             let changed = self.role_changed.notified();
             if !self.leadership().may_have_been_elected() {
@@ -281,13 +281,13 @@ impl Partition {
     }
 
     /// The number of offsets that a follower has not fetched yet; `None` unless this node leads.
-    pub(crate) fn follower_lag(&self, follower: NodeId) -> Option<i64> {
+    pub fn follower_lag(&self, follower: NodeId) -> Option<i64> {
         let fetched = self.leadership().follower_end_offset(follower)?;
         let start = fetched.max(self.reader.log_start_offset());
         Some((self.reader.log_end_offset() - start).max(0))
     }
 
-    pub(crate) fn offsets(&self) -> LogOffsetSnapshot {
+    pub fn offsets(&self) -> LogOffsetSnapshot {
         let high_watermark = self.high_watermark.load(Ordering::Acquire);
         LogOffsetSnapshot {
             log_start_offset: self.reader.log_start_offset(),
@@ -297,13 +297,13 @@ impl Partition {
         }
     }
 
-    pub(crate) fn high_watermark(&self) -> i64 {
+    pub fn high_watermark(&self) -> i64 {
         self.high_watermark.load(Ordering::Acquire)
     }
 
     /// Whether the records below `end_offset` that this node had as the leader in `epoch` are
     /// committed. The high watermark alone is no proof: as a follower, it may have replaced them.
-    pub(crate) fn is_committed(
+    pub fn is_committed(
         &self,
         end_offset: i64,
         epoch: LeaderEpoch,
@@ -313,19 +313,19 @@ impl Partition {
     }
 
     /// Whether the previous leader may have reported a greater high watermark (KIP-207).
-    pub(crate) fn is_high_watermark_behind(&self) -> bool {
+    pub fn is_high_watermark_behind(&self) -> bool {
         self.leadership().is_high_watermark_behind()
     }
 
     /// The smallest log start offset of all live replicas, which only the leader has.
-    pub(crate) fn low_watermark(&self) -> Result<i64, PartitionFault> {
+    pub fn low_watermark(&self) -> Result<i64, PartitionFault> {
         self.check_online()?;
         self.leadership()
             .low_watermark(self.reader.log_start_offset())
     }
 
     /// Records the position of a follower, which was compared with the log in `epoch`.
-    pub(crate) fn record_follower_fetch(
+    pub fn record_follower_fetch(
         &self,
         fetch: &FollowerFetch,
         epoch: LeaderEpoch,
@@ -341,10 +341,7 @@ impl Partition {
     }
 
     /// Changes the replication state and carries out the effects.
-    pub(in crate::replica) fn handle_event(
-        &self,
-        event: impl FnOnce(&mut Leadership, LogEnd) -> Effects,
-    ) {
+    pub(crate) fn handle_event(&self, event: impl FnOnce(&mut Leadership, LogEnd) -> Effects) {
         let mut leadership = self.leadership.lock();
         let effects = event(&mut leadership, self.log_end());
         self.carry_out(effects, leadership);
@@ -390,7 +387,7 @@ impl Partition {
 
     /// Applies the partition's registration. The new role also applies after a fault: the first
     /// append then stores the leader epoch.
-    pub(in crate::replica) fn set_leader_and_isr(
+    pub(crate) fn set_leader_and_isr(
         &self,
         new: LeaderAndIsr,
         brokers: &Brokers,
@@ -424,7 +421,7 @@ impl Partition {
         self.wake_all();
     }
 
-    pub(crate) fn is_removed(&self) -> bool {
+    pub fn is_removed(&self) -> bool {
         self.removal.get().is_some()
     }
 
@@ -437,12 +434,12 @@ impl Partition {
     }
 
     /// Whether the partition is offline because its log directory failed.
-    pub(crate) fn is_offline(&self) -> bool {
+    pub fn is_offline(&self) -> bool {
         self.is_offline.load(Ordering::Acquire)
     }
 
     /// Fails if the replica is offline or removed.
-    pub(in crate::replica) fn check_online(&self) -> Result<(), PartitionFault> {
+    pub(crate) fn check_online(&self) -> Result<(), PartitionFault> {
         match self.removal.get() {
             Some(Removal::TopicDeleted) => Err(PartitionFault::Deleted),
             Some(Removal::Reassigned) => Err(PartitionFault::NoReplica),
@@ -452,10 +449,7 @@ impl Partition {
     }
 
     /// Fails if this node is not the leader in the expected epoch; -1 matches any epoch.
-    pub(crate) fn check_leader(
-        &self,
-        expected_epoch: i32,
-    ) -> Result<Arc<LeaderAndIsr>, PartitionFault> {
+    pub fn check_leader(&self, expected_epoch: i32) -> Result<Arc<LeaderAndIsr>, PartitionFault> {
         let role = self.check_leader_epoch(expected_epoch)?;
         if role.leader == self.local_node {
             Ok(role)
@@ -466,7 +460,7 @@ impl Partition {
 
     /// Fails if the replica is offline or removed, or its epoch is not the expected one; -1 matches
     /// any.
-    pub(crate) fn check_leader_epoch(
+    pub fn check_leader_epoch(
         &self,
         expected_epoch: i32,
     ) -> Result<Arc<LeaderAndIsr>, PartitionFault> {
@@ -483,7 +477,7 @@ impl Partition {
     ///
     /// The batch is validated without a lock. Small batches are written on the current
     /// thread if the log is not locked, all others on the blocking pool.
-    pub(crate) async fn append(
+    pub async fn append(
         self: &Arc<Self>,
         records: Bytes,
         verification: TransactionVerification,
@@ -502,7 +496,7 @@ impl Partition {
 
     /// Appends a batch of a coordinator, if this node is still the leader in `epoch` and enough
     /// replicas are in sync. Returns the offset after the batch.
-    pub(crate) async fn append_coordinator_records(
+    pub async fn append_coordinator_records(
         self: &Arc<Self>,
         epoch: LeaderEpoch,
         records: Bytes,
@@ -516,7 +510,7 @@ impl Partition {
 
     /// Appends a batch of a coordinator like `append_coordinator_records`, but returns `None` if
     /// that has to wait.
-    pub(crate) fn try_append_coordinator_records(
+    pub fn try_append_coordinator_records(
         &self,
         epoch: LeaderEpoch,
         records: &Bytes,
@@ -542,7 +536,7 @@ impl Partition {
     }
 
     /// Locks the log if an append need not wait for the lock or a sync.
-    pub(in crate::replica) fn try_lock_log(&self) -> Option<MutexGuard<'_, Log>> {
+    pub(crate) fn try_lock_log(&self) -> Option<MutexGuard<'_, Log>> {
         let mut log = self.log.try_lock()?;
         log.appends_without_sync(clock::wall_ms).then_some(log)
     }
@@ -652,10 +646,7 @@ impl Partition {
 
     /// Deletes the leader's records before `offset`, or all committed records if it is -1. Returns
     /// the offset that this stands for.
-    pub(crate) async fn delete_records(
-        self: &Arc<Self>,
-        offset: i64,
-    ) -> Result<i64, PartitionFault> {
+    pub async fn delete_records(self: &Arc<Self>, offset: i64) -> Result<i64, PartitionFault> {
         let this = self.clone();
         let work = tasks::spawn_blocking(move || this.delete_records_locked(offset));
         work.await.unwrap_or(Err(PartitionFault::Panicked))
@@ -674,7 +665,7 @@ impl Partition {
     }
 
     /// Raises the log start offset and deletes the segments below it. Blocks on disk I/O.
-    pub(in crate::replica) fn raise_log_start(
+    pub(crate) fn raise_log_start(
         &self,
         mut log: MutexGuard<'_, Log>,
         offset: i64,
@@ -698,7 +689,7 @@ impl Partition {
     }
 
     /// Reports a failed write and returns the fault for the caller.
-    pub(in crate::replica) fn write_failed(&self, fault: Fault) -> PartitionFault {
+    pub(crate) fn write_failed(&self, fault: Fault) -> PartitionFault {
         self.report_fault(&fault);
         if fault.is_disk_full() {
             let (node, state) = (self.local_node, self.leader_and_isr());
@@ -715,16 +706,13 @@ impl Partition {
     }
 
     /// Reports a fault of the log, unless the partition was removed and its files may be missing.
-    pub(in crate::replica) fn report_fault(&self, fault: &Fault) {
+    pub(crate) fn report_fault(&self, fault: &Fault) {
         if !self.is_removed() {
             self.background.report_fault(&self.name, fault);
         }
     }
 
-    pub(in crate::replica) fn after_appends<'a>(
-        &self,
-        appends: impl IntoIterator<Item = &'a LogAppendInfo>,
-    ) {
+    pub(crate) fn after_appends<'a>(&self, appends: impl IntoIterator<Item = &'a LogAppendInfo>) {
         let mut has_grown = false;
         for appended in appends {
             if appended.flush_deadline != FlushDeadline::NoDeadline {
@@ -744,10 +732,7 @@ impl Partition {
     }
 
     /// Finds the file range with the requested records, on the blocking pool if the disk is needed.
-    pub(crate) async fn locate_records(
-        &self,
-        range: ReadRange,
-    ) -> Result<LookupResult, PartitionFault> {
+    pub async fn locate_records(&self, range: ReadRange) -> Result<LookupResult, PartitionFault> {
         if let Some(located) = self.locate_immediately(&range) {
             return Ok(located);
         }
@@ -756,7 +741,7 @@ impl Partition {
     }
 
     /// [`Self::locate_records`], if that needs no read from the disk.
-    pub(crate) fn locate_immediately(&self, range: &ReadRange) -> Option<LookupResult> {
+    pub fn locate_immediately(&self, range: &ReadRange) -> Option<LookupResult> {
         // Indexes and headers are mostly in the page cache: a lookup is cheaper than another
         // thread.
         let in_page_cache = || disk::with_nonblocking_reads(|| self.reader.locate(range)).ok();
@@ -764,7 +749,7 @@ impl Partition {
     }
 
     /// Lists the batches of a range, on the blocking pool if the disk is needed.
-    pub(crate) async fn list_batches(
+    pub async fn list_batches(
         &self,
         range: BatchRange,
     ) -> Result<Option<BatchList>, PartitionFault> {
@@ -777,7 +762,7 @@ impl Partition {
     }
 
     /// The aborted transactions that a `read_committed` consumer of `slice` must filter out.
-    pub(crate) async fn aborted_transactions(
+    pub async fn aborted_transactions(
         &self,
         offset: i64,
         slice: &LogSlice,
@@ -807,11 +792,7 @@ impl Partition {
 
     /// The timestamp of the first committed record from each offset on, or `None` if there is none.
     /// The list ends early at `deadline` or after a fault.
-    pub(crate) async fn next_timestamps(
-        &self,
-        offsets: &[i64],
-        deadline: Instant,
-    ) -> Vec<Option<i64>> {
+    pub async fn next_timestamps(&self, offsets: &[i64], deadline: Instant) -> Vec<Option<i64>> {
         let (mut found, end) = (Vec::new(), self.high_watermark());
         for offset in offsets
             .iter()
@@ -835,7 +816,7 @@ impl Partition {
     }
 
     /// Reads whole batches, up to `max_bytes` unless the first one is larger. Blocks on disk I/O.
-    pub(crate) fn read_batches(&self, offset: i64, max_bytes: usize) -> Result<Bytes, Fault> {
+    pub fn read_batches(&self, offset: i64, max_bytes: usize) -> Result<Bytes, Fault> {
         let range = ReadRange::new(offset..self.reader.log_end_offset(), max_bytes);
         let LookupResult::Slice(slice) = self.reader.locate(&range)? else {
             return Ok(Bytes::new());
@@ -845,7 +826,7 @@ impl Partition {
 
     /// Reads files on the blocking pool. A disk error takes the partition offline, but corrupt or
     /// missing files only fail the requests that need them.
-    pub(crate) async fn run_blocking_read<T: Send + 'static>(
+    pub async fn run_blocking_read<T: Send + 'static>(
         &self,
         read: impl FnOnce() -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, PartitionFault> {
@@ -867,7 +848,7 @@ impl Partition {
     }
 
     /// Runs `work` while holding the lock of the log, possibly blocking on disk I/O.
-    pub(crate) fn with_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> T {
+    pub fn with_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> T {
         work(&mut self.log.lock())
     }
 }

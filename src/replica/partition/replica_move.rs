@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::base::{DirectoryId, TopicPartition};
-use crate::log::dirs::LogHandle;
-use crate::replica::changed_partitions::PartitionKey;
+use crate::changed_partitions::PartitionKey;
+use barnabas_base::{DirectoryId, TopicPartition};
+use barnabas_log::dirs::LogHandle;
 
 /// Maximum number of remembered directories for partitions that do not exist yet.
 const PREFERRED_DIRS_MAX: usize = 10_000;
@@ -17,20 +17,20 @@ const PREFERRED_DIRS_MAX: usize = 10_000;
 /// The move of a replica. `dir_moves` carries it out.
 #[derive(Debug)]
 pub(crate) struct ReplicaMove {
-    pub(in crate::replica) future_log: LogHandle,
-    pub(in crate::replica) stage: Mutex<MoveStage>,
+    pub(crate) future_log: LogHandle,
+    pub(crate) stage: Mutex<MoveStage>,
     is_over: AtomicBool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::replica) enum MoveStage {
+pub(crate) enum MoveStage {
     Copying,
     AwaitingMetadata,
     Registered,
 }
 
 impl ReplicaMove {
-    pub(in crate::replica) fn new(copy: LogHandle) -> Arc<Self> {
+    pub(crate) fn new(copy: LogHandle) -> Arc<Self> {
         Arc::new(Self {
             future_log: copy,
             stage: Mutex::new(MoveStage::Copying),
@@ -38,22 +38,22 @@ impl ReplicaMove {
         })
     }
 
-    pub(in crate::replica) fn stage(&self) -> MoveStage {
+    pub(crate) fn stage(&self) -> MoveStage {
         *self.stage.lock()
     }
 
-    pub(in crate::replica) fn mark_ended(&self) {
+    pub(crate) fn mark_ended(&self) {
         self.is_over.store(true, Ordering::Release);
     }
 
-    pub(in crate::replica) fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         self.is_over.load(Ordering::Acquire)
     }
 }
 
 /// The moves that can continue.
 #[derive(Debug, Default)]
-pub(in crate::replica) struct MoveQueue {
+pub(crate) struct MoveQueue {
     ready: Mutex<VecDeque<PartitionKey>>,
     wake: Notify,
     /// Requested log directories of partitions that do not exist on this node yet.
@@ -61,7 +61,7 @@ pub(in crate::replica) struct MoveQueue {
 }
 
 impl MoveQueue {
-    pub(in crate::replica) fn enqueue(&self, key: PartitionKey) {
+    pub(crate) fn enqueue(&self, key: PartitionKey) {
         let mut ready = self.ready.lock();
         if !ready.contains(&key) {
             ready.push_back(key);
@@ -69,7 +69,7 @@ impl MoveQueue {
         self.wake.notify_one();
     }
 
-    pub(in crate::replica) async fn wait_for_next(&self) -> PartitionKey {
+    pub(crate) async fn wait_for_next(&self) -> PartitionKey {
         loop {
             if let Some(key) = self.try_next() {
                 return key;
@@ -78,7 +78,7 @@ impl MoveQueue {
         }
     }
 
-    pub(in crate::replica) fn waiting_count(&self) -> usize {
+    pub(crate) fn waiting_count(&self) -> usize {
         self.ready.lock().len()
     }
 
@@ -91,11 +91,7 @@ impl MoveQueue {
         key
     }
 
-    pub(in crate::replica) fn set_preferred_dir(
-        &self,
-        topic_partition: &TopicPartition,
-        dir: DirectoryId,
-    ) {
+    pub(crate) fn set_preferred_dir(&self, topic_partition: &TopicPartition, dir: DirectoryId) {
         let mut preferred = self.preferred_dirs.lock();
         if preferred.len() < PREFERRED_DIRS_MAX || preferred.contains_key(topic_partition) {
             preferred.insert(topic_partition.clone(), dir);
@@ -103,7 +99,7 @@ impl MoveQueue {
     }
 
     /// Removes and returns the log directory that was requested before the partition existed.
-    pub(in crate::replica) fn take_preferred_dir(
+    pub(crate) fn take_preferred_dir(
         &self,
         topic_partition: &TopicPartition,
     ) -> Option<DirectoryId> {

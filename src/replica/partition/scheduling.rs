@@ -5,10 +5,10 @@ use std::sync::atomic::Ordering;
 
 use super::config::duration_from_ms;
 use super::partition::Partition;
-use crate::log::log::DeletedFiles;
-use crate::os::clock;
-use crate::replica::background_work::PendingDeletion;
-use crate::replica::changed_partitions::PartitionKey;
+use crate::background_work::PendingDeletion;
+use crate::changed_partitions::PartitionKey;
+use barnabas_log::log::DeletedFiles;
+use barnabas_os::clock;
 
 impl Partition {
     /// Queues the partition for the next retention or compaction round, which is cheap if it is
@@ -26,17 +26,17 @@ impl Partition {
     }
 
     /// Queues the partition even if it is queued, because a new `cleanup.policy` has another queue.
-    pub(in crate::replica) fn requeue_for_cleanup(&self) {
+    pub(crate) fn requeue_for_cleanup(&self) {
         self.is_cleanup_queued.store(false, Ordering::Release);
         self.queue_for_cleanup();
     }
 
-    pub(crate) fn key(&self) -> PartitionKey {
+    pub fn key(&self) -> PartitionKey {
         (self.topic_id, self.name.partition)
     }
 
     /// Schedules the expiry of producer state, which is cheap if it is already scheduled.
-    pub(in crate::replica) fn schedule_producer_expiry(&self) {
+    pub(crate) fn schedule_producer_expiry(&self) {
         let is_scheduled = &self.is_producer_expiry_scheduled;
         if !is_scheduled.load(Ordering::Relaxed) && !is_scheduled.swap(true, Ordering::AcqRel) {
             self.background.producers.insert(self.key());
@@ -44,14 +44,14 @@ impl Partition {
     }
 
     /// Updates the expiry timer after a configuration change or the deletion of the partition.
-    pub(in crate::replica) fn reschedule_producer_expiry(&self) {
+    pub(crate) fn reschedule_producer_expiry(&self) {
         if self.is_producer_expiry_scheduled.load(Ordering::Acquire) {
             self.background.producers.insert(self.key());
         }
     }
 
     /// Has an open transaction checked until it ends, which is cheap if that is arranged already.
-    pub(in crate::replica) fn watch_open_transaction(&self) {
+    pub(crate) fn watch_open_transaction(&self) {
         if self.reader().first_open_txn_offset().is_some()
             && !self.is_transaction_watched.swap(true, Ordering::SeqCst)
         {
@@ -60,7 +60,7 @@ impl Partition {
     }
 
     /// Deletes files after `file.delete.delay.ms`, so that current readers can finish.
-    pub(in crate::replica) fn delete_files_later(&self, files: DeletedFiles) {
+    pub(crate) fn delete_files_later(&self, files: DeletedFiles) {
         let delay = duration_from_ms(self.reader().config().file_delete_delay_ms);
         let files = PendingDeletion::Files(files);
         self.background

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use super::follower_progress::FollowerProgress;
 use super::isr::LeaderAndIsr;
-use crate::base::NodeId;
+use barnabas_base::NodeId;
 
 /// Returns the most advanced follower among `nearby` that is in sync and has `offset`.
 pub(super) fn select(

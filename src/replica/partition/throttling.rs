@@ -4,21 +4,21 @@ use std::sync::atomic::Ordering;
 
 use super::config::PartitionConfig;
 use super::partition::Partition;
-use crate::base::NodeId;
-use crate::log::read::{LookupResult, ReadRange};
-use crate::os::disk;
-use crate::replica::fault::PartitionFault;
-use crate::replica::quota::Side;
+use crate::fault::PartitionFault;
+use crate::quota::Side;
+use barnabas_base::NodeId;
+use barnabas_log::read::{LookupResult, ReadRange};
+use barnabas_os::disk;
 
 impl Partition {
     /// Whether the topic lists the replica on this node as throttled in this role.
-    pub(crate) fn is_throttled(&self, side: Side) -> bool {
+    pub fn is_throttled(&self, side: Side) -> bool {
         self.is_throttled[side as usize].load(Ordering::Acquire)
     }
 
     /// Applies the lists of the topic. Fetches that wait for the quota read again, because the list
     /// or the rate may have changed.
-    pub(in crate::replica) fn apply_throttles(&self, config: &PartitionConfig, node: NodeId) {
+    pub(crate) fn apply_throttles(&self, config: &PartitionConfig, node: NodeId) {
         let was_throttled = self.is_throttled(Side::Leader);
         for (side, list) in [
             (Side::Leader, &config.throttled_leaders),
@@ -33,13 +33,13 @@ impl Partition {
     }
 
     /// Whether producers wait for a follower, which is in the ISR or about to join it.
-    pub(crate) fn commits_wait_for(&self, follower: NodeId) -> bool {
+    pub fn commits_wait_for(&self, follower: NodeId) -> bool {
         self.leadership().commits_wait_for(follower)
     }
 
     /// Like [`Self::locate_records`], but ends with a whole batch soon after `bytes`. A follower
     /// discards the part of a batch, which would waste much of a small grant.
-    pub(crate) async fn locate_portion(
+    pub async fn locate_portion(
         &self,
         range: ReadRange,
         bytes: usize,

@@ -4,14 +4,14 @@
 use std::sync::Arc;
 
 use super::partition::Partition;
-use crate::log::log::Log;
-use crate::log::producers::{TransactionalWrite, VerificationGuard};
-use crate::os::{clock, tasks};
-use crate::replica::fault::PartitionFault;
+use crate::fault::PartitionFault;
+use barnabas_log::log::Log;
+use barnabas_log::producers::{TransactionalWrite, VerificationGuard};
+use barnabas_os::{clock, tasks};
 
 impl Partition {
     /// Returns `None` if the transaction already has records here, and so needs no verification.
-    pub(crate) async fn begin_verification(
+    pub async fn begin_verification(
         self: &Arc<Self>,
         write: TransactionalWrite,
         bumps_epoch: bool,

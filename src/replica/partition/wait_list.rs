@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 
 /// The tasks that wait for changes of one partition.
 #[derive(Debug, Default)]
-pub(crate) struct WaitList {
+pub struct WaitList {
     waiting: Mutex<RegisteredWaiters>,
     count: AtomicUsize,
 }
@@ -31,19 +31,19 @@ enum Waiter {
 
 /// A registration in a wait list, which ends when it is dropped.
 #[derive(Debug)]
-pub(crate) struct WaitRegistration {
+pub struct WaitRegistration {
     list: Arc<WaitList>,
     key: u64,
 }
 
 impl WaitList {
     /// Registers `waker`, which is notified at every change from now on.
-    pub(crate) fn register(self: &Arc<Self>, waker: &Arc<Notify>) -> WaitRegistration {
+    pub fn register(self: &Arc<Self>, waker: &Arc<Notify>) -> WaitRegistration {
         self.insert(Waiter::Repeated(waker.clone()))
     }
 
     /// Like [`Self::register`], for a waker that decides itself which tasks a change concerns.
-    pub(crate) fn register_waker(self: &Arc<Self>, waker: Waker) -> WaitRegistration {
+    pub fn register_waker(self: &Arc<Self>, waker: Waker) -> WaitRegistration {
         self.insert(Waiter::Always(waker))
     }
 

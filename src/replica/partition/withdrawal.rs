@@ -9,7 +9,7 @@
 use std::time::{Duration, Instant};
 
 use super::isr::LeaderAndIsr;
-use crate::base::NodeId;
+use barnabas_base::NodeId;
 
 /// The shortest time between two withdrawals as the leader. If all disks are full, each failed
 /// append would cause an election otherwise.
@@ -17,7 +17,7 @@ const HANDOVER_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Whether a replica has to be reported as lost.
 #[derive(Debug, Default)]
-pub(in crate::replica) struct Withdrawal {
+pub(crate) struct Withdrawal {
     is_requested: bool,
     /// Whether the files of the log are missing, which lasts until a restart.
     is_permanent: bool,
@@ -45,16 +45,16 @@ impl Withdrawal {
         self.is_requested
     }
 
-    pub(in crate::replica) fn files_missing(&mut self, state: &LeaderAndIsr) {
+    pub(crate) fn files_missing(&mut self, state: &LeaderAndIsr) {
         self.is_permanent = state.replicas.len() > 1;
     }
 
     /// Drops a request that was based on an earlier leader or ISR.
-    pub(in crate::replica) fn registration_changed(&mut self) {
+    pub(crate) fn registration_changed(&mut self) {
         self.is_requested = false;
     }
 
-    pub(in crate::replica) fn is_active(&self) -> bool {
+    pub(crate) fn is_active(&self) -> bool {
         self.is_requested || self.is_permanent
     }
 }
@@ -62,7 +62,7 @@ impl Withdrawal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::clock;
+    use barnabas_os::clock;
 
     /// Node 1 leads, and two of three replicas must be in sync.
     fn state(isr: &[i32]) -> LeaderAndIsr {

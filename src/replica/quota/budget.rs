@@ -11,8 +11,8 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use crate::base::NodeId;
-use crate::base::rate::{Limit, Rate, Window};
+use barnabas_base::NodeId;
+use barnabas_base::rate::{Limit, Rate, Window};
 
 /// The portions of a round take this long at the rate of the limit.
 const ROUND: Duration = Duration::from_millis(50);
@@ -25,14 +25,14 @@ const UNLIMITED: i64 = i64::MAX;
 
 /// The other broker of a fetch, and the number of the follower's fetcher.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Peer {
-    pub(crate) broker: NodeId,
-    pub(crate) fetcher: u32,
+pub struct Peer {
+    pub broker: NodeId,
+    pub fetcher: u32,
 }
 
 /// What a peer may transfer for its replicas that are out of sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Grant {
+pub enum Grant {
     /// This many bytes, or one batch if that is larger.
     Bytes(usize),
     /// Nothing for this long, unless the limit changes.
@@ -41,14 +41,14 @@ pub(crate) enum Grant {
 
 /// The record bytes of throttled replicas in one response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Transfer {
+pub struct Transfer {
     /// The bytes that needed a grant.
-    pub(crate) granted: usize,
-    pub(crate) in_sync: usize,
+    pub granted: usize,
+    pub in_sync: usize,
 }
 
 impl Transfer {
-    pub(crate) fn is_empty(self) -> bool {
+    pub fn is_empty(self) -> bool {
         self == Self::default()
     }
 }
@@ -149,7 +149,7 @@ impl Budget {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::clock;
+    use barnabas_os::clock;
 
     const SECOND: Duration = Duration::from_secs(1);
 

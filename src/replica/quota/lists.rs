@@ -1,6 +1,6 @@
 //! The replicas that the options of a topic name as throttled.
 
-use crate::base::NodeId;
+use barnabas_base::NodeId;
 
 /// The value of `leader.replication.throttled.replicas` or `follower.replication.throttled.replicas`.
 #[derive(Clone, Debug)]
@@ -12,7 +12,7 @@ pub(crate) enum ThrottledReplicas {
 
 impl ThrottledReplicas {
     /// Reads a validated list. A number that is too large for an id names no replica.
-    pub(in crate::replica) fn parse(items: &[String]) -> Self {
+    pub(crate) fn parse(items: &[String]) -> Self {
         if items.iter().any(|item| item == "*") {
             return Self::All;
         }
@@ -23,7 +23,7 @@ impl ThrottledReplicas {
         Self::Listed(pairs.collect())
     }
 
-    pub(in crate::replica) fn contains(&self, partition: i32, broker: NodeId) -> bool {
+    pub(crate) fn contains(&self, partition: i32, broker: NodeId) -> bool {
         match self {
             Self::All => true,
             Self::Listed(pairs) => pairs.contains(&(partition, broker)),

@@ -16,19 +16,19 @@ use std::time::Instant;
 use parking_lot::Mutex;
 
 use self::budget::Budget;
-pub(crate) use self::budget::{Grant, Peer, Transfer};
-use crate::base::rate::Window;
-use crate::config::options::Options;
+pub use self::budget::{Grant, Peer, Transfer};
+use barnabas_base::rate::Window;
+use barnabas_config::options::Options;
 
 /// The role in which a broker is throttled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Side {
+pub enum Side {
     Leader,
     Follower,
 }
 
 /// The quota of this broker in one role.
-pub(crate) struct ReplicationQuota {
+pub struct ReplicationQuota {
     side: Side,
     options: Arc<Options>,
     budget: Mutex<Budget>,
@@ -58,12 +58,12 @@ impl ReplicationQuota {
     }
 
     /// Returns what the replicas of a peer that are out of sync may transfer now.
-    pub(crate) fn grant(&self, peer: Peer, now: Instant) -> Grant {
+    pub fn grant(&self, peer: Peer, now: Instant) -> Grant {
         self.with_budget(now, |budget| budget.grant(peer, now))
     }
 
     /// Counts the records of a response.
-    pub(crate) fn record(&self, peer: Peer, transfer: Transfer, now: Instant) {
+    pub fn record(&self, peer: Peer, transfer: Transfer, now: Instant) {
         self.with_budget(now, |budget| budget.record(peer, transfer, now));
     }
 

@@ -6,13 +6,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::fetch_state::{BACKOFF, has_become_lasting};
-use crate::base::logging::{debug, info, warn};
-use crate::client::ControllerChannel;
-use crate::os::clock;
-use crate::protocol::alter_partition::{self, IsrDecision, IsrProposal};
-use crate::replica::changed_partitions::PartitionKey;
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::config::duration_from_ms;
+use crate::changed_partitions::PartitionKey;
+use crate::manager::ReplicaManager;
+use crate::partition::config::duration_from_ms;
+use barnabas_base::logging::{debug, info, warn};
+use barnabas_client::ControllerChannel;
+use barnabas_os::clock;
+use barnabas_protocol::alter_partition::{self, IsrDecision, IsrProposal};
 
 const LOGGER: &str = "barnabas::replica::replication::alter_isr";
 

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::base::LeaderEpoch;
-use crate::metadata::version::MetadataVersion;
-use crate::replica::changed_partitions::PartitionKey;
-use crate::replica::partition::Partition;
+use crate::changed_partitions::PartitionKey;
+use crate::partition::Partition;
+use barnabas_base::LeaderEpoch;
+use barnabas_metadata::version::MetadataVersion;
 
 /// A partition, with the leader epoch in which it is followed.
 pub(super) type AssignedPartition = (Arc<Partition>, LeaderEpoch);
@@ -97,9 +97,9 @@ impl FetcherAssignment {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::config::LogConfig;
-    use crate::os::testkit::TempDir;
-    use crate::replica::testkit::leader;
+    use crate::testkit::leader;
+    use barnabas_log::config::LogConfig;
+    use barnabas_os::testkit::TempDir;
 
     #[test]
     fn a_fetcher_gets_only_the_partitions_that_have_changed() {

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::base::NodeId;
-use crate::config::BrokerConfig;
-use crate::protocol::follower_fetch::FetchSettings;
-use crate::replica::partition::config::duration_from_ms;
+use crate::partition::config::duration_from_ms;
+use barnabas_base::NodeId;
+use barnabas_config::BrokerConfig;
+use barnabas_protocol::follower_fetch::FetchSettings;
 
 /// The options of the fetchers.
 #[derive(Clone, Copy, Debug)]

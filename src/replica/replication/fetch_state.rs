@@ -14,9 +14,9 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use crate::base::Backoff;
-use crate::log::leader_epochs::EpochEnd;
-use crate::protocol::follower_fetch::FollowerPosition;
+use barnabas_base::Backoff;
+use barnabas_log::leader_epochs::EpochEnd;
+use barnabas_protocol::follower_fetch::FollowerPosition;
 
 /// The state of one partition in its fetcher, during one leader epoch.
 #[derive(Clone, Copy, Debug)]
@@ -137,9 +137,9 @@ impl Truncation {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::LeaderEpoch;
-    use crate::log::leader_epochs::LeaderEpochs;
-    use crate::os::clock;
+    use barnabas_base::LeaderEpoch;
+    use barnabas_log::leader_epochs::LeaderEpochs;
+    use barnabas_os::clock;
 
     const SECOND: Duration = Duration::from_secs(1);
 

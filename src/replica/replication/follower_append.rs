@@ -7,15 +7,15 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use parking_lot::MutexGuard;
 
-use crate::base::LeaderEpoch;
-use crate::log::copied_batches::FollowerAppendError;
-use crate::log::log::Log;
-use crate::os::{clock, tasks};
-use crate::protocol::follower_fetch::{FetchedRecords, FollowerPosition};
-use crate::protocol::records::any_batch::{AnyBatch, AnyBatches};
-use crate::replica::fault::{FollowerFault, PartitionFault};
-use crate::replica::partition::{INLINE_BYTES, Partition};
-use crate::replica::traffic::Traffic;
+use crate::fault::{FollowerFault, PartitionFault};
+use crate::partition::{INLINE_BYTES, Partition};
+use crate::traffic::Traffic;
+use barnabas_base::LeaderEpoch;
+use barnabas_log::copied_batches::FollowerAppendError;
+use barnabas_log::log::Log;
+use barnabas_os::{clock, tasks};
+use barnabas_protocol::follower_fetch::{FetchedRecords, FollowerPosition};
+use barnabas_protocol::records::any_batch::{AnyBatch, AnyBatches};
 
 impl Partition {
     /// The position from which this replica fetches from the leader in `leader_epoch`. `None` after
@@ -81,7 +81,7 @@ impl Partition {
 
     /// Takes over the high watermark of a leader in the same process, which the next response would
     /// bring only after `replica.fetch.wait.max.ms`.
-    pub(crate) fn copy_high_watermark(&self, committed: i64, epoch: LeaderEpoch) {
+    pub fn copy_high_watermark(&self, committed: i64, epoch: LeaderEpoch) {
         self.handle_event(|it, end| it.leader_committed_meanwhile(committed, epoch, end));
     }
 

@@ -4,19 +4,19 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::fetch_state::Truncation;
-use crate::base::{LeaderEpoch, NodeId};
-use crate::log::testkit::batch;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::changes::Changes;
-use crate::metadata::record::PartitionChangeRecord;
-use crate::os::disk::Disk;
-use crate::os::random::TestRng;
-use crate::os::sim_disk::{self, Failure};
-use crate::os::testkit::TempDir;
-use crate::protocol::follower_fetch::{FetchedRecords, FollowerPosition};
-use crate::replica::dirs::moves_test::{ME, TOPIC, TestNode, batches};
-use crate::replica::fault::FollowerFault;
-use crate::replica::partition::FetchIsolation;
+use crate::dirs::moves_test::{ME, TOPIC, TestNode, batches};
+use crate::fault::FollowerFault;
+use crate::partition::FetchIsolation;
+use barnabas_base::{LeaderEpoch, NodeId};
+use barnabas_log::testkit::batch;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::changes::Changes;
+use barnabas_metadata::record::PartitionChangeRecord;
+use barnabas_os::disk::Disk;
+use barnabas_os::random::TestRng;
+use barnabas_os::sim_disk::{self, Failure};
+use barnabas_os::testkit::TempDir;
+use barnabas_protocol::follower_fetch::{FetchedRecords, FollowerPosition};
 
 const OTHER: NodeId = NodeId(2);
 

@@ -6,9 +6,9 @@
 
 use std::time::{Duration, Instant};
 
-use crate::protocol::follower_fetch::{FetchSettings, FetchedRecords};
-use crate::protocol::records::any_batch::AnyBatches;
-use crate::replica::changed_partitions::PartitionKey;
+use crate::changed_partitions::PartitionKey;
+use barnabas_protocol::follower_fetch::{FetchSettings, FetchedRecords};
+use barnabas_protocol::records::any_batch::AnyBatches;
 
 /// A leader cuts the last batch at the size limit. A limit of several batches keeps this waste small.
 const BATCHES_MIN: usize = 4;
@@ -143,9 +143,9 @@ pub(super) fn choose(waiting: &mut Vec<Place>, granted: usize, settings: &FetchS
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::{NodeId, TopicId, Uuid};
-    use crate::log::testkit::batch;
-    use crate::os::clock;
+    use barnabas_base::{NodeId, TopicId, Uuid};
+    use barnabas_log::testkit::batch;
+    use barnabas_os::clock;
 
     const TURN: Duration = Duration::from_millis(500);
     const LAG_MAX: Duration = Duration::from_secs(30);

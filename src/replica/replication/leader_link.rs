@@ -14,10 +14,10 @@ use kafka_protocol::messages::FetchResponse;
 use kafka_protocol::protocol::Request;
 
 use super::config::FetcherConfig;
-use crate::base::NodeId;
-use crate::client::{ClientError, Connection, NodeConnector};
-use crate::protocol::follower_fetch::FollowerSession;
-use crate::replica::changed_partitions::PartitionKey;
+use crate::changed_partitions::PartitionKey;
+use barnabas_base::NodeId;
+use barnabas_client::{ClientError, Connection, NodeConnector};
+use barnabas_protocol::follower_fetch::FollowerSession;
 
 /// The process of a leader, and the number of a fetcher among those for it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::os::{clock, tasks};
-use crate::protocol::follower_fetch::FollowerPosition;
-use crate::protocol::records::any_batch::AnyBatches;
-use crate::replica::partition::Partition;
+use crate::partition::Partition;
+use barnabas_os::{clock, tasks};
+use barnabas_protocol::follower_fetch::FollowerPosition;
+use barnabas_protocol::records::any_batch::AnyBatches;
 
 impl Partition {
     /// Whether fetched batches may lack the marker of an open transaction. A transaction from

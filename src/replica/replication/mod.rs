@@ -22,7 +22,7 @@ mod follower_append;
 mod follower_throttle;
 mod leader_link;
 mod missed_markers;
-pub(crate) mod stats;
+pub mod stats;
 mod tasks;
 mod truncation;
 

@@ -2,32 +2,32 @@
 
 use std::sync::atomic::Ordering;
 
-use crate::os::clock;
-use crate::replica::manager::ReplicaManager;
+use crate::manager::ReplicaManager;
+use barnabas_os::clock;
 
 /// The state of the replicas on this node. Only its leader counts a partition as under-replicated,
 /// at or under the minimum ISR, or reassigning.
 #[derive(Debug, Default)]
-pub(crate) struct ReplicationStats {
-    pub(crate) partitions: i64,
-    pub(crate) offline_replicas: i64,
-    pub(crate) leaders: i64,
-    pub(crate) under_replicated: i64,
-    pub(crate) at_min_isr: i64,
-    pub(crate) under_min_isr: i64,
-    pub(crate) reassigning: i64,
+pub struct ReplicationStats {
+    pub partitions: i64,
+    pub offline_replicas: i64,
+    pub leaders: i64,
+    pub under_replicated: i64,
+    pub at_min_isr: i64,
+    pub under_min_isr: i64,
+    pub reassigning: i64,
     /// The most committed records that a follower on this node lacks, as of its last fetch.
-    pub(crate) follower_lag_max: i64,
-    pub(crate) isr_expansions: u64,
-    pub(crate) isr_shrinks: u64,
-    pub(crate) failed_isr_updates: u64,
+    pub follower_lag_max: i64,
+    pub isr_expansions: u64,
+    pub isr_shrinks: u64,
+    pub failed_isr_updates: u64,
     /// The bytes a second that count for the replication quotas.
-    pub(crate) throttled_leader_rate: f64,
-    pub(crate) throttled_follower_rate: f64,
+    pub throttled_leader_rate: f64,
+    pub throttled_follower_rate: f64,
 }
 
 impl ReplicaManager {
-    pub(crate) fn replication_stats(&self) -> ReplicationStats {
+    pub fn replication_stats(&self) -> ReplicationStats {
         let mut stats = ReplicationStats {
             isr_expansions: self.isr_changes.expansions.load(Ordering::Relaxed),
             isr_shrinks: self.isr_changes.shrinks.load(Ordering::Relaxed),

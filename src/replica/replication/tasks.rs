@@ -10,22 +10,22 @@ use super::assignment::{AssignedPartitions, FetcherAssignment};
 use super::config::FetcherConfig;
 use super::fetcher::Fetcher;
 use super::leader_link::FetcherId;
-use crate::base::NodeId;
-use crate::base::logging::error;
-use crate::client::{ControllerChannel, NodeConnector};
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::brokers::Brokers;
-use crate::os::tasks::Tasks;
-use crate::replica::changed_partitions::PartitionKey;
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::Partition;
+use crate::changed_partitions::PartitionKey;
+use crate::manager::ReplicaManager;
+use crate::partition::Partition;
+use barnabas_base::NodeId;
+use barnabas_base::logging::error;
+use barnabas_client::{ControllerChannel, NodeConnector};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::brokers::Brokers;
+use barnabas_os::tasks::Tasks;
 
 const LOGGER: &str = "barnabas::replica::replication::tasks";
 
 impl ReplicaManager {
     /// Starts to fetch from leaders and to maintain the ISR of the partitions that this node leads,
     /// until the task group stops. The logs must be loaded.
-    pub(crate) fn start_replication(
+    pub fn start_replication(
         self: &Arc<Self>,
         broker_epoch: i64,
         connector: NodeConnector,
@@ -177,11 +177,11 @@ fn fetcher_index(partition: &Partition, fetchers: i32) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::record::{Endpoint, RegisterBrokerRecord};
-    use crate::os::allocator::allocated_bytes;
-    use crate::os::testkit::TempDir;
-    use crate::replica::dirs::moves_test::{ME, TestNode};
-    use crate::replica::metadata_updates_test::{apply, creation_on, deletion, topic_id};
+    use crate::dirs::moves_test::{ME, TestNode};
+    use crate::metadata_updates_test::{apply, creation_on, deletion, topic_id};
+    use barnabas_metadata::record::{Endpoint, RegisterBrokerRecord};
+    use barnabas_os::allocator::allocated_bytes;
+    use barnabas_os::testkit::TempDir;
 
     const LEADER: NodeId = NodeId(2);
 

@@ -8,15 +8,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::fetch_state::Truncation;
-use crate::base::logging::{info, warn};
-use crate::log::dirs::log_dir::LogDir;
-use crate::log::fault::Fault;
-use crate::log::log::Log;
-use crate::os::clock;
-use crate::protocol::follower_fetch::FollowerPosition;
-use crate::replica::fault::{FollowerFault, PartitionFault};
-use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::Partition;
+use crate::fault::{FollowerFault, PartitionFault};
+use crate::manager::ReplicaManager;
+use crate::partition::Partition;
+use barnabas_base::logging::{info, warn};
+use barnabas_log::dirs::log_dir::LogDir;
+use barnabas_log::fault::Fault;
+use barnabas_log::log::Log;
+use barnabas_os::clock;
+use barnabas_protocol::follower_fetch::FollowerPosition;
 
 const LOGGER: &str = "barnabas::replica::replication::truncation";
 

@@ -12,27 +12,27 @@ use kafka_protocol::protocol::Decodable;
 
 use super::injection::{Amend, Failure, Injectable, Injection};
 use super::selection::{Part, PartKinds};
-use crate::api::context::RequestContext;
-use crate::api::definition::BrokerHandler;
-use crate::api::response_errors::ResponseErrors;
-use crate::api::serve::Reply;
-use crate::api::throttle::ThrottledResponse;
-use crate::protocol::chunk::Chunks;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::fetch::FetchResponseFrame;
-use crate::protocol::request;
-use crate::protocol::response::EncodeResponse;
+use barnabas_api::context::RequestContext;
+use barnabas_api::definition::BrokerHandler;
+use barnabas_api::response_errors::ResponseErrors;
+use barnabas_api::serve::Reply;
+use barnabas_api::throttle::ThrottledResponse;
+use barnabas_protocol::chunk::Chunks;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::fetch::FetchResponseFrame;
+use barnabas_protocol::request;
+use barnabas_protocol::response::EncodeResponse;
 
 /// What the table of APIs has for one that clients send.
 #[derive(Clone, Copy)]
-pub(in crate::router) struct ClientApi {
-    pub(in crate::router) parts: PartKinds,
+pub(crate) struct ClientApi {
+    pub(crate) parts: PartKinds,
     /// Returns `None` for a malformed body.
-    pub(in crate::router) decode: fn(&Bytes, i16) -> Option<Box<dyn AnyRequest>>,
+    pub(crate) decode: fn(&Bytes, i16) -> Option<Box<dyn AnyRequest>>,
 }
 
 /// A decoded request with its handler.
-pub(in crate::router) trait AnyRequest: Send + Sync {
+pub(crate) trait AnyRequest: Send + Sync {
     fn parts(&mut self, ctx: &RequestContext) -> Vec<Part>;
     fn can_fail(&self, ctx: &RequestContext, parts: &[Part], code: ErrorCode) -> bool;
     fn expects_response(&self) -> bool;
@@ -52,7 +52,7 @@ struct Decoded<R: Injectable> {
     handler: BrokerHandler<R>,
 }
 
-pub(in crate::router) fn decode<R>(
+pub(crate) fn decode<R>(
     body: &Bytes,
     version: i16,
     handler: BrokerHandler<R>,
@@ -137,9 +137,7 @@ fn erase_later<T: Response>(
     Box::pin(async { erase(response.await, amend) })
 }
 
-pub(in crate::router) trait Response:
-    Any + Send + ThrottledResponse + ResponseErrors
-{
+pub(crate) trait Response: Any + Send + ThrottledResponse + ResponseErrors {
     fn encode_boxed(self: Box<Self>, correlation_id: i32, version: i16) -> anyhow::Result<Chunks>;
 }
 
@@ -149,7 +147,7 @@ impl<T: EncodeResponse + ThrottledResponse + ResponseErrors> Response for T {
     }
 }
 
-pub(in crate::router) struct AnyResponse(Box<dyn Response>);
+pub(crate) struct AnyResponse(Box<dyn Response>);
 
 impl AnyResponse {
     pub(super) fn as_fetch(&mut self) -> Option<&mut FetchResponseFrame> {

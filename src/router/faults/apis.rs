@@ -10,21 +10,21 @@ use super::injection::{
 };
 use super::selection::Field::{self, Group, Partition, Topic};
 use super::selection::{Part, PartKinds};
-use crate::api::context::RequestContext;
-use crate::api::serve::Refuse;
-use crate::metadata::image::configs::ResourceType;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::newer::add_voter::AddRaftVoterRequest;
-use crate::protocol::newer::api_versions::ApiVersionsRequest;
-use crate::protocol::newer::delete_groups::DeleteGroupsRequest;
-use crate::protocol::newer::list_offsets::ListOffsetsRequest;
-use crate::protocol::newer::log_dirs::DescribeLogDirsRequest;
-use crate::protocol::newer::offsets::{OffsetCommitRequest, TxnOffsetCommitRequest};
-use crate::protocol::newer::streams_describe::{
+use barnabas_api::context::RequestContext;
+use barnabas_api::serve::Refuse;
+use barnabas_metadata::image::configs::ResourceType;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::newer::add_voter::AddRaftVoterRequest;
+use barnabas_protocol::newer::api_versions::ApiVersionsRequest;
+use barnabas_protocol::newer::delete_groups::DeleteGroupsRequest;
+use barnabas_protocol::newer::list_offsets::ListOffsetsRequest;
+use barnabas_protocol::newer::log_dirs::DescribeLogDirsRequest;
+use barnabas_protocol::newer::offsets::{OffsetCommitRequest, TxnOffsetCommitRequest};
+use barnabas_protocol::newer::streams_describe::{
     StreamsGroupDescribeRequest, StreamsGroupTopologyDescriptionUpdateRequest,
 };
-use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
-use crate::protocol::newer::unregister_controller::UnregisterControllerRequest;
+use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
+use barnabas_protocol::newer::unregister_controller::UnregisterControllerRequest;
 
 const TRANSACTION: Field = Field::TransactionalId;
 

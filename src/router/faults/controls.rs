@@ -5,15 +5,15 @@ use std::sync::Arc;
 use super::journal::Journal;
 use super::selection::ApiCatalog;
 use super::table::FaultTable;
-use crate::net::registry::Connections;
+use barnabas_net::registry::Connections;
 
-pub(crate) struct RequestControls {
-    pub(crate) faults: FaultTable,
-    pub(crate) journal: Journal,
+pub struct RequestControls {
+    pub faults: FaultTable,
+    pub journal: Journal,
 }
 
 impl RequestControls {
-    pub(in crate::router) fn new(apis: ApiCatalog) -> Self {
+    pub(crate) fn new(apis: ApiCatalog) -> Self {
         Self {
             faults: FaultTable::new(apis.clone()),
             journal: Journal::new(apis),
@@ -21,7 +21,7 @@ impl RequestControls {
     }
 
     /// Deletes all rules and empties the journal.
-    pub(crate) fn clear(&self) {
+    pub fn clear(&self) {
         self.faults.clear();
         self.journal.clear();
     }
@@ -29,6 +29,6 @@ impl RequestControls {
 
 /// What one broker needs to intercept the requests of its clients.
 pub(crate) struct BrokerControls {
-    pub(in crate::router) requests: Arc<RequestControls>,
-    pub(in crate::router) connections: Arc<Connections>,
+    pub(crate) requests: Arc<RequestControls>,
+    pub(crate) connections: Arc<Connections>,
 }

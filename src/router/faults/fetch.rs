@@ -12,14 +12,14 @@ use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, Partition
 use super::injection::{Failure, Injectable, Injection, Keep, retain_partitions, topic_part};
 use super::selection::Field::{Partition, Topic};
 use super::selection::{Part, PartKinds};
-use crate::api::context::RequestContext;
-use crate::api::serve::Refuse;
-use crate::api::state::fetch_session::NO_SESSION;
-use crate::api::state::fetch_session::requested::{RequestedKey, RequestedPartition, TopicKey};
-use crate::api::text::topic_name;
-use crate::base::TopicId;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::fetch::FetchResponseFrame;
+use barnabas_api::context::RequestContext;
+use barnabas_api::serve::Refuse;
+use barnabas_api::state::fetch_session::NO_SESSION;
+use barnabas_api::state::fetch_session::requested::{RequestedKey, RequestedPartition, TopicKey};
+use barnabas_api::text::topic_name;
+use barnabas_base::TopicId;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::fetch::FetchResponseFrame;
 
 /// The errors that Kafka sends for a whole response, and only to a request that continues a session.
 const SESSION_ERRORS: [ErrorCode; 3] = [

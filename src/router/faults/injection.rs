@@ -5,14 +5,14 @@ use std::collections::HashMap;
 use std::hash::Hash;
 
 use super::selection::{Match, Part, PartKinds};
-use crate::api::context::RequestContext;
-use crate::api::response_errors::ResponseErrors;
-use crate::api::serve::Refuse;
-use crate::base::TopicId;
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_api::context::RequestContext;
+use barnabas_api::response_errors::ResponseErrors;
+use barnabas_api::serve::Refuse;
+use barnabas_base::TopicId;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// A request of clients, into which errors can be injected. By default it fails as a whole.
-pub(in crate::router) trait Injectable:
+pub(crate) trait Injectable:
     Refuse<Response: ResponseErrors> + Send + Sync + Sized + 'static
 {
     const PARTS: PartKinds = &[];
@@ -36,20 +36,20 @@ pub(in crate::router) trait Injectable:
     fn hold_back_records(&mut self) {}
 }
 
-pub(in crate::router) type Keep<'a> = &'a mut dyn FnMut(Part) -> bool;
+pub(crate) type Keep<'a> = &'a mut dyn FnMut(Part) -> bool;
 
-pub(in crate::router) enum Injection<R: Refuse> {
+pub(crate) enum Injection<R: Refuse> {
     /// Nothing is executed.
     Whole(R::Response),
     /// This request is executed, and the function adds the errors to its response.
     Partly(R, Amend<R::Response>),
 }
 
-pub(in crate::router) type Amend<T> = Box<dyn FnOnce(&mut T) + Send>;
+pub(crate) type Amend<T> = Box<dyn FnOnce(&mut T) + Send>;
 
 /// An error for the parts that a rule selects.
 #[derive(Clone)]
-pub(in crate::router) struct Failure {
+pub(crate) struct Failure {
     pub(super) code: ErrorCode,
     pub(super) selection: Match,
 }

@@ -20,16 +20,16 @@ use super::journal::Outcome;
 use super::rule::{Disconnect, Effects};
 use super::selection::RequestOutline;
 use super::table::{FaultId, Hit};
-use crate::api::context::RequestContext;
-use crate::api::response_errors::ResponseErrors;
-use crate::api::serve::{Execution, ReceivedRequest, Reply, ReplyFuture};
-use crate::api::throttle::ThrottledResponse;
-use crate::os::clock;
-use crate::os::per_worker::WorkerRef;
-use crate::protocol::error::ErrorCode;
+use barnabas_api::context::RequestContext;
+use barnabas_api::response_errors::ResponseErrors;
+use barnabas_api::serve::{Execution, ReceivedRequest, Reply, ReplyFuture};
+use barnabas_api::throttle::ThrottledResponse;
+use barnabas_os::clock;
+use barnabas_os::per_worker::WorkerRef;
+use barnabas_protocol::error::ErrorCode;
 
 /// Passes a request to `exempt` if it is malformed or fetches for a follower.
-pub(in crate::router) fn intercept(
+pub(crate) fn intercept(
     controls: &Arc<BrokerControls>,
     api: ClientApi,
     ctx: RequestContext,

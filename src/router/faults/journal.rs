@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::selection::{ApiCatalog, Match, MatchError, Part, RequestOutline};
 use super::table::FaultId;
-use crate::protocol::error::ErrorCode;
+use barnabas_protocol::error::ErrorCode;
 
 /// The oldest entries are dropped above either of these limits.
 const ENTRIES_MAX: usize = 20_000;
@@ -17,7 +17,7 @@ const BYTES_MAX: usize = 16 << 20;
 /// An entry omits further parts, so that one large request does not displace all others.
 const PARTS_BYTES_MAX: usize = 128 << 10;
 
-pub(crate) struct Journal {
+pub struct Journal {
     apis: ApiCatalog,
     ring: Mutex<Ring>,
 }
@@ -32,22 +32,22 @@ struct Ring {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Entry {
+pub struct Entry {
     /// Rises from 1, and continues when the journal is cleared.
-    pub(crate) sequence: u64,
-    pub(crate) time_ms: i64,
-    pub(crate) request: Arc<RequestOutline>,
-    pub(crate) omitted_parts: usize,
-    pub(crate) fault: Option<FaultId>,
-    pub(crate) outcome: Outcome,
+    pub sequence: u64,
+    pub time_ms: i64,
+    pub request: Arc<RequestOutline>,
+    pub omitted_parts: usize,
+    pub fault: Option<FaultId>,
+    pub outcome: Outcome,
     /// The distinct errors of the response, also if a fault has discarded the response.
-    pub(crate) errors: Vec<ErrorCode>,
+    pub errors: Vec<ErrorCode>,
     bytes: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Outcome {
+pub enum Outcome {
     Pending,
     Responded,
     /// A Produce request with acks=0 was executed.
@@ -57,13 +57,13 @@ pub(crate) enum Outcome {
 }
 
 /// The result of a query.
-pub(crate) struct Excerpt {
-    pub(crate) entries: Vec<Entry>,
+pub struct Excerpt {
+    pub entries: Vec<Entry>,
     /// The number of fitting entries, including those beyond the limit.
-    pub(crate) count: usize,
+    pub count: usize,
     /// The number of requests after the given sequence number that are lost, fitting or not.
-    pub(crate) dropped: u64,
-    pub(crate) last_sequence: u64,
+    pub dropped: u64,
+    pub last_sequence: u64,
 }
 
 impl Journal {
@@ -75,7 +75,7 @@ impl Journal {
     }
 
     /// Returns the first `limit` fitting entries with a sequence number above `after`.
-    pub(crate) fn query(
+    pub fn query(
         &self,
         selection: &Match,
         after: u64,
@@ -96,7 +96,7 @@ impl Journal {
     }
 
     /// Removes all entries, and returns the last sequence number.
-    pub(crate) fn clear(&self) -> u64 {
+    pub fn clear(&self) -> u64 {
         let mut ring = self.ring.lock();
         *ring = Ring {
             last_sequence: ring.last_sequence,
@@ -165,7 +165,7 @@ fn bytes_of(part: &Part) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::NodeId;
+    use barnabas_base::NodeId;
 
     fn journal() -> Journal {
         Journal::new(ApiCatalog::new([]))

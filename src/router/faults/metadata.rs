@@ -11,9 +11,9 @@ use kafka_protocol::messages::{
 use super::injection::{Failure, Injectable, Injection, Keep, topic_part};
 use super::selection::Field::{Partition, Topic};
 use super::selection::{Part, PartKinds};
-use crate::api::context::RequestContext;
-use crate::api::serve::Refuse;
-use crate::protocol::error::ErrorCode;
+use barnabas_api::context::RequestContext;
+use barnabas_api::serve::Refuse;
+use barnabas_protocol::error::ErrorCode;
 
 /// The first version with an error for the whole response, which only REBOOTSTRAP_REQUIRED uses.
 const WHOLE_ERROR_SINCE: i16 = 13;

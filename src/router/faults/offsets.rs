@@ -14,9 +14,9 @@ use super::injection::{
 };
 use super::selection::Field::{Group, Partition, Topic};
 use super::selection::{Part, PartKinds};
-use crate::api::context::RequestContext;
-use crate::api::serve::Refuse;
-use crate::protocol::newer::offsets::{OffsetFetchRequest, OffsetFetchRequestTopic};
+use barnabas_api::context::RequestContext;
+use barnabas_api::serve::Refuse;
+use barnabas_protocol::newer::offsets::{OffsetFetchRequest, OffsetFetchRequestTopic};
 
 impl Injectable for OffsetFetchRequest {
     const PARTS: PartKinds = &[&[Group, Topic, Partition]];

@@ -5,43 +5,43 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::selection::{Match, MatchError};
-use crate::protocol::error::ErrorCode;
-use crate::security::quota::clients::THROTTLING_MAX;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_security::quota::clients::THROTTLING_MAX;
 
 /// The longest delay. A delayed request keeps its connection open, even if the client has left.
 const DELAY_MAX: Duration = Duration::from_secs(3600);
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Rule {
-    pub(crate) selection: Match,
+pub struct Rule {
+    pub selection: Match,
     /// The number of fitting requests that pass before the first hit.
-    pub(crate) skip: u64,
+    pub skip: u64,
     /// The number of hits; `None` for no limit.
-    pub(crate) count: Option<u64>,
-    pub(crate) effects: Effects,
+    pub count: Option<u64>,
+    pub effects: Effects,
 }
 
 /// What happens to a request, in the order of the fields. A rule without effects only counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Effects {
+pub struct Effects {
     /// The time before the request is executed.
-    pub(crate) delay_ms: u32,
-    pub(crate) disconnect: Option<Disconnect>,
-    pub(crate) error: Option<ErrorCode>,
-    pub(crate) throttle_ms: u32,
+    pub delay_ms: u32,
+    pub disconnect: Option<Disconnect>,
+    pub error: Option<ErrorCode>,
+    pub throttle_ms: u32,
 }
 
 /// Whether a connection is closed before or after its request is executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Disconnect {
+pub enum Disconnect {
     Before,
     After,
 }
 
 /// Why a rule is refused.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum RuleError {
+pub enum RuleError {
     #[error(transparent)]
     Match(#[from] MatchError),
     #[error("a rule with the count 0 never hits; without a count, a rule has no limit")]

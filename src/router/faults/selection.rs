@@ -4,29 +4,29 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::NodeId;
-use crate::metadata::names;
-use crate::protocol::text::STRING_BYTES_MAX;
+use barnabas_base::NodeId;
+use barnabas_metadata::names;
+use barnabas_protocol::text::STRING_BYTES_MAX;
 
 /// A request of a client, without its contents.
 #[derive(Clone, Debug)]
-pub(crate) struct RequestOutline {
-    pub(crate) api: &'static str,
-    pub(crate) version: i16,
-    pub(crate) node: NodeId,
-    pub(crate) client: String,
-    pub(crate) parts: Vec<Part>,
+pub struct RequestOutline {
+    pub api: &'static str,
+    pub version: i16,
+    pub node: NodeId,
+    pub client: String,
+    pub parts: Vec<Part>,
 }
 
 /// A partition, a topic, a group or a transaction of a request, with the names above it. The part
 /// of an OffsetCommit, for example, has a group, a topic and a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Part {
+pub struct Part {
     /// `None` also for the id of a topic that does not exist.
-    pub(crate) topic: Option<Arc<str>>,
-    pub(crate) partition: Option<i32>,
-    pub(crate) group: Option<Arc<str>>,
-    pub(crate) transactional_id: Option<Arc<str>>,
+    pub topic: Option<Arc<str>>,
+    pub partition: Option<i32>,
+    pub group: Option<Arc<str>>,
+    pub transactional_id: Option<Arc<str>>,
 }
 
 impl Part {
@@ -69,7 +69,7 @@ impl Part {
 
 /// A field of [`Part`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::router) enum Field {
+pub(crate) enum Field {
     Topic,
     Partition,
     Group,
@@ -88,26 +88,26 @@ impl Field {
 }
 
 /// The fields of each kind of part that the requests of an API can have.
-pub(in crate::router) type PartKinds = &'static [&'static [Field]];
+pub(crate) type PartKinds = &'static [&'static [Field]];
 
 /// Conditions that a request must all meet. Those on parts must hold for the same part.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Match {
+pub struct Match {
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) api: Option<String>,
+    pub api: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) node: Option<i32>,
+    pub node: Option<i32>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) topic: Option<String>,
+    pub topic: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) partition: Option<i32>,
+    pub partition: Option<i32>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) group: Option<String>,
+    pub group: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) transactional_id: Option<String>,
+    pub transactional_id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) client: Option<String>,
+    pub client: Option<String>,
 }
 
 impl Match {
@@ -143,7 +143,7 @@ fn holds(wanted: &Option<String>, found: Option<&str>) -> bool {
 
 /// Why no request can meet the conditions of a [`Match`].
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum MatchError {
+pub enum MatchError {
     #[error("{0:?} is not an API of this broker; APIs have Kafka's names, such as OffsetCommit")]
     UnknownApi(String),
     #[error("{0} is exempt, because it serves the traffic between nodes or a login")]
@@ -160,12 +160,10 @@ pub(crate) enum MatchError {
 
 /// The names of all APIs, with the parts of those that clients send.
 #[derive(Clone)]
-pub(in crate::router) struct ApiCatalog(Arc<[(&'static str, Option<PartKinds>)]>);
+pub(crate) struct ApiCatalog(Arc<[(&'static str, Option<PartKinds>)]>);
 
 impl ApiCatalog {
-    pub(in crate::router) fn new(
-        apis: impl IntoIterator<Item = (&'static str, Option<PartKinds>)>,
-    ) -> Self {
+    pub(crate) fn new(apis: impl IntoIterator<Item = (&'static str, Option<PartKinds>)>) -> Self {
         Self(apis.into_iter().collect())
     }
 

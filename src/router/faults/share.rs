@@ -10,19 +10,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::injection::{Failure, Injectable, Injection, Keep, merge_topics, topic_part};
 use super::selection::Field::{Group, Partition, Topic};
 use super::selection::{Part, PartKinds};
-use crate::api::context::RequestContext;
-use crate::api::serve::Refuse;
-use crate::base::{LeaderEpoch, NodeId};
-use crate::protocol::error::ErrorCode;
-use crate::protocol::newer::share_acknowledge::{
+use barnabas_api::context::RequestContext;
+use barnabas_api::serve::Refuse;
+use barnabas_base::{LeaderEpoch, NodeId};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::newer::share_acknowledge::{
     AcknowledgeTopic, LeaderIdAndEpoch, ShareAcknowledgePartitionResponse, ShareAcknowledgeRequest,
     ShareAcknowledgeTopicResponse,
 };
-use crate::protocol::newer::share_fetch::{
+use barnabas_protocol::newer::share_fetch::{
     ForgottenTopic, ShareFetchPartitionResponse, ShareFetchRequest, ShareFetchTopicResponse,
 };
-use crate::protocol::share_fetch_frame::ShareFetchFrame;
-use crate::share::session::{INITIAL_EPOCH, PartitionId};
+use barnabas_protocol::share_fetch_frame::ShareFetchFrame;
+use barnabas_share::session::{INITIAL_EPOCH, PartitionId};
 
 /// The errors that Kafka sends for a whole response.
 const WHOLE_ERRORS: [ErrorCode; 5] = [

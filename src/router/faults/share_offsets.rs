@@ -16,10 +16,10 @@ use super::injection::{
 };
 use super::selection::Field::{Group, Partition, Topic};
 use super::selection::{Part, PartKinds};
-use crate::api::context::RequestContext;
-use crate::api::serve::Refuse;
-use crate::api::text::error_message;
-use crate::protocol::newer::share_offsets::DescribeShareGroupOffsetsRequest;
+use barnabas_api::context::RequestContext;
+use barnabas_api::serve::Refuse;
+use barnabas_api::text::error_message;
+use barnabas_protocol::newer::share_offsets::DescribeShareGroupOffsetsRequest;
 
 impl Injectable for DescribeShareGroupOffsetsRequest {
     const PARTS: PartKinds = &[&[Group]];

@@ -9,15 +9,15 @@ use tokio::sync::watch;
 
 use super::rule::{Rule, RuleError};
 use super::selection::{ApiCatalog, RequestOutline};
-use crate::protocol::error::ErrorCode;
+use barnabas_protocol::error::ErrorCode;
 
 /// Each request is compared with all rules.
 const RULES_MAX: usize = 1000;
 
 /// Ids rise from 1 and are never reused, so an id from before a reset names no later rule.
-pub(crate) type FaultId = u64;
+pub type FaultId = u64;
 
-pub(crate) struct FaultTable {
+pub struct FaultTable {
     apis: ApiCatalog,
     state: Mutex<State>,
 }
@@ -37,11 +37,11 @@ struct Entry {
 
 /// A rule with its counters at one moment.
 #[derive(Clone, Debug)]
-pub(crate) struct FaultStatus {
-    pub(crate) id: FaultId,
-    pub(crate) rule: Arc<Rule>,
-    pub(crate) skipped: u64,
-    pub(crate) hits: u64,
+pub struct FaultStatus {
+    pub id: FaultId,
+    pub rule: Arc<Rule>,
+    pub skipped: u64,
+    pub hits: u64,
 }
 
 /// The rule whose effects apply to a request.
@@ -67,7 +67,7 @@ impl FaultTable {
     }
 
     /// Adds a rule, which applies on all nodes when this returns.
-    pub(crate) fn add(&self, rule: Rule) -> Result<FaultStatus, RuleError> {
+    pub fn add(&self, rule: Rule) -> Result<FaultStatus, RuleError> {
         self.apis.check(&rule.selection)?;
         rule.check()?;
         let mut state = self.state.lock();
@@ -85,27 +85,27 @@ impl FaultTable {
     }
 
     /// All rules, the oldest first.
-    pub(crate) fn list(&self) -> Vec<FaultStatus> {
+    pub fn list(&self) -> Vec<FaultStatus> {
         let state = self.state.lock();
         state.rules.iter().map(|(id, it)| it.status(*id)).collect()
     }
 
-    pub(crate) fn status(&self, id: FaultId) -> Option<FaultStatus> {
+    pub fn status(&self, id: FaultId) -> Option<FaultStatus> {
         Some(self.state.lock().rules.get(&id)?.status(id))
     }
 
     /// The number of hits of a rule, as a channel that closes when the rule is deleted.
-    pub(crate) fn watch_hits(&self, id: FaultId) -> Option<watch::Receiver<u64>> {
+    pub fn watch_hits(&self, id: FaultId) -> Option<watch::Receiver<u64>> {
         Some(self.state.lock().rules.get(&id)?.hits.subscribe())
     }
 
     /// Deletes a rule, which ends its delays. Returns its final counters.
-    pub(crate) fn delete(&self, id: FaultId) -> Option<FaultStatus> {
+    pub fn delete(&self, id: FaultId) -> Option<FaultStatus> {
         Some(self.state.lock().rules.remove(&id)?.status(id))
     }
 
     /// Deletes all rules, and returns their final counters.
-    pub(crate) fn clear(&self) -> Vec<FaultStatus> {
+    pub fn clear(&self) -> Vec<FaultStatus> {
         let rules = std::mem::take(&mut self.state.lock().rules);
         rules.iter().map(|(id, it)| it.status(*id)).collect()
     }

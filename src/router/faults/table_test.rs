@@ -1,9 +1,9 @@
 use futures_util::FutureExt;
 
 use super::*;
-use crate::base::NodeId;
-use crate::router::faults::rule::{Disconnect, Effects};
-use crate::router::faults::selection::{Field, Match, Part, PartKinds};
+use crate::faults::rule::{Disconnect, Effects};
+use crate::faults::selection::{Field, Match, Part, PartKinds};
+use barnabas_base::NodeId;
 
 fn table() -> FaultTable {
     let commit: PartKinds = &[&[Field::Group, Field::Topic, Field::Partition]];

@@ -2,12 +2,12 @@
 
 use super::binding::CLUSTER_NAME;
 use super::codes::{OperationCode, ResourceType};
-use crate::protocol::error::ErrorCode;
+use barnabas_protocol::error::ErrorCode;
 
 /// What a client wants to do with a resource (org.apache.kafka.common.acl.AclOperation).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i8)]
-pub(crate) enum Operation {
+pub enum Operation {
     Read = OperationCode::READ.0,
     Write = OperationCode::WRITE.0,
     Create = OperationCode::CREATE.0,
@@ -25,19 +25,19 @@ pub(crate) enum Operation {
 
 impl Operation {
     /// The code in ACLs, which prints as the name in Kafka's messages and tools.
-    pub(crate) fn code(self) -> OperationCode {
+    pub fn code(self) -> OperationCode {
         OperationCode(self as i8)
     }
 
     /// The bit of the operation in fields for authorized operations.
-    pub(crate) const fn bit(self) -> i32 {
+    pub const fn bit(self) -> i32 {
         1 << self as i32
     }
 }
 
 /// What an operation applies to (org.apache.kafka.common.resource.ResourceType, with the name).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Resource<'a> {
+pub enum Resource<'a> {
     Topic(&'a str),
     /// Some topic, whichever. A client that may write to at least one name may write to it, whether
     /// or not that topic exists (Authorizer.authorizeByResourceType). No API needs another operation.
@@ -53,7 +53,7 @@ pub(crate) enum Resource<'a> {
 
 impl<'a> Resource<'a> {
     /// The type and the name by which ACLs refer to the resource.
-    pub(crate) fn type_and_name(self) -> (ResourceType, &'a str) {
+    pub fn type_and_name(self) -> (ResourceType, &'a str) {
         match self {
             Self::Topic(name) => (ResourceType::TOPIC, name),
             Self::AnyTopic => (ResourceType::ANY, ""),
@@ -66,7 +66,7 @@ impl<'a> Resource<'a> {
     }
 
     /// The operations that exist for this type of resource (AclEntry.supportedOperations).
-    pub(crate) fn operations(self) -> &'static [Operation] {
+    pub fn operations(self) -> &'static [Operation] {
         match self {
             Self::Topic(_) | Self::AnyTopic => &[
                 Operation::Read,
@@ -105,7 +105,7 @@ impl<'a> Resource<'a> {
     }
 
     /// The error for clients without permission (AclEntry.authorizationError).
-    pub(crate) fn authorization_error(self) -> ErrorCode {
+    pub fn authorization_error(self) -> ErrorCode {
         match self {
             Self::Topic(_) | Self::AnyTopic => ErrorCode::TopicAuthorizationFailed,
             Self::Group(_) => ErrorCode::GroupAuthorizationFailed,

@@ -5,35 +5,36 @@ use std::net::IpAddr;
 use super::codes::{OperationCode, PatternType, Permission, ResourceType};
 
 /// The name that stands for all resources of a type, all users or all hosts.
-pub(crate) const WILDCARD: &str = "*";
+pub const WILDCARD: &str = "*";
 
 /// The only name of the resource type CLUSTER.
-pub(crate) const CLUSTER_NAME: &str = "kafka-cluster";
+pub const CLUSTER_NAME: &str = "kafka-cluster";
 
 /// A rule about one principal and the resources of one pattern (AclBinding). In sorted order, the
 /// ACLs of a pattern are adjacent.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct Acl {
-    pub(crate) resource_type: ResourceType,
-    pub(crate) resource_name: String,
-    pub(crate) pattern_type: PatternType,
+pub struct Acl {
+    pub resource_type: ResourceType,
+    pub resource_name: String,
+    pub pattern_type: PatternType,
     /// The type and the name, such as `User:alice`.
-    pub(crate) principal: String,
-    pub(crate) host: String,
-    pub(crate) operation: OperationCode,
-    pub(crate) permission: Permission,
+    pub principal: String,
+    pub host: String,
+    pub operation: OperationCode,
+    pub permission: Permission,
 }
 
 impl Acl {
     /// Whether both ACLs are about the same resources.
-    pub(crate) fn has_same_pattern(&self, other: &Self) -> bool {
+    pub fn has_same_pattern(&self, other: &Self) -> bool {
         (self.resource_type, self.pattern_type) == (other.resource_type, other.pattern_type)
             && self.resource_name == other.resource_name
     }
 
     /// Parses `ALLOW User:ann * READ TOPIC LITERAL orders`.
-    #[cfg(test)]
-    pub(crate) fn parse(text: &str) -> Self {
+    #[cfg(any(test, feature = "sim"))]
+    #[allow(clippy::unwrap_used, reason = "only tests run this code")]
+    pub fn parse(text: &str) -> Self {
         fn code<T: Copy>(named: &[(T, &str)], word: &str) -> T {
             named.iter().find(|(_, name)| *name == word).unwrap().0
         }
@@ -52,19 +53,19 @@ impl Acl {
 
 /// Selects ACLs (AclBindingFilter). `ANY` and `None` select all values of a field.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct AclFilter {
-    pub(crate) resource_type: ResourceType,
-    pub(crate) resource_name: Option<String>,
+pub struct AclFilter {
+    pub resource_type: ResourceType,
+    pub resource_name: Option<String>,
     /// `MATCH` selects all patterns that apply to the resource with the name.
-    pub(crate) pattern_type: PatternType,
-    pub(crate) principal: Option<String>,
-    pub(crate) host: Option<String>,
-    pub(crate) operation: OperationCode,
-    pub(crate) permission: Permission,
+    pub pattern_type: PatternType,
+    pub principal: Option<String>,
+    pub host: Option<String>,
+    pub operation: OperationCode,
+    pub permission: Permission,
 }
 
 impl AclFilter {
-    pub(crate) fn matches(&self, acl: &Acl) -> bool {
+    pub fn matches(&self, acl: &Acl) -> bool {
         let selects =
             |wanted: &Option<String>, text: &str| wanted.as_ref().is_none_or(|it| it == text);
         [ResourceType::ANY, acl.resource_type].contains(&self.resource_type)
@@ -77,7 +78,7 @@ impl AclFilter {
     }
 
     /// The name that every selected ACL has, if there is one.
-    pub(crate) fn exact_name(&self) -> Option<&str> {
+    pub fn exact_name(&self) -> Option<&str> {
         let name = self.resource_name.as_deref();
         name.filter(|_| self.pattern_type != PatternType::MATCH)
     }
@@ -98,7 +99,7 @@ impl AclFilter {
 
 /// The text that the host of an ACL must have to match an address (InetAddress.getHostAddress).
 /// Java abbreviates no zeros in IPv6 addresses.
-pub(crate) fn java_address(address: IpAddr) -> String {
+pub fn java_address(address: IpAddr) -> String {
     match address.to_canonical() {
         IpAddr::V4(address) => address.to_string(),
         IpAddr::V6(address) => address.segments().map(|it| format!("{it:x}")).join(":"),

@@ -7,15 +7,15 @@ macro_rules! codes {
     ($(#[$doc:meta])* $type:ident { $($name:ident = $code:literal,)+ }) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-        pub(crate) struct $type(pub(crate) i8);
+        pub struct $type(pub i8);
 
         impl $type {
-            $(pub(crate) const $name: Self = Self($code);)+
+            $(pub const $name: Self = Self($code);)+
 
             /// The codes that Kafka defines, with their names.
-            pub(crate) const NAMED: &[(Self, &str)] = &[$((Self::$name, stringify!($name))),+];
+            pub const NAMED: &[(Self, &str)] = &[$((Self::$name, stringify!($name))),+];
 
-            pub(crate) fn is_known(self) -> bool {
+            pub fn is_known(self) -> bool {
                 Self::NAMED.iter().any(|(code, _)| *code == self)
             }
         }

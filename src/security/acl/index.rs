@@ -14,12 +14,12 @@ use super::binding::{Acl, WILDCARD, java_address};
 use super::codes::{OperationCode, PatternType, Permission, ResourceType};
 use super::network::Network;
 use super::shared_map::{SharedMap, hash_of};
-use crate::base::Uuid;
-use crate::security::principal::Principal;
+use crate::principal::Principal;
+use barnabas_base::Uuid;
 
 /// The ACLs of a cluster by their ids.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct AclIndex {
+pub struct AclIndex {
     /// Differs between any two indexes of this process that differ; 0 before the first ACL.
     version: u64,
     by_id: SharedMap<Uuid, Arc<Entry>>,
@@ -39,10 +39,10 @@ pub(crate) struct AclIndex {
 
 /// The client that a decision is about.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Requester<'a> {
-    pub(crate) principal: &'a Principal,
+pub struct Requester<'a> {
+    pub principal: &'a Principal,
     /// The address in its canonical form: an IPv4 client of an IPv6 socket has its IPv4 address.
-    pub(crate) host: IpAddr,
+    pub host: IpAddr,
 }
 
 /// What the ACLs of a resource say about one client. The fields consist of [`Operation::bit`].
@@ -89,7 +89,7 @@ enum Host<'a> {
 
 impl AclIndex {
     /// Adds an ACL, in place of the one that has its id.
-    pub(crate) fn insert(&mut self, id: Uuid, acl: Acl) {
+    pub fn insert(&mut self, id: Uuid, acl: Acl) {
         self.remove(id);
         let addresses = matched_addresses(&acl.host);
         let entry = Arc::new(Entry { id, acl, addresses });
@@ -107,7 +107,7 @@ impl AclIndex {
         self.version = next_version();
     }
 
-    pub(crate) fn remove(&mut self, id: Uuid) {
+    pub fn remove(&mut self, id: Uuid) {
         let Some(entry) = self.by_id.get(&id).cloned() else {
             return;
         };
@@ -135,32 +135,32 @@ impl AclIndex {
 
     /// Kafka 4.1 stores hosts with a slash and matches no client with them. Such an ACL takes effect
     /// when the level of the cluster rises, and not on each node when it gets a new binary.
-    pub(crate) fn set_ignores_ranges(&mut self, ignores: bool) {
+    pub fn set_ignores_ranges(&mut self, ignores: bool) {
         if std::mem::replace(&mut self.ignores_ranges, ignores) != ignores && self.version != 0 {
             self.version = next_version();
         }
     }
 
-    pub(crate) fn get(&self, id: Uuid) -> Option<&Acl> {
+    pub fn get(&self, id: Uuid) -> Option<&Acl> {
         self.by_id.get(&id).map(|entry| &entry.acl)
     }
 
     /// All ACLs with their ids, in arbitrary order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (Uuid, &Acl)> {
+    pub fn iter(&self) -> impl Iterator<Item = (Uuid, &Acl)> {
         self.by_id.values().map(|entry| (entry.id, &entry.acl))
     }
 
-    pub(crate) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         self.by_id.len()
     }
 
     /// Whether an equal ACL exists, under whichever id.
-    pub(crate) fn contains(&self, acl: &Acl) -> bool {
+    pub fn contains(&self, acl: &Acl) -> bool {
         let scope = Scope::of(acl, matched_addresses(&acl.host));
         self.entries_in(scope).any(|entry| entry.acl == *acl)
     }
 
-    pub(crate) fn version(&self) -> u64 {
+    pub fn version(&self) -> u64 {
         self.version
     }
 

@@ -7,9 +7,9 @@ use super::binding::{Acl, java_address};
 use super::codes::{OperationCode, PatternType, Permission, ResourceType};
 use super::index::{AclIndex, Requester};
 use super::recent::grants;
-use crate::base::Uuid;
-use crate::os::random::TestRng;
-use crate::security::principal::Principal;
+use crate::principal::Principal;
+use barnabas_base::Uuid;
+use barnabas_os::random::TestRng;
 
 const NAMES: [&str; 11] = [
     "a",

@@ -18,9 +18,9 @@ mod network;
 mod recent;
 mod shared_map;
 
-pub(crate) use self::action::{Operation, Resource};
-pub(crate) use self::binding::{Acl, AclFilter, CLUSTER_NAME, WILDCARD, java_address};
-pub(crate) use self::codes::{OperationCode, PatternType, Permission, ResourceType};
-pub(crate) use self::index::{AclIndex, Requester};
-pub(crate) use self::network::Network;
+pub use self::action::{Operation, Resource};
+pub use self::binding::{Acl, AclFilter, CLUSTER_NAME, WILDCARD, java_address};
+pub use self::codes::{OperationCode, PatternType, Permission, ResourceType};
+pub use self::index::{AclIndex, Requester};
+pub use self::network::Network;
 pub(crate) use self::recent::grants;

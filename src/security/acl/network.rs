@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// The addresses of one family that begin with the same bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Network {
+pub struct Network {
     /// The lowest address.
     first: IpAddr,
     prefix_len: u8,
@@ -29,7 +29,7 @@ impl Network {
     }
 
     /// Parses the host of an ACL; `None` if it is not meant as a range. An error has the reason.
-    pub(crate) fn of_host(host: &str) -> Option<Result<Self, String>> {
+    pub fn of_host(host: &str) -> Option<Result<Self, String>> {
         let (address, len) = host.split_once('/')?;
         Some(match host.contains(':') {
             true => parse_v6(host, address, len),
@@ -86,7 +86,7 @@ fn unparsable(text: &str, why: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::random::TestRng;
+    use barnabas_os::random::TestRng;
 
     /// Hosts, and for each what `CidrUtils` of Kafka 4.4.0 returns: its error, or for each of
     /// [`CLIENTS`] whether the range contains it.

@@ -4,15 +4,15 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use super::table::Table;
-use crate::base::rate::{Limit, Rate, Window};
+use barnabas_base::rate::{Limit, Rate, Window};
 
 #[derive(Debug, Default)]
-pub(crate) struct AddressRates(Table<Rate>);
+pub struct AddressRates(Table<Rate>);
 
 impl AddressRates {
     /// Counts a new connection. One that exceeds the limit does not count, and the error is the
     /// time after which it is to be closed.
-    pub(crate) fn admit(
+    pub fn admit(
         &self,
         now: Instant,
         address: IpAddr,

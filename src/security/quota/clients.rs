@@ -6,16 +6,16 @@ use std::time::{Duration, Instant};
 use super::limits::{ByKind, ClientLimits, QuotaKind};
 use super::mutations::{MutationQuota, TokenBucket};
 use super::table::{Key, Table};
-use crate::base::rate::{Limit, Rate, Window};
-use crate::config::BrokerConfig;
+use barnabas_base::rate::{Limit, Rate, Window};
+use barnabas_config::BrokerConfig;
 
 /// The longest time that bytes count after they have left the window, and that a connection pauses.
 /// After its default `connections.max.idle.ms`, Kafka closes a paused connection.
-pub(crate) const THROTTLING_MAX: Duration = Duration::from_secs(600);
+pub const THROTTLING_MAX: Duration = Duration::from_secs(600);
 
 /// The rates of all clients.
 #[derive(Debug)]
-pub(crate) struct ClientRates {
+pub struct ClientRates {
     window: Window,
     mutation_window: Window,
     pub(super) rates: Table<Rate>,
@@ -23,7 +23,7 @@ pub(crate) struct ClientRates {
 }
 
 impl ClientRates {
-    pub(crate) fn new(config: &BrokerConfig) -> Arc<Self> {
+    pub fn new(config: &BrokerConfig) -> Arc<Self> {
         Arc::new(Self {
             window: Window::new(config.quota_window_num, config.quota_window_size_seconds),
             mutation_window: Window::new(
@@ -36,7 +36,7 @@ impl ClientRates {
     }
 
     /// Returns the quotas of a client; `None` if it has none.
-    pub(crate) fn quotas_of(
+    pub fn quotas_of(
         self: &Arc<Self>,
         limits: &ClientLimits,
         user: &str,
@@ -57,18 +57,18 @@ impl ClientRates {
 
 /// The quotas of one client. A method for a quota that the client does not have returns no delay.
 #[derive(Debug)]
-pub(crate) struct ClientQuotas {
+pub struct ClientQuotas {
     all: Arc<ClientRates>,
     quotas: ByKind<(Key, f64)>,
 }
 
 impl ClientQuotas {
-    pub(crate) fn limits_request_time(&self) -> bool {
+    pub fn limits_request_time(&self) -> bool {
         self.quotas[QuotaKind::RequestTime as usize].is_some()
     }
 
     /// Counts the bytes of a Produce request, and returns the delay of its client.
-    pub(crate) fn record_produced(&self, now: Instant, bytes: usize) -> Duration {
+    pub fn record_produced(&self, now: Instant, bytes: usize) -> Duration {
         self.with_rate(QuotaKind::Produce, now, |rate, limit| {
             rate.record(now, bytes as f64, limit)
         })
@@ -78,28 +78,28 @@ impl ClientQuotas {
     ///
     /// A client gets records unless it is over its quota already. Kafka also refuses the records
     /// that would exceed it, and so never sends a batch that is larger than a whole window.
-    pub(crate) fn fetch_delay(&self, now: Instant, bytes: usize) -> Duration {
+    pub fn fetch_delay(&self, now: Instant, bytes: usize) -> Duration {
         self.with_rate(QuotaKind::Fetch, now, |rate, limit| {
             rate.delay_before(now, bytes as f64, limit)
         })
     }
 
     /// Counts the bytes of a Fetch response.
-    pub(crate) fn record_fetched(&self, now: Instant, bytes: usize) {
+    pub fn record_fetched(&self, now: Instant, bytes: usize) {
         self.with_rate(QuotaKind::Fetch, now, |rate, limit| {
             rate.record(now, bytes as f64, limit)
         });
     }
 
     /// The most bytes of records in one Fetch response: those of a whole window.
-    pub(crate) fn fetch_bytes_max(&self) -> f64 {
+    pub fn fetch_bytes_max(&self) -> f64 {
         let limit = self.limit(QuotaKind::Fetch).map(|(_, limit)| limit);
         limit.map_or(f64::INFINITY, |limit| limit.amount_in(limit.window.span))
     }
 
     /// Counts the time for which a request has used a thread, and returns the delay of its client.
     /// That is at most one sample, so that a stall of the node does not hold a client up for long.
-    pub(crate) fn record_time(&self, now: Instant, time: Duration) -> Duration {
+    pub fn record_time(&self, now: Instant, time: Duration) -> Duration {
         self.with_rate(QuotaKind::RequestTime, now, |rate, limit| {
             let delay = rate.record(now, time.as_secs_f64(), limit);
             delay.min(limit.window.sample)
@@ -107,7 +107,7 @@ impl ClientQuotas {
     }
 
     /// The quota for the partitions that one request creates or deletes.
-    pub(crate) fn mutation_quota(&self, is_strict: bool) -> MutationQuota {
+    pub fn mutation_quota(&self, is_strict: bool) -> MutationQuota {
         let Some((key, limit)) = self.limit(QuotaKind::Mutations) else {
             return MutationQuota::default();
         };

@@ -12,12 +12,12 @@
 
 use std::net::IpAddr;
 
-use crate::base::FastMap;
+use barnabas_base::FastMap;
 
 /// The types of entities in requests and records.
-pub(crate) const USER: &str = "user";
-pub(crate) const CLIENT_ID: &str = "client-id";
-pub(crate) const IP: &str = "ip";
+pub const USER: &str = "user";
+pub const CLIENT_ID: &str = "client-id";
+pub const IP: &str = "ip";
 
 /// A limit that no client reaches. Unlike infinity, it can be multiplied by zero.
 const UNLIMITED: f64 = 1e30;
@@ -55,7 +55,7 @@ impl QuotaKind {
 
 /// The user or the client id of an entity.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum EntityName<'a> {
+pub enum EntityName<'a> {
     Given(&'a str),
     Default,
     /// The entity has no part of this type.
@@ -64,7 +64,7 @@ pub(crate) enum EntityName<'a> {
 
 /// The quotas of all users and client ids.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct ClientLimits(ByName<ByName<ByKind<f64>>>);
+pub struct ClientLimits(ByName<ByName<ByKind<f64>>>);
 
 /// The quota that applies to a client, and the names of those who share its rate.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -76,7 +76,7 @@ pub(super) struct ClientLimit<'a> {
 
 impl ClientLimits {
     /// Sets a quota, or removes it if there is no value. Unknown keys are ignored.
-    pub(crate) fn set(
+    pub fn set(
         &mut self,
         user: EntityName<'_>,
         client_id: EntityName<'_>,
@@ -147,7 +147,7 @@ impl<T: Default + PartialEq> ByName<T> {
 
 /// The most new connections a second from each IP address.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct AddressLimits {
+pub struct AddressLimits {
     /// The limits by the name of their entity, which is an address or a host name.
     given: FastMap<String, f64>,
     default: Option<f64>,
@@ -155,7 +155,7 @@ pub(crate) struct AddressLimits {
 
 impl AddressLimits {
     /// Sets the quota of a name or the default, or removes it. Unknown keys are ignored.
-    pub(crate) fn set(&mut self, name: Option<&str>, key: &str, value: Option<f64>) {
+    pub fn set(&mut self, name: Option<&str>, key: &str, value: Option<f64>) {
         if key != "connection_creation_rate" {
             return;
         }
@@ -166,17 +166,17 @@ impl AddressLimits {
         }
     }
 
-    pub(crate) fn given(&self) -> impl Iterator<Item = (&str, f64)> {
+    pub fn given(&self) -> impl Iterator<Item = (&str, f64)> {
         self.given.iter().map(|(name, most)| (name.as_str(), *most))
     }
 
-    pub(crate) fn of_other_addresses(&self) -> Option<f64> {
+    pub fn of_other_addresses(&self) -> Option<f64> {
         self.default
     }
 }
 
 /// Parses the name of an `ip` entity, unless it is a host name. Java accepts brackets around IPv6.
-pub(crate) fn parse_address(name: &str) -> Option<IpAddr> {
+pub fn parse_address(name: &str) -> Option<IpAddr> {
     let address = match name.strip_prefix('[').and_then(|it| it.strip_suffix(']')) {
         Some(inner) => inner.parse().map(IpAddr::V6),
         None => name.parse(),

@@ -6,10 +6,10 @@
 //! - `addresses`: the connections that addresses have opened.
 //! - `table`: stores such rates in bounded memory.
 
-pub(crate) mod addresses;
-pub(crate) mod clients;
-pub(crate) mod limits;
-pub(crate) mod mutations;
+pub mod addresses;
+pub mod clients;
+pub mod limits;
+pub mod mutations;
 #[cfg(test)]
 mod quota_test;
 mod table;

@@ -10,12 +10,12 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::table::{Key, Table, Usage};
-use crate::base::rate::Limit;
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_base::rate::Limit;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// The quota of one request. Its copies share the delay. The default one has no limit.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct MutationQuota(Option<Arc<Limited>>);
+pub struct MutationQuota(Option<Arc<Limited>>);
 
 #[derive(Debug)]
 struct Limited {
@@ -43,7 +43,7 @@ impl MutationQuota {
     }
 
     /// Counts the partitions of one topic, or refuses them.
-    pub(crate) fn take(&self, now: Instant, partitions: usize) -> Result<(), Refusal> {
+    pub fn take(&self, now: Instant, partitions: usize) -> Result<(), Refusal> {
         let Some(quota) = &self.0 else {
             return Ok(());
         };
@@ -66,7 +66,7 @@ impl MutationQuota {
     }
 
     /// The rest of the time for which the client of the request is throttled.
-    pub(crate) fn delay(&self, now: Instant) -> Duration {
+    pub fn delay(&self, now: Instant) -> Duration {
         let until = self.0.as_ref().and_then(|it| *it.throttled_until.lock());
         until.map_or(Duration::ZERO, |until| until.duration_since(now))
     }

@@ -7,11 +7,11 @@ use super::addresses::AddressRates;
 use super::clients::{ClientQuotas, ClientRates};
 use super::limits::EntityName::{self, Given, Omitted};
 use super::limits::{ClientLimits, QuotaKind, parse_address};
-use crate::base::rate::Window;
-use crate::config::BrokerConfig;
-use crate::config::quota::CLIENT_QUOTA_KEYS;
-use crate::os::clock;
-use crate::protocol::error::ErrorCode;
+use barnabas_base::rate::Window;
+use barnabas_config::BrokerConfig;
+use barnabas_config::quota::CLIENT_QUOTA_KEYS;
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
 
 const PRODUCE: &str = "producer_byte_rate";
 const FETCH: &str = "consumer_byte_rate";

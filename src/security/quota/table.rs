@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::base::FastMap;
-use crate::base::rate::Rate;
+use barnabas_base::FastMap;
+use barnabas_base::rate::Rate;
 
 /// The parts of a table that are locked separately.
 const SHARDS: usize = 16;

@@ -1,10 +1,10 @@
 //! The users and delegation tokens that the cluster stores, as SCRAM needs them.
 
-use crate::security::principal::Principal;
-use crate::security::scram::{Keys, Mechanism};
+use crate::principal::Principal;
+use crate::scram::{Keys, Mechanism};
 
 /// Looks up credentials. A lookup must not wait.
-pub(crate) trait StoredCredentials: Send + Sync {
+pub trait StoredCredentials: Send + Sync {
     fn user(&self, mechanism: Mechanism, name: &str) -> Option<ScramCredential>;
 
     /// The credential of some user of a mechanism. Unknown users get challenges of the same form.
@@ -17,15 +17,15 @@ pub(crate) trait StoredCredentials: Send + Sync {
 }
 
 /// What is stored in place of a password.
-pub(crate) struct ScramCredential {
-    pub(crate) salt: Vec<u8>,
-    pub(crate) iterations: u32,
-    pub(crate) keys: Keys,
+pub struct ScramCredential {
+    pub salt: Vec<u8>,
+    pub iterations: u32,
+    pub keys: Keys,
 }
 
-pub(crate) struct DelegationToken {
-    pub(crate) owner: Principal,
-    pub(crate) expiry_ms: i64,
+pub struct DelegationToken {
+    pub owner: Principal,
+    pub expiry_ms: i64,
     /// In Base64, this is the password.
-    pub(crate) hmac: Vec<u8>,
+    pub hmac: Vec<u8>,
 }

@@ -2,16 +2,14 @@
 
 use std::path::Path;
 
-use crate::config::raw_options::RawOptions;
-use crate::config::sasl::JavaEnvironment;
-use crate::config::system_properties::JAAS_FILE;
-use crate::config::{ConfigError, encoding, jaas};
-use crate::os::disk::Disk;
+use barnabas_config::raw_options::RawOptions;
+use barnabas_config::sasl::JavaEnvironment;
+use barnabas_config::system_properties::JAAS_FILE;
+use barnabas_config::{ConfigError, encoding, jaas};
+use barnabas_os::disk::Disk;
 
 /// Waits for the disk if the properties name a file.
-pub(crate) fn read_environment(
-    system_properties: RawOptions,
-) -> Result<JavaEnvironment, ConfigError> {
+pub fn read_environment(system_properties: RawOptions) -> Result<JavaEnvironment, ConfigError> {
     let jaas_file = match system_properties.get(JAAS_FILE) {
         Some(location) => read_sections(location)?,
         None => jaas::Sections::new(),

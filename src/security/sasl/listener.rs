@@ -7,25 +7,25 @@ use super::oauth::TokenCheck;
 use super::plain::Passwords;
 use super::scram::Challenged;
 use super::step::{Identity, Step};
-use crate::base::logging::warn;
-use crate::config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
-use crate::config::{BrokerConfig, ConfigError};
-use crate::os::clock;
-use crate::os::tasks::Tasks;
-use crate::security::scram;
+use crate::scram;
+use barnabas_base::logging::warn;
+use barnabas_config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
+use barnabas_config::{BrokerConfig, ConfigError};
+use barnabas_os::clock;
+use barnabas_os::tasks::Tasks;
 
 const LOGGER: &str = "barnabas::security::sasl::listener";
 
 /// The settings of a listener with SASL. As in Kafka, they do not change while the node runs.
-pub(crate) struct ListenerSasl {
+pub struct ListenerSasl {
     mechanisms: Vec<EnabledMechanism>,
     /// The most bytes that a frame may have during a login.
-    pub(crate) frame_limit: usize,
+    pub frame_limit: usize,
     /// How long the response to a failed login is delayed, which slows down guessing.
-    pub(crate) failure_delay: Duration,
+    pub failure_delay: Duration,
 }
 
-pub(crate) struct EnabledMechanism {
+pub struct EnabledMechanism {
     mechanism: SaslMechanism,
     check: Check,
     /// `connections.max.reauth.ms`, if it is positive.
@@ -40,7 +40,7 @@ enum Check {
 
 impl ListenerSasl {
     /// Reads the options of a listener, and the file with the keys of tokens if there is one.
-    pub(crate) fn load(
+    pub fn load(
         config: &BrokerConfig,
         java: &JavaEnvironment,
         listener: &str,
@@ -71,7 +71,7 @@ impl ListenerSasl {
     }
 
     /// Starts the tasks that keep the keys of tokens current.
-    pub(crate) fn start(&self, tasks: &Tasks) {
+    pub fn start(&self, tasks: &Tasks) {
         for enabled in &self.mechanisms {
             if let Check::OAuth(check) = &enabled.check {
                 check.start(tasks);
@@ -79,15 +79,15 @@ impl ListenerSasl {
         }
     }
 
-    pub(crate) fn mechanism_names(&self) -> impl Iterator<Item = &'static str> {
+    pub fn mechanism_names(&self) -> impl Iterator<Item = &'static str> {
         self.mechanisms.iter().map(EnabledMechanism::name)
     }
 
-    pub(crate) fn mechanism(&self, name: &str) -> Option<&EnabledMechanism> {
+    pub fn mechanism(&self, name: &str) -> Option<&EnabledMechanism> {
         self.mechanisms.iter().find(|it| it.name() == name)
     }
 
-    pub(crate) fn uses_scram(&self) -> bool {
+    pub fn uses_scram(&self) -> bool {
         let mut checks = self.mechanisms.iter().map(|it| &it.check);
         checks.any(|check| matches!(check, Check::Scram(_)))
     }
@@ -123,11 +123,11 @@ impl EnabledMechanism {
         })
     }
 
-    pub(crate) fn name(&self) -> &'static str {
+    pub fn name(&self) -> &'static str {
         self.mechanism.name()
     }
 
-    pub(crate) fn begin<'a>(&'a self, stored: &'a dyn StoredCredentials) -> Exchange<'a> {
+    pub fn begin<'a>(&'a self, stored: &'a dyn StoredCredentials) -> Exchange<'a> {
         Exchange {
             check: &self.check,
             stored,
@@ -136,7 +136,7 @@ impl EnabledMechanism {
     }
 
     /// The milliseconds after which a client must log in again (KIP-368); `None` for never.
-    pub(crate) fn session_lifetime_ms(&self, identity: &Identity) -> Option<i64> {
+    pub fn session_lifetime_ms(&self, identity: &Identity) -> Option<i64> {
         let left = identity.valid_until_ms;
         let left = left.map(|until| until.saturating_sub(clock::wall_ms()));
         // To a client, 0 means that the session does not end.
@@ -146,7 +146,7 @@ impl EnabledMechanism {
 }
 
 /// The server's side of one login. No step but [`Step::Challenge`] may be followed by another.
-pub(crate) struct Exchange<'a> {
+pub struct Exchange<'a> {
     check: &'a Check,
     stored: &'a dyn StoredCredentials,
     challenged: Option<Box<Challenged>>,
@@ -154,7 +154,7 @@ pub(crate) struct Exchange<'a> {
 
 impl Exchange<'_> {
     /// Handles a message of the client. This waits only for new keys of a token's issuer.
-    pub(crate) async fn step(&mut self, message: &[u8]) -> Step {
+    pub async fn step(&mut self, message: &[u8]) -> Step {
         let result = match (self.check, self.challenged.take()) {
             (Check::Plain(passwords), _) => passwords
                 .check(message)

@@ -7,12 +7,12 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 use super::oauth::{self, HttpError, TokenSource};
 use super::plain;
 use super::scram::Introduced;
-use crate::config::ConfigError;
-use crate::config::sasl::{SaslMechanism, SaslOptions};
-use crate::security::scram;
+use crate::scram;
+use barnabas_config::ConfigError;
+use barnabas_config::sasl::{SaslMechanism, SaslOptions};
 
 /// A mechanism with its credentials.
-pub(crate) struct Login {
+pub struct Login {
     mechanism: SaslMechanism,
     /// Without credentials a node starts all the same, since it may never connect to another.
     secret: Result<Secret, ConfigError>,
@@ -30,7 +30,7 @@ enum Secret {
 
 /// Why this process cannot continue a login.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum LoginError {
+pub enum LoginError {
     #[error(transparent)]
     NoCredentials(ConfigError),
     #[error("no token could be obtained: {0}")]
@@ -42,7 +42,7 @@ pub(crate) enum LoginError {
 }
 
 impl Login {
-    pub(crate) fn load(options: &SaslOptions<'_>) -> Result<Self, ConfigError> {
+    pub fn load(options: &SaslOptions<'_>) -> Result<Self, ConfigError> {
         let (secret, needed) = match options.mechanism {
             SaslMechanism::OAuthBearer => (
                 TokenSource::load(options)?.map(|source| Secret::Token(source.into())),
@@ -68,12 +68,12 @@ impl Login {
     }
 
     /// What is missing in the options, if there are no credentials.
-    pub(crate) fn missing_credentials(&self) -> Option<&ConfigError> {
+    pub fn missing_credentials(&self) -> Option<&ConfigError> {
         self.secret.as_ref().err()
     }
 
     /// The mechanism, the name and the password, if this is the login of a SCRAM user.
-    pub(crate) fn scram_user(&self) -> Option<(scram::Mechanism, &str, &str)> {
+    pub fn scram_user(&self) -> Option<(scram::Mechanism, &str, &str)> {
         let Ok(Secret::Password {
             name,
             password,
@@ -89,12 +89,12 @@ impl Login {
         ))
     }
 
-    pub(crate) fn mechanism_name(&self) -> &'static str {
+    pub fn mechanism_name(&self) -> &'static str {
         self.mechanism.name()
     }
 
     /// Returns the first message. This may wait for the issuer of tokens.
-    pub(crate) async fn begin(&self) -> Result<(LoginExchange<'_>, Vec<u8>), LoginError> {
+    pub async fn begin(&self) -> Result<(LoginExchange<'_>, Vec<u8>), LoginError> {
         let secret = self.secret.as_ref();
         let secret = secret.map_err(|why| LoginError::NoCredentials(why.clone()))?;
         let (state, message) = match secret {
@@ -122,7 +122,7 @@ impl fmt::Debug for Login {
 }
 
 /// The client's side of one login.
-pub(crate) struct LoginExchange<'a>(State<'a>);
+pub struct LoginExchange<'a>(State<'a>);
 
 enum State<'a> {
     /// The first message of SCRAM was sent; the proof needs this password.
@@ -135,7 +135,7 @@ enum State<'a> {
 
 impl LoginExchange<'_> {
     /// Handles a response without an error. Returns the next message, or `None` after the last.
-    pub(crate) fn step(&mut self, response: &[u8]) -> Result<Option<Vec<u8>>, LoginError> {
+    pub fn step(&mut self, response: &[u8]) -> Result<Option<Vec<u8>>, LoginError> {
         match std::mem::replace(&mut self.0, State::Finished) {
             State::Introduced(introduced, password) => {
                 let answer = introduced.answer(response, password);

@@ -11,16 +11,16 @@
 //! - [`header`]: the header with which the first message of the last two begins
 //! - [`java`]: reads the JAAS file
 
-pub(crate) mod credentials;
+pub mod credentials;
 #[cfg(test)]
 mod exchange_test;
 mod header;
-pub(crate) mod java;
-pub(crate) mod listener;
-pub(crate) mod login;
+pub mod java;
+pub mod listener;
+pub mod login;
 mod oauth;
 mod plain;
 mod scram;
-pub(crate) mod step;
-#[cfg(test)]
-pub(crate) mod testkit;
+pub mod step;
+#[cfg(any(test, feature = "sim"))]
+pub mod testkit;

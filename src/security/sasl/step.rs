@@ -2,13 +2,13 @@
 
 use std::borrow::Cow;
 
-use crate::security::principal::Principal;
+use crate::principal::Principal;
 
 /// The number of characters of a claimed name that are logged.
 const LOGGED_NAME_CHARS_MAX: usize = 100;
 
 #[derive(Debug)]
-pub(crate) enum Step {
+pub enum Step {
     /// The client must answer this message.
     Challenge(Vec<u8>),
     /// The client is authenticated, and gets this last message.
@@ -20,25 +20,25 @@ pub(crate) enum Step {
 
 /// Whom a client has proved to be.
 #[derive(Debug)]
-pub(crate) struct Identity {
-    pub(crate) principal: Principal,
+pub struct Identity {
+    pub principal: Principal,
     /// When the token of the client expires, in milliseconds since 1970.
     pub(crate) valid_until_ms: Option<i64>,
 }
 
 /// Why a client is not authenticated. Neither text contains a secret.
 #[derive(Debug, Default)]
-pub(crate) struct Rejection {
+pub struct Rejection {
     /// The name that the client has claimed, for the log.
-    pub(crate) user: Option<String>,
+    pub user: Option<String>,
     /// The cause, for the log only: it may show whether a user exists.
-    pub(crate) cause: Cow<'static, str>,
+    pub cause: Cow<'static, str>,
     /// Kafka's message for the client; `None` for its general one about invalid credentials.
-    pub(crate) message: Option<String>,
+    pub message: Option<String>,
 }
 
 impl Rejection {
-    pub(crate) fn because(cause: impl Into<Cow<'static, str>>) -> Self {
+    pub fn because(cause: impl Into<Cow<'static, str>>) -> Self {
         Self {
             cause: cause.into(),
             ..Self::default()
@@ -46,12 +46,12 @@ impl Rejection {
     }
 
     /// A rejection whose cause the client may know.
-    pub(crate) fn with_open_cause(message: impl Into<String>) -> Self {
+    pub fn with_open_cause(message: impl Into<String>) -> Self {
         let message = message.into();
         Self::because(message.clone()).with_message(message)
     }
 
-    pub(crate) fn of_user(mut self, name: &str) -> Self {
+    pub fn of_user(mut self, name: &str) -> Self {
         self.user = Some(name.chars().take(LOGGED_NAME_CHARS_MAX).collect());
         self
     }

@@ -1,4 +1,6 @@
 //! Listeners, clients and stored users for the tests of logins.
+#![allow(clippy::unwrap_used, reason = "only tests run this code")]
+#![cfg_attr(not(test), expect(dead_code, reason = "other crates use a part"))]
 
 use std::collections::BTreeMap;
 
@@ -6,12 +8,12 @@ use super::credentials::{DelegationToken, ScramCredential, StoredCredentials};
 use super::listener::ListenerSasl;
 use super::login::Login;
 use super::step::{Identity, Rejection, Step};
-use crate::config::sasl::{JavaEnvironment, SaslOptions};
-use crate::config::{BrokerConfig, ConfigError, jaas, properties, system_properties};
-use crate::security::principal::Principal;
-use crate::security::scram::{DEFAULT_ITERATIONS, Keys, Mechanism};
+use crate::principal::Principal;
+use crate::scram::{DEFAULT_ITERATIONS, Keys, Mechanism};
+use barnabas_config::sasl::{JavaEnvironment, SaslOptions};
+use barnabas_config::{BrokerConfig, ConfigError, jaas, properties, system_properties};
 
-pub(crate) const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+pub const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 pub(crate) const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
 pub(crate) const OAUTH: &str =
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required";
@@ -31,7 +33,7 @@ pub(crate) fn try_listener(options: &str, jaas_file: &str) -> Result<ListenerSas
 }
 
 /// A listener with one mechanism, the text of its JAAS entry and further options.
-pub(crate) fn listener(mechanism: &str, entry: &str, options: &str) -> ListenerSasl {
+pub fn listener(mechanism: &str, entry: &str, options: &str) -> ListenerSasl {
     let text = format!("sasl.enabled.mechanisms={mechanism}\nsasl.jaas.config={entry};\n{options}");
     try_listener(&text, "").unwrap()
 }
@@ -68,12 +70,12 @@ pub(crate) async fn log_in(
 
 /// SCRAM users, and the delegation tokens `valid` and `expired` of `ann` with the password `AQID`.
 #[derive(Default)]
-pub(crate) struct Stored(BTreeMap<(i8, String), Keys>);
+pub struct Stored(BTreeMap<(i8, String), Keys>);
 
 impl Stored {
     const SALT: &[u8] = b"0123456789abcdefghijklmno";
 
-    pub(crate) fn with_users(names: &[&str], password: &str) -> Self {
+    pub fn with_users(names: &[&str], password: &str) -> Self {
         let mut users = BTreeMap::new();
         for mechanism in [Mechanism::Sha256, Mechanism::Sha512] {
             let salted = mechanism.salt_password(password, Self::SALT, DEFAULT_ITERATIONS);

@@ -38,7 +38,7 @@ pub(super) enum KeyAccess<'a> {
 
 /// Why the content of a store cannot be used. The texts say what to change.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum StoreError {
+pub enum StoreError {
     #[error(
         "the type is not supported: use PKCS12, JKS or PEM; `keytool -importkeystore -deststoretype \
          PKCS12` converts a store"

@@ -6,12 +6,12 @@ use std::io;
 use super::contents::StoreError;
 use super::identity::IncompatibleStore;
 use super::mapping::InvalidRule;
-use crate::config::ConfigError;
-use crate::config::tls::{Store, TlsOptions};
+use barnabas_config::ConfigError;
+use barnabas_config::tls::{Store, TlsOptions};
 
 /// Whether a store contains the keys of this side or the certificates that it trusts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum StoreRole {
+pub enum StoreRole {
     Key,
     Trust,
 }
@@ -37,7 +37,7 @@ impl fmt::Display for StoreRole {
 
 /// Why TLS cannot be used as configured. The texts name the file and what to change.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum TlsError {
+pub enum TlsError {
     #[error(transparent)]
     Options(#[from] ConfigError),
     #[error(
@@ -102,7 +102,7 @@ pub(crate) enum TlsError {
 impl TlsError {
     /// The error as Kafka returns it for a change of options: its text begins with the name of a
     /// Java class.
-    pub(crate) fn to_config_error(&self) -> ConfigError {
+    pub fn to_config_error(&self) -> ConfigError {
         let class = if matches!(self, Self::Incompatible(_)) {
             "org.apache.kafka.common.config.ConfigException"
         } else if matches!(self, Self::Options(_)) {

@@ -12,12 +12,12 @@ const CERTIFICATES_MAX: usize = 20;
 
 /// The end of a certificate's validity.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct CertificateExpiry {
+pub struct CertificateExpiry {
     /// `keystore` or `truststore`.
-    pub(crate) store: &'static str,
-    pub(crate) subject: String,
+    pub store: &'static str,
+    pub subject: String,
     /// Seconds since 1970.
-    pub(crate) expires_at: i64,
+    pub expires_at: i64,
 }
 
 /// Lists the certificates of a store. Of those with one subject, the last to expire counts, since it

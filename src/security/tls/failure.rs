@@ -14,7 +14,7 @@ use super::distrust::Distrust;
 
 /// The other side of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Peer {
+pub enum Peer {
     Client,
     Server,
 }
@@ -29,18 +29,18 @@ impl fmt::Display for Peer {
 }
 
 /// The TLS error within the error of a socket.
-pub(crate) fn tls_error(error: &io::Error) -> Option<&Error> {
+pub fn tls_error(error: &io::Error) -> Option<&Error> {
     error.get_ref()?.downcast_ref()
 }
 
 /// The cause of a failed connection to a server.
-pub(crate) fn describe_outgoing(error: &io::Error) -> String {
+pub fn describe_outgoing(error: &io::Error) -> String {
     tls_error(error).map_or_else(|| error.to_string(), |it| describe(it, Peer::Server))
 }
 
 /// Whether the peer has refused the certificate of this side, or demands one. A server that does so
 /// accepts connections and has a working key.
-pub(crate) fn is_certificate_refusal(error: &Error) -> bool {
+pub fn is_certificate_refusal(error: &Error) -> bool {
     matches!(
         error,
         Error::AlertReceived(
@@ -56,7 +56,7 @@ pub(crate) fn is_certificate_refusal(error: &Error) -> bool {
 }
 
 /// The cause of a TLS error, with what to change where that is known.
-pub(crate) fn describe(error: &Error, peer: Peer) -> String {
+pub fn describe(error: &Error, peer: Peer) -> String {
     match error {
         Error::NoCertificatesPresented if peer == Peer::Client => {
             "the client sent no certificate, which ssl.client.auth=required demands: give it a \

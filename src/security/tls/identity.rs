@@ -8,7 +8,7 @@ use rustls::pki_types::CertificateDer;
 use super::certificate::{AlternativeName, Certificate};
 use super::contents::KeyStore;
 use super::name::format_name;
-use crate::config::tls::TlsOptions;
+use barnabas_config::tls::TlsOptions;
 
 /// Whom a certificate of a key store is issued for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub(super) struct Identity {
 
 /// Why the certificates of a running listener cannot be replaced by others.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum IncompatibleStore {
+pub enum IncompatibleStore {
     #[error(
         "Cannot add SSL truststore to an existing listener for which no truststore was configured."
     )]
@@ -43,7 +43,7 @@ pub(crate) enum IncompatibleStore {
 
 /// The text of what differs between an existing and a new certificate.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Difference(String);
+pub struct Difference(String);
 
 impl Difference {
     fn new(field: &str, show: fn(&Identity) -> String, (existing, new): &Pair<'_>) -> Self {

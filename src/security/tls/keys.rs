@@ -14,8 +14,8 @@ use super::contents::{KeyEntry, KeyStore};
 use super::error::TlsError;
 use super::identity::{self, Identity};
 use super::name::format_name;
-use crate::base::logging::warn;
-use crate::os::clock;
+use barnabas_base::logging::warn;
+use barnabas_os::clock;
 
 const LOGGER: &str = "barnabas::security::tls::keys";
 

@@ -18,14 +18,14 @@ use super::name::format_name;
 use super::rehearsal::{self, Failure};
 use super::reload::{Reloader, Users};
 use super::settings::Settings;
-use crate::base::logging::warn;
-use crate::config::BrokerConfig;
-use crate::config::listeners::SecurityProtocol;
-use crate::config::roles::Membership;
-use crate::config::tls::TlsOptions;
-use crate::os::clock;
-use crate::os::tasks::{self, Tasks};
-use crate::security::principal::Principal;
+use crate::principal::Principal;
+use barnabas_base::logging::warn;
+use barnabas_config::BrokerConfig;
+use barnabas_config::listeners::SecurityProtocol;
+use barnabas_config::roles::Membership;
+use barnabas_config::tls::TlsOptions;
+use barnabas_os::clock;
+use barnabas_os::tasks::{self, Tasks};
 
 const LOGGER: &str = "barnabas::security::tls::listener";
 
@@ -33,7 +33,7 @@ const LOGGER: &str = "barnabas::security::tls::listener";
 const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The TLS settings of one listener.
-pub(crate) struct ListenerTls {
+pub struct ListenerTls {
     listener: String,
     mapping_rules: MappingRules,
     server_config: RwLock<Arc<rustls::ServerConfig>>,
@@ -49,7 +49,7 @@ struct Loaded {
 
 impl ListenerTls {
     /// Reads the key store and the trust store of a listener, which waits for the disk.
-    pub(crate) fn load(config: &BrokerConfig, listener: &str) -> Result<Self, TlsError> {
+    pub fn load(config: &BrokerConfig, listener: &str) -> Result<Self, TlsError> {
         let options = TlsOptions::of_listener(config, listener)?;
         let mapping_rules = MappingRules::parse(&options.principal_mapping_rules)?;
         let settings = Settings::load_for_listener(options)?;
@@ -65,13 +65,13 @@ impl ListenerTls {
     }
 
     /// The settings for a new connection.
-    pub(crate) fn server_config(&self) -> Arc<rustls::ServerConfig> {
+    pub fn server_config(&self) -> Arc<rustls::ServerConfig> {
         self.server_config.read().clone()
     }
 
     /// The principal of a client that presented these certificates. Without a rule that matches the
     /// name in the first one, Kafka closes the connection.
-    pub(crate) fn principal(
+    pub fn principal(
         &self,
         certificates: Option<&[CertificateDer<'_>]>,
     ) -> Result<Principal, NoMatchingRule> {
@@ -148,11 +148,11 @@ impl ListenerTls {
 
 /// The listeners of this node that use TLS.
 #[derive(Clone, Default)]
-pub(crate) struct TlsListeners(Arc<[Arc<ListenerTls>]>);
+pub struct TlsListeners(Arc<[Arc<ListenerTls>]>);
 
 impl TlsListeners {
     /// Loads the settings of all listeners that use TLS. The error names the listener.
-    pub(crate) fn load(config: &BrokerConfig) -> Result<Self, (String, TlsError)> {
+    pub fn load(config: &BrokerConfig) -> Result<Self, (String, TlsError)> {
         let endpoints = &config.endpoints;
         let names = endpoints.listeners.iter().chain(&endpoints.controllers);
         let names = names.map(|endpoint| endpoint.listener.as_str());
@@ -176,7 +176,7 @@ impl TlsListeners {
     /// Other nodes may have other stores, so a failure is a warning. Only a voter whose certificate
     /// lacks a usage does not start: it is client and server of the other voters, and no trusted
     /// authority can make up for that.
-    pub(crate) fn check_between_nodes(
+    pub fn check_between_nodes(
         &self,
         config: &BrokerConfig,
         membership: Membership,
@@ -204,16 +204,16 @@ impl TlsListeners {
     }
 
     /// The settings of a listener; `None` if it does not use TLS.
-    pub(crate) fn get(&self, listener: &str) -> Option<Arc<ListenerTls>> {
+    pub fn get(&self, listener: &str) -> Option<Arc<ListenerTls>> {
         self.0.iter().find(|tls| tls.listener == listener).cloned()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Each listener with the certificates that it uses. This may wait for a store that is being read.
-    pub(crate) fn expiries(&self) -> impl Iterator<Item = (&str, Vec<CertificateExpiry>)> {
+    pub fn expiries(&self) -> impl Iterator<Item = (&str, Vec<CertificateExpiry>)> {
         let listeners = self.0.iter();
         listeners.map(|tls| {
             (
@@ -224,13 +224,13 @@ impl TlsListeners {
     }
 
     /// Checks whether all listeners could use new options. This waits for the disk.
-    pub(crate) fn check(&self, config: &BrokerConfig) -> Result<(), TlsError> {
+    pub fn check(&self, config: &BrokerConfig) -> Result<(), TlsError> {
         self.0.iter().try_for_each(|tls| tls.check(config))
     }
 
     /// Uses new options where they are valid, and reads files that have changed. This waits for the
     /// disk.
-    pub(crate) fn update(&self, config: &BrokerConfig) {
+    pub fn update(&self, config: &BrokerConfig) {
         for tls in self.0.iter() {
             if let Err(why) = tls.update(config) {
                 warn!(
@@ -242,7 +242,7 @@ impl TlsListeners {
     }
 
     /// Reads files again when they change. Without listeners that use TLS, no task starts.
-    pub(crate) fn watch_files(&self, tasks: &Tasks) {
+    pub fn watch_files(&self, tasks: &Tasks) {
         if self.is_empty() {
             return;
         }

@@ -8,11 +8,11 @@ use rustls::pki_types::ServerName;
 use rustls::{Connection, ProtocolVersion};
 
 use super::*;
-use crate::os::testkit::TempDir;
-use crate::security::tls::client_config;
+use crate::tls::client_config;
+use barnabas_os::testkit::TempDir;
 
 fn testdata(name: &str) -> String {
-    let directory = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src/security/tls/testdata");
+    let directory = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tls/testdata");
     directory.join(name).to_str().unwrap().to_owned()
 }
 

@@ -6,7 +6,7 @@
 
 use regex_lite::{Captures, Regex};
 
-use crate::base::java_regex;
+use barnabas_base::java_regex;
 
 /// The rules of one listener. The first one that matches applies.
 #[derive(Debug)]
@@ -40,7 +40,7 @@ enum Case {
 
 /// Why rules cannot be parsed.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum InvalidRule {
+pub enum InvalidRule {
     #[error("Invalid rule: `{rule}`, unmatched substring: `{rest}`")]
     Syntax { rule: String, rest: String },
     #[error("the pattern `{pattern}` is invalid or not supported: {why}")]
@@ -50,7 +50,7 @@ pub(crate) enum InvalidRule {
 /// No rule gives a name to the owner of a certificate, so the client is rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("No rules apply to {name}, rules [{rules}]")]
-pub(crate) struct NoMatchingRule {
+pub struct NoMatchingRule {
     name: String,
     rules: String,
 }
@@ -255,7 +255,7 @@ fn expand(template: &str, pattern: &Regex, found: &Captures<'_>, text: &mut Stri
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::security::fuzz;
+    use crate::fuzz;
 
     fn map(rules: &str, name: &str) -> Result<String, NoMatchingRule> {
         MappingRules::parse(rules).unwrap().apply(name)

@@ -35,7 +35,7 @@ mod contents;
 mod distrust;
 pub(crate) mod error;
 pub(crate) mod expiry;
-pub(crate) mod failure;
+pub mod failure;
 mod host;
 mod identity;
 mod jks;
@@ -43,7 +43,7 @@ mod keys;
 pub(crate) mod listener;
 pub(crate) mod mapping;
 mod name;
-pub(crate) mod outgoing;
+pub mod outgoing;
 mod pbe;
 mod pem;
 mod pkcs12;
@@ -61,15 +61,15 @@ mod verify;
 
 use std::sync::Arc;
 
-pub(crate) use self::error::TlsError;
-pub(crate) use self::listener::{ListenerTls, TlsListeners};
+pub use self::error::TlsError;
+pub use self::listener::{ListenerTls, TlsListeners};
 use self::settings::Settings;
-use crate::config::BrokerConfig;
-use crate::config::tls::TlsOptions;
+use barnabas_config::BrokerConfig;
+use barnabas_config::tls::TlsOptions;
 
 /// The settings of a client with `security.protocol=SSL`. This reads the key store and the trust
 /// store, which waits for the disk.
-pub(crate) fn client_config(options: &TlsOptions) -> Result<Arc<rustls::ClientConfig>, TlsError> {
+pub fn client_config(options: &TlsOptions) -> Result<Arc<rustls::ClientConfig>, TlsError> {
     let mut settings = Settings::load(options.clone())?;
     settings.load_trust()?;
     settings.client_config().map(Arc::new)
@@ -78,7 +78,7 @@ pub(crate) fn client_config(options: &TlsOptions) -> Result<Arc<rustls::ClientCo
 /// The settings of a client on this machine that checks whether a listener serves. It trusts the
 /// certificates of the listener, and presents one of them if the listener trusts its issuer.
 /// Otherwise the connection may end with a [refusal](failure::is_certificate_refusal).
-pub(crate) fn local_client_config(
+pub fn local_client_config(
     config: &BrokerConfig,
     listener: &str,
 ) -> Result<Arc<rustls::ClientConfig>, TlsError> {

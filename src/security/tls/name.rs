@@ -115,7 +115,7 @@ const TEXT_TAGS: [u8; 6] = [0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1e];
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::security::tls::testdata::from_hex;
+    use crate::tls::testdata::from_hex;
 
     /// Each line has an encoded name and what `X500Principal.getName()` of Java 17 returns for it,
     /// both in hexadecimal form.

@@ -6,14 +6,14 @@ use rustls::Connection;
 use rustls::pki_types::ServerName;
 
 use super::*;
-use crate::config::options::Options;
-use crate::os::testkit::TempDir;
-use crate::security::tls::asn1::{self, encode};
-use crate::security::tls::contents::KeyStore;
-use crate::security::tls::failure::{self, Peer};
-use crate::security::tls::keys::Keys;
-use crate::security::tls::outgoing::OutgoingTls;
-use crate::security::tls::{client_config, local_client_config, testdata};
+use crate::tls::asn1::{self, encode};
+use crate::tls::contents::KeyStore;
+use crate::tls::failure::{self, Peer};
+use crate::tls::keys::Keys;
+use crate::tls::outgoing::OutgoingTls;
+use crate::tls::{client_config, local_client_config, testdata};
+use barnabas_config::options::Options;
+use barnabas_os::testkit::TempDir;
 
 /// A broker and controller whose listeners INTERNAL and CONTROLLER share two files.
 struct Node {

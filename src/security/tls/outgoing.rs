@@ -10,10 +10,10 @@ use super::error::TlsError;
 use super::listener::{ListenerTls, TlsListeners};
 use super::reload::{Reloader, Users};
 use super::settings::Settings;
-use crate::config::options::Options;
-use crate::config::tls::TlsOptions;
+use barnabas_config::options::Options;
+use barnabas_config::tls::TlsOptions;
 
-pub(crate) struct OutgoingTls {
+pub struct OutgoingTls {
     options: Arc<Options>,
     listener: String,
     /// The listener of that name, if this node has one. Connections then use its stores, so that a
@@ -25,7 +25,7 @@ pub(crate) struct OutgoingTls {
 
 impl OutgoingTls {
     /// Reads nothing yet, since a single node never connects to another.
-    pub(crate) fn new(options: Arc<Options>, listeners: &TlsListeners, listener: &str) -> Self {
+    pub fn new(options: Arc<Options>, listeners: &TlsListeners, listener: &str) -> Self {
         Self {
             options,
             listener: listener.to_owned(),
@@ -35,7 +35,7 @@ impl OutgoingTls {
     }
 
     /// The settings for a new connection. This reads changed stores, which waits for the disk.
-    pub(crate) fn client_config(&self) -> Result<Arc<ClientConfig>, TlsError> {
+    pub fn client_config(&self) -> Result<Arc<ClientConfig>, TlsError> {
         if let Some(listener) = &self.own_listener {
             return listener.client_config();
         }

@@ -19,7 +19,7 @@ pub(super) struct Block<'a> {
 /// A block that is not valid PEM.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the PEM block {0} is damaged or ends too early")]
-pub(crate) struct InvalidBlock(String);
+pub struct InvalidBlock(String);
 
 /// Whether the text contains a PEM block.
 pub(super) fn is_pem(text: &[u8]) -> bool {

@@ -12,9 +12,9 @@ use super::error::{StoreRole, TlsError};
 use super::identity::{self, IncompatibleStore};
 use super::settings::Settings;
 use super::{rehearsal, source};
-use crate::base::logging::{info, warn};
-use crate::config::tls::TlsOptions;
-use crate::os::disk::FileVersion;
+use barnabas_base::logging::{info, warn};
+use barnabas_config::tls::TlsOptions;
+use barnabas_os::disk::FileVersion;
 
 const LOGGER: &str = "barnabas::security::tls::reload";
 

@@ -18,9 +18,9 @@ use super::keys::Keys;
 use super::source;
 use super::trust::Trust;
 use super::verify::{ClientVerifier, ServerVerifier};
-use crate::base::logging::warn;
-use crate::config::tls::{ClientAuth, TlsOptions};
-use crate::os::disk::FileVersion;
+use barnabas_base::logging::warn;
+use barnabas_config::tls::{ClientAuth, TlsOptions};
+use barnabas_os::disk::FileVersion;
 
 const LOGGER: &str = "barnabas::security::tls::settings";
 

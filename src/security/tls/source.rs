@@ -5,8 +5,8 @@ use std::path::Path;
 use super::contents::{KeyAccess, KeyStore, StoreError};
 use super::error::{StoreRole, TlsError};
 use super::store;
-use crate::config::tls::{Store, StoreSource};
-use crate::os::disk::{Disk, FileVersion};
+use barnabas_config::tls::{Store, StoreSource};
+use barnabas_os::disk::{Disk, FileVersion};
 
 /// The largest file that is read as a key store or trust store. The certificates that a system trusts
 /// take less than 1 MiB.

@@ -5,8 +5,8 @@ use super::super::certificate::Certificate;
 use super::super::name::format_name;
 use super::super::testdata;
 use super::*;
-use crate::os::random::TestRng;
-use crate::security::fuzz;
+use crate::fuzz;
+use barnabas_os::random::TestRng;
 
 macro_rules! file {
     ($name:literal) => {

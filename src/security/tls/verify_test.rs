@@ -5,8 +5,8 @@ use std::time::Duration;
 use rustls::crypto::aws_lc_rs::default_provider;
 
 use super::*;
-use crate::security::tls::failure::{Peer, describe};
-use crate::security::tls::testdata::certificates;
+use crate::tls::failure::{Peer, describe};
+use crate::tls::testdata::certificates;
 
 /// The first of January 2030.
 pub(super) const NOW: UnixTime = UnixTime::since_unix_epoch(Duration::from_secs(1_893_456_000));

@@ -5,17 +5,17 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::lasting::log_while_it_lasts;
-use crate::base::NodeId;
-use crate::base::logging::{info, warn};
-use crate::os::tasks::Tasks;
-use crate::quorum::QuorumView;
+use barnabas_base::NodeId;
+use barnabas_base::logging::{info, warn};
+use barnabas_os::tasks::Tasks;
+use barnabas_quorum::QuorumView;
 
 const LOGGER: &str = "barnabas::server::event_log::active_controller";
 
 /// An election with the default timeouts ends within this time.
 const DELAY: Duration = Duration::from_secs(5);
 
-pub(in crate::server) fn start(node_id: NodeId, quorum: &QuorumView, tasks: &Tasks) {
+pub(crate) fn start(node_id: NodeId, quorum: &QuorumView, tasks: &Tasks) {
     let (sender, has_controller) = watch::channel(false);
     let changes = log_changes(node_id, quorum.clone(), sender);
     tasks.spawn_until_stopped("log-active-controller", changes);

@@ -4,17 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::lasting::log_while_it_lasts;
-use crate::base::examples::Examples;
-use crate::base::logging::error;
-use crate::os::tasks::Tasks;
-use crate::replica::manager::ReplicaManager;
+use barnabas_base::examples::Examples;
+use barnabas_base::logging::error;
+use barnabas_os::tasks::Tasks;
+use barnabas_replica::manager::ReplicaManager;
 
 const LOGGER: &str = "barnabas::server::event_log::directories";
 
 /// The failure itself is logged with its cause, so the first reminder can wait.
 const DELAY: Duration = Duration::from_secs(60);
 
-pub(in crate::server) fn start(replicas: &Arc<ReplicaManager>, tasks: &Tasks) {
+pub(crate) fn start(replicas: &Arc<ReplicaManager>, tasks: &Tasks) {
     let manager = replicas.clone();
     let observe = move || failed_dirs(&manager).text();
     // A failed directory stays offline until the node is restarted.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use crate::os::clock;
+use barnabas_os::clock;
 
 const INTERVAL: Duration = Duration::from_secs(60);
 

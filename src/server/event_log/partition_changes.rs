@@ -1,10 +1,10 @@
 //! Logs the differences between two states of a partition. The log replaces many such lines with a
 //! summary.
 
-use crate::base::logging::{info, warn};
-use crate::base::{NodeId, TopicPartition};
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::topics::{LeaderRecovery, Partition};
+use barnabas_base::logging::{info, warn};
+use barnabas_base::{NodeId, TopicPartition};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::topics::{LeaderRecovery, Partition};
 
 const LOGGER: &str = "barnabas::server::event_log::partition_changes";
 

@@ -12,17 +12,17 @@ use tokio::sync::watch;
 
 use super::lasting::log_while_it_lasts;
 use super::partition_changes::log_change;
-use crate::base::examples::Examples;
-use crate::base::logging::{info, warn};
-use crate::base::{NodeId, TopicId, TopicPartition};
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::configs::ResourceType;
-use crate::metadata::image::topics::{Partition, Topic};
-use crate::os::clock;
-use crate::os::tasks::Tasks;
-use crate::quorum::QuorumView;
-use crate::replica::manager::ReplicaManager;
-use crate::server::parts::NodeParts;
+use crate::parts::NodeParts;
+use barnabas_base::examples::Examples;
+use barnabas_base::logging::{info, warn};
+use barnabas_base::{NodeId, TopicId, TopicPartition};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::configs::ResourceType;
+use barnabas_metadata::image::topics::{Partition, Topic};
+use barnabas_os::clock;
+use barnabas_os::tasks::Tasks;
+use barnabas_quorum::QuorumView;
+use barnabas_replica::manager::ReplicaManager;
 
 const LOGGER: &str = "barnabas::server::event_log::partitions";
 
@@ -51,11 +51,7 @@ struct PartitionLog {
     affected: [(State, watch::Sender<Affected>); 3],
 }
 
-pub(in crate::server) fn start(
-    node: &NodeParts,
-    replicas: Option<&Arc<ReplicaManager>>,
-    tasks: &Tasks,
-) {
+pub(crate) fn start(node: &NodeParts, replicas: Option<&Arc<ReplicaManager>>, tasks: &Tasks) {
     let config = node.options.startup_config();
     let states = [State::Offline, State::BelowMinimum, State::Reassigning];
     let partition_log = PartitionLog {

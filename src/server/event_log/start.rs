@@ -1,17 +1,17 @@
 //! The lines with which a node introduces itself.
 
-use crate::base::logging::info;
-use crate::base::version::{RELEASE, commit};
-use crate::config::BrokerConfig;
-use crate::config::listeners::{Endpoint, print_endpoints};
-use crate::metadata::record;
-use crate::quorum::QuorumView;
-use crate::server::preflight::StartPlan;
+use crate::preflight::StartPlan;
+use barnabas_base::logging::info;
+use barnabas_base::version::{RELEASE, commit};
+use barnabas_config::BrokerConfig;
+use barnabas_config::listeners::{Endpoint, print_endpoints};
+use barnabas_metadata::record;
+use barnabas_quorum::QuorumView;
 
 const LOGGER: &str = "barnabas::server::event_log::start";
 
 /// Logs what is known before any check, so that a failed start names its version too.
-pub(in crate::server) fn log_version(config: &BrokerConfig) {
+pub(crate) fn log_version(config: &BrokerConfig) {
     let roles = match (config.roles.broker, config.roles.controller) {
         (true, true) => "broker,controller",
         (true, false) => "broker",
@@ -22,7 +22,7 @@ pub(in crate::server) fn log_version(config: &BrokerConfig) {
 }
 
 /// Logs the place of the node in its cluster. `advertised` has the actual ports in place of port 0.
-pub(in crate::server) fn log_settings<'a>(
+pub(crate) fn log_settings<'a>(
     config: &BrokerConfig,
     plan: &StartPlan,
     advertised: impl Iterator<Item = &'a record::Endpoint>,

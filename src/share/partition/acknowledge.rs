@@ -6,12 +6,12 @@ use std::time::Instant;
 
 use super::state::{SharePartition, after_release, given_up};
 use super::window::{Entry, State, Storage};
-use crate::coordinator::dead_letters::Cause;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::share_acknowledge::AcknowledgementBatch;
+use barnabas_coordinator::dead_letters::Cause;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::share_acknowledge::AcknowledgementBatch;
 
 /// Kafka's message for a share partition without acquired records.
-pub(in crate::share) const NOT_CACHED: &str =
+pub(crate) const NOT_CACHED: &str =
     "Batch record not found. The request batch offsets are not found in the cache.";
 const FIRST_TOO_HIGH: &str =
     "Batch record not found. The first offset in request is past acquired records.";
@@ -26,7 +26,7 @@ const NO_RENEWAL: &str = "Renewing acquisition locks is not enabled for the grou
 
 /// What a member says about a record. The order is that of the codes in requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum AcknowledgeType {
+pub enum AcknowledgeType {
     /// The offset has no record for consumers.
     Gap,
     Accept,
@@ -36,7 +36,7 @@ pub(crate) enum AcknowledgeType {
 }
 
 impl AcknowledgeType {
-    pub(crate) const ALL: [Self; 5] = [
+    pub const ALL: [Self; 5] = [
         Self::Gap,
         Self::Accept,
         Self::Release,
@@ -51,12 +51,12 @@ impl AcknowledgeType {
 
 /// The acknowledgements for one partition, in a valid shape.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Acknowledgements<'a>(&'a [AcknowledgementBatch]);
+pub struct Acknowledgements<'a>(&'a [AcknowledgementBatch]);
 
 impl<'a> Acknowledgements<'a> {
     /// Returns `None` unless the batches ascend and have one known type, or one for each offset
     /// (KafkaApis.validateAcknowledgementBatches).
-    pub(crate) fn parse(batches: &'a [AcknowledgementBatch], may_renew: bool) -> Option<Self> {
+    pub fn parse(batches: &'a [AcknowledgementBatch], may_renew: bool) -> Option<Self> {
         let is_known = |code: &i8| {
             let kind = AcknowledgeType::from_code(*code);
             kind.is_some_and(|kind| may_renew || kind != AcknowledgeType::Renew)
@@ -75,25 +75,25 @@ impl<'a> Acknowledgements<'a> {
         is_valid.then_some(Self(batches))
     }
 
-    pub(crate) fn is_empty(self) -> bool {
+    pub fn is_empty(self) -> bool {
         self.0.is_empty()
     }
 }
 
 /// What the acknowledgements of a request have done.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(in crate::share) struct Tally {
+pub(crate) struct Tally {
     /// The number of records of each [`AcknowledgeType`].
-    pub(in crate::share) records: [u64; AcknowledgeType::ALL.len()],
+    pub(crate) records: [u64; AcknowledgeType::ALL.len()],
     /// Whether the response must wait for the next write.
-    pub(in crate::share) needs_write: bool,
+    pub(crate) needs_write: bool,
 }
 
 type Part = (Range<i64>, AcknowledgeType);
 
 impl SharePartition {
     /// Applies the acknowledgements of a member. After an error only the renewals before it stay.
-    pub(in crate::share) fn acknowledge(
+    pub(crate) fn acknowledge(
         &mut self,
         member: &str,
         acknowledgements: Acknowledgements<'_>,

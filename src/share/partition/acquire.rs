@@ -7,8 +7,8 @@ use std::time::Instant;
 
 use super::state::SharePartition;
 use super::window::{Entry, Lock, State};
-use crate::log::batch_list::ListedBatch;
-use crate::protocol::newer::share_fetch::AcquiredRecords;
+use barnabas_log::batch_list::ListedBatch;
+use barnabas_protocol::newer::share_fetch::AcquiredRecords;
 
 /// The most offsets by which the end of a batch may extend the window beyond the limit of locks. A
 /// compressed batch can have millions of records, and a client can give each its own state. With
@@ -17,7 +17,7 @@ pub(super) const OVERSHOOT_MAX: i64 = 20_000;
 
 /// How the number of records is limited (KIP-1206).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum AcquireMode {
+pub enum AcquireMode {
     /// The limit is rounded up to the end of a batch.
     BatchOptimized,
     RecordLimit,
@@ -25,31 +25,31 @@ pub(crate) enum AcquireMode {
 
 /// The records that a member asks for.
 #[derive(Clone, Debug)]
-pub(crate) struct Demand {
-    pub(crate) member: Arc<str>,
-    pub(crate) mode: AcquireMode,
-    pub(crate) max_records: i64,
+pub struct Demand {
+    pub member: Arc<str>,
+    pub mode: AcquireMode,
+    pub max_records: i64,
     /// New records are divided into ranges of about this size.
-    pub(crate) batch_size: i64,
+    pub batch_size: i64,
 }
 
 /// The part of the log that a fetch should read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::share) struct Wanted {
-    pub(in crate::share) offset: i64,
+pub(crate) struct Wanted {
+    pub(crate) offset: i64,
     /// The number of offsets from there.
-    pub(in crate::share) span: i64,
+    pub(crate) span: i64,
 }
 
 impl SharePartition {
     /// The lowest offset that may be acquired once the log has it; `None` while the window is full.
-    pub(in crate::share) fn next_offset(&self) -> Option<i64> {
+    pub(crate) fn next_offset(&self) -> Option<i64> {
         let again = self.acquirable().next().map(|it| it.offsets.start);
         again.or_else(|| (self.room() > 0).then(|| self.window.end()))
     }
 
     /// What the log must supply for up to `max_records` records.
-    pub(in crate::share) fn wanted(&self, max_records: i64) -> Option<Wanted> {
+    pub(crate) fn wanted(&self, max_records: i64) -> Option<Wanted> {
         let offset = self.next_offset()?;
         let (mut end, mut left) = (offset, max_records);
         for entry in self.acquirable() {
@@ -68,7 +68,7 @@ impl SharePartition {
 
     /// Acquires records of `batches`, which a read from `offset` has returned. The state may have
     /// changed since the offset was chosen.
-    pub(in crate::share) fn acquire(
+    pub(crate) fn acquire(
         &mut self,
         demand: &Demand,
         offset: i64,

@@ -35,8 +35,8 @@ mod partition_test;
 #[cfg(test)]
 mod testkit;
 
-pub(crate) use self::acknowledge::{AcknowledgeType, Acknowledgements};
+pub use self::acknowledge::{AcknowledgeType, Acknowledgements};
 pub(super) use self::acknowledge::{NOT_CACHED, Tally};
 pub(super) use self::acquire::Wanted;
-pub(crate) use self::acquire::{AcquireMode, Demand};
+pub use self::acquire::{AcquireMode, Demand};
 pub(super) use self::state::SharePartition;

@@ -9,8 +9,8 @@ use super::acquire::AcquireMode;
 use super::storage::{ACKNOWLEDGED, ARCHIVED, ARCHIVING};
 use super::testkit::{LOCK, Story};
 use super::window::State;
-use crate::coordinator::share_state::WriteState;
-use crate::os::random::TestRng;
+use barnabas_coordinator::share_state::WriteState;
+use barnabas_os::random::TestRng;
 
 const MEMBERS: [&str; 3] = ["ann", "bob", "cid"];
 const LOCKS_MAX: i64 = 20;

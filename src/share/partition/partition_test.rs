@@ -8,10 +8,10 @@ use super::acquire::{AcquireMode, OVERSHOOT_MAX};
 use super::state::LOST_LOCKS_MAX;
 use super::storage::{ACKNOWLEDGED, ARCHIVED, ARCHIVING, AVAILABLE};
 use super::testkit::{Acquired, LOCK, Story, batch};
-use crate::coordinator::dead_letters::Cause;
-use crate::coordinator::share_state::StoredState;
-use crate::protocol::error::ErrorCode::{self, InvalidRecordState, InvalidRequest};
-use crate::protocol::newer::share_acknowledge::AcknowledgementBatch;
+use barnabas_coordinator::dead_letters::Cause;
+use barnabas_coordinator::share_state::StoredState;
+use barnabas_protocol::error::ErrorCode::{self, InvalidRecordState, InvalidRequest};
+use barnabas_protocol::newer::share_acknowledge::AcknowledgementBatch;
 
 const NOTHING: Acquired = Vec::new();
 

@@ -7,15 +7,15 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::window::{Entry, State, Window};
-use crate::coordinator::dead_letters::{Cause, DeadRange};
-use crate::coordinator::share_settings::ShareSettings;
+use barnabas_coordinator::dead_letters::{Cause, DeadRange};
+use barnabas_coordinator::share_settings::ShareSettings;
 
 /// The most ranges that are remembered after their lock ran out. The oldest ones are forgotten first.
 pub(super) const LOST_LOCKS_MAX: usize = 256;
 
 /// The delivery state of one partition for one group.
 #[derive(Debug)]
-pub(in crate::share) struct SharePartition {
+pub(crate) struct SharePartition {
     pub(super) window: Window,
     pub(super) settings: Arc<ShareSettings>,
     pub(super) state_epoch: i32,
@@ -29,28 +29,28 @@ pub(in crate::share) struct SharePartition {
 
 impl SharePartition {
     /// Changes the options of the group. Running locks keep their deadlines.
-    pub(in crate::share) fn set_settings(&mut self, settings: Arc<ShareSettings>) {
+    pub(crate) fn set_settings(&mut self, settings: Arc<ShareSettings>) {
         self.settings = settings;
     }
 
-    pub(in crate::share) fn settings(&self) -> &ShareSettings {
+    pub(crate) fn settings(&self) -> &ShareSettings {
         &self.settings
     }
 
     /// The number of offsets in the window, and of the ranges in which they are kept.
-    pub(in crate::share) fn size(&self) -> (i64, usize) {
+    pub(crate) fn size(&self) -> (i64, usize) {
         let window = &self.window;
         (window.end() - window.start(), window.entries().len())
     }
 
     /// The time at which the first lock ends.
-    pub(in crate::share) fn next_deadline(&self) -> Option<Instant> {
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
         let locks = self.window.entries().iter().filter_map(Entry::active_lock);
         locks.map(|lock| lock.deadline).min()
     }
 
     /// Ends the locks whose time is over, and returns the number of their records.
-    pub(in crate::share) fn expire_locks(&mut self, now: Instant) -> u64 {
+    pub(crate) fn expire_locks(&mut self, now: Instant) -> u64 {
         let mut expired = 0;
         self.window.change_all(|entry| {
             let Some(lock) = entry.active_lock().filter(|lock| lock.deadline <= now) else {
@@ -67,7 +67,7 @@ impl SharePartition {
     }
 
     /// Releases the records of a member whose session has ended.
-    pub(in crate::share) fn release_member(&mut self, member: &str, now: Instant) {
+    pub(crate) fn release_member(&mut self, member: &str, now: Instant) {
         self.lost_locks.retain(|(loser, _)| **loser != *member);
         self.window.change_all(|entry| {
             let Some(lock) = entry.lock.as_mut().filter(|it| *it.member == *member) else {
@@ -83,7 +83,7 @@ impl SharePartition {
 
     /// Archives the records below the log start offset. Their members may still acknowledge them.
     /// Records that wait for their dead letter stay.
-    pub(in crate::share) fn skip_deleted(&mut self, log_start: i64) {
+    pub(crate) fn skip_deleted(&mut self, log_start: i64) {
         self.log_start = self.log_start.max(log_start);
         self.window.extend_to(log_start);
         self.window
@@ -95,7 +95,7 @@ impl SharePartition {
     }
 
     /// The records whose dead letters are due.
-    pub(in crate::share) fn dead_ranges(&self) -> impl Iterator<Item = DeadRange> {
+    pub(crate) fn dead_ranges(&self) -> impl Iterator<Item = DeadRange> {
         let stored = self.window.entries().iter().filter(|it| it.is_stored());
         stored.filter_map(|entry| {
             let State::Archiving(cause) = entry.state else {
@@ -112,7 +112,7 @@ impl SharePartition {
 
     /// Archives those records of `ranges` that are below `first_missing`, since their dead letters
     /// are written.
-    pub(in crate::share) fn archive_dead(&mut self, ranges: &[DeadRange], first_missing: i64) {
+    pub(crate) fn archive_dead(&mut self, ranges: &[DeadRange], first_missing: i64) {
         let written = ranges.iter().filter(|it| it.first_offset < first_missing);
         let parts = written.map(|it| (it.first_offset..first_missing.min(it.last_offset + 1), ()));
         (self.window).change_parts(&Vec::from_iter(parts), |entry, ()| {

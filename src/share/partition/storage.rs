@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use super::state::SharePartition;
 use super::window::{Entry, State, Storage, Window};
-use crate::base::LeaderEpoch;
-use crate::coordinator::dead_letters::Cause;
-use crate::coordinator::share_settings::ShareSettings;
-use crate::coordinator::share_state::{SharePartitionKey, StateBatch, StoredState, WriteState};
+use barnabas_base::LeaderEpoch;
+use barnabas_coordinator::dead_letters::Cause;
+use barnabas_coordinator::share_settings::ShareSettings;
+use barnabas_coordinator::share_state::{SharePartitionKey, StateBatch, StoredState, WriteState};
 
 /// The codes of states in stored ranges (RecordState).
 pub(super) const AVAILABLE: i8 = 0;
@@ -21,7 +21,7 @@ pub(super) const ARCHIVED: i8 = 4;
 impl SharePartition {
     /// Creates a share partition from a state whose start offset is decided. Offsets between the
     /// stored ranges count as never delivered.
-    pub(in crate::share) fn load(stored: &StoredState, settings: Arc<ShareSettings>) -> Self {
+    pub(crate) fn load(stored: &StoredState, settings: Arc<ShareSettings>) -> Self {
         // AlterShareGroupOffsets stores any number.
         let mut window = Window::new(stored.start_offset.max(0));
         for batch in &stored.batches {
@@ -60,18 +60,18 @@ impl SharePartition {
 
     /// Whether the stored state was replaced since the load. A group that is deleted and created
     /// again, or reset twice, may have the same state epoch.
-    pub(in crate::share) fn is_outdated_by(&self, stored: &StoredState) -> bool {
+    pub(crate) fn is_outdated_by(&self, stored: &StoredState) -> bool {
         stored.state_epoch != self.state_epoch || stored.start_offset != self.stored_start
     }
 
     /// Whether changes wait for a write.
-    pub(in crate::share) fn has_changes(&self) -> bool {
+    pub(crate) fn has_changes(&self) -> bool {
         let mut entries = self.window.entries().iter();
         entries.any(|it| it.storage == Storage::Queued)
     }
 
     /// Returns the write of all waiting changes, with the start offset that they lead to.
-    pub(in crate::share) fn begin_write(
+    pub(crate) fn begin_write(
         &mut self,
         key: SharePartitionKey,
         leader_epoch: LeaderEpoch,
@@ -102,7 +102,7 @@ impl SharePartition {
     }
 
     /// Lets the changes of a confirmed write take effect.
-    pub(in crate::share) fn commit_write(&mut self, start_offset: i64) {
+    pub(crate) fn commit_write(&mut self, start_offset: i64) {
         self.stored_start = start_offset;
         self.window.change_all(|entry| {
             if entry.storage == Storage::Writing {
@@ -114,7 +114,7 @@ impl SharePartition {
 
     /// Returns the records of a failed write to their members, which get an error. The other changes
     /// wait for the next write. The write may have been stored nevertheless.
-    pub(in crate::share) fn roll_back_write(&mut self) {
+    pub(crate) fn roll_back_write(&mut self) {
         self.window
             .change_all(|entry| match (entry.storage, &entry.lock) {
                 (Storage::Writing, Some(_)) => {

@@ -8,14 +8,14 @@ use std::time::{Duration, Instant};
 use super::acknowledge::{AcknowledgeType, Acknowledgements, Tally};
 use super::acquire::{AcquireMode, Demand};
 use super::state::SharePartition;
-use crate::base::{LeaderEpoch, TopicId, Uuid};
-use crate::config::BrokerConfig;
-use crate::coordinator::share_settings::ShareSettings;
-use crate::coordinator::share_state::{SharePartitionKey, StateBatch, StoredState, WriteState};
-use crate::log::batch_list::ListedBatch;
-use crate::metadata::image::MetadataImage;
-use crate::protocol::error::Refusal;
-use crate::protocol::newer::share_acknowledge::AcknowledgementBatch;
+use barnabas_base::{LeaderEpoch, TopicId, Uuid};
+use barnabas_config::BrokerConfig;
+use barnabas_coordinator::share_settings::ShareSettings;
+use barnabas_coordinator::share_state::{SharePartitionKey, StateBatch, StoredState, WriteState};
+use barnabas_log::batch_list::ListedBatch;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_protocol::error::Refusal;
+use barnabas_protocol::newer::share_acknowledge::AcknowledgementBatch;
 
 pub(super) const LOCK: Duration = Duration::from_secs(30);
 

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::coordinator::dead_letters::Cause;
+use barnabas_coordinator::dead_letters::Cause;
 
 /// The state of a record (RecordState). The head of `mod.rs` has the moves.
 #[derive(Clone, Copy, Debug, PartialEq)]

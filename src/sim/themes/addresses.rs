@@ -4,13 +4,13 @@
 use std::net::IpAddr;
 
 use super::steps::{sleep_ms, start_all, stir_clients};
-use crate::base::logging::info;
-use crate::os::sim::{self, net::Detour};
-use crate::sim::admin;
-use crate::sim::client::Client;
-use crate::sim::faults::divert;
-use crate::sim::node::{BROKER_PORT, CONTROLLER_PORT};
-use crate::sim::world::World;
+use crate::admin;
+use crate::client::Client;
+use crate::faults::divert;
+use crate::node::{BROKER_PORT, CONTROLLER_PORT};
+use crate::world::World;
+use barnabas_base::logging::info;
+use barnabas_os::sim::{self, net::Detour};
 
 const LOGGER: &str = "barnabas::sim::themes::addresses";
 

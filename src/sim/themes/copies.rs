@@ -4,11 +4,11 @@ use std::path::Path;
 use std::rc::Rc;
 
 use super::steps::{sleep_ms, stir_clients};
-use crate::os::sim::{self, host::Host};
-use crate::sim::client::Client;
-use crate::sim::node::SimNode;
-use crate::sim::world::World;
-use crate::sim::{admin, writer};
+use crate::client::Client;
+use crate::node::SimNode;
+use crate::world::World;
+use crate::{admin, writer};
+use barnabas_os::sim::{self, host::Host};
 
 /// The host of the second process.
 const SPARE_HOST: u8 = 7;

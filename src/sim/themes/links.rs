@@ -6,14 +6,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::steps::{sleep_ms, stir_clients};
-use crate::base::NodeId;
-use crate::base::logging::info;
-use crate::os::sim::net::{self, Detour, Link};
-use crate::os::{clock, sim};
-use crate::sim::client::Client;
-use crate::sim::faults::divert;
-use crate::sim::node::{BROKER_PORT, CONTROLLER_PORT, SimNode};
-use crate::sim::world::World;
+use crate::client::Client;
+use crate::faults::divert;
+use crate::node::{BROKER_PORT, CONTROLLER_PORT, SimNode};
+use crate::world::World;
+use barnabas_base::NodeId;
+use barnabas_base::logging::info;
+use barnabas_os::sim::net::{self, Detour, Link};
+use barnabas_os::{clock, sim};
 
 const LOGGER: &str = "barnabas::sim::themes::links";
 

@@ -2,12 +2,12 @@
 //! the others or the metadata, and the right options bring it back.
 
 use super::steps::{sleep_ms, stir_clients};
-use crate::base::logging::info;
-use crate::os::sim;
-use crate::sim::admin;
-use crate::sim::client::Client;
-use crate::sim::node::{BOTH, BROKER, BROKER_PORT, CONTROLLER, CONTROLLER_PORT, SimNode};
-use crate::sim::world::World;
+use crate::admin;
+use crate::client::Client;
+use crate::node::{BOTH, BROKER, BROKER_PORT, CONTROLLER, CONTROLLER_PORT, SimNode};
+use crate::world::World;
+use barnabas_base::logging::info;
+use barnabas_os::sim;
 
 const LOGGER: &str = "barnabas::sim::themes::options";
 

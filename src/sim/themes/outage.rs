@@ -4,13 +4,13 @@
 use futures_util::future::join_all;
 
 use super::steps::{sleep_ms, start_all, stir_clients};
-use crate::base::logging::info;
-use crate::os::sim;
-use crate::os::sim::host::Crash;
-use crate::sim::client::Client;
-use crate::sim::stored::replica_dir;
-use crate::sim::world::World;
-use crate::sim::{write_history, writer};
+use crate::client::Client;
+use crate::stored::replica_dir;
+use crate::world::World;
+use crate::{write_history, writer};
+use barnabas_base::logging::info;
+use barnabas_os::sim;
+use barnabas_os::sim::host::Crash;
 
 const LOGGER: &str = "barnabas::sim::themes::outage";
 

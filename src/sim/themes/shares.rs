@@ -6,14 +6,14 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 
 use super::steps::sleep_ms;
-use crate::base::logging::info;
-use crate::os::sim;
-use crate::os::sim::net::Detour;
-use crate::sim::client::Client;
-use crate::sim::faults::{self, divert};
-use crate::sim::node::CONTROLLER_PORT;
-use crate::sim::topics::QUEUES;
-use crate::sim::world::World;
+use crate::client::Client;
+use crate::faults::{self, divert};
+use crate::node::CONTROLLER_PORT;
+use crate::topics::QUEUES;
+use crate::world::World;
+use barnabas_base::logging::info;
+use barnabas_os::sim;
+use barnabas_os::sim::net::Detour;
 
 const LOGGER: &str = "barnabas::sim::themes::shares";
 

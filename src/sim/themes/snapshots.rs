@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use super::steps::{sleep_ms, start_all};
-use crate::os::sim::net::Link;
-use crate::os::{clock, sim};
-use crate::sim::admin;
-use crate::sim::client::Client;
-use crate::sim::world::complete_within;
+use crate::admin;
+use crate::client::Client;
+use crate::world::complete_within;
+use barnabas_os::sim::net::Link;
+use barnabas_os::{clock, sim};
 
 /// The size of one change, near the limit for the value of an option.
 const CHANGE_BYTES: usize = 32_000;

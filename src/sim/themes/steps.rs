@@ -2,8 +2,8 @@
 
 use std::ops::RangeInclusive;
 
-use crate::os::{clock, sim};
-use crate::sim::world::World;
+use crate::world::World;
+use barnabas_os::{clock, sim};
 
 pub(super) async fn sleep_ms(range: RangeInclusive<usize>) {
     clock::sleep(sim::millis(range)).await;

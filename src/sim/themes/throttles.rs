@@ -5,19 +5,19 @@
 use std::time::Duration;
 
 use super::steps::{sleep_ms, start_all, stir_clients};
-use crate::base::NodeId;
-use crate::base::logging::info;
-use crate::metadata::image::configs::{Resource, ResourceType};
-use crate::os::sim::net::Link;
-use crate::os::{clock, sim};
-use crate::protocol::error::ErrorCode;
-use crate::protocol::records::build::BatchBuilder;
-use crate::sim::client::{Client, succeeded};
-use crate::sim::cluster::REPLICATION_FACTOR;
-use crate::sim::node::CONTROLLER_PORT;
-use crate::sim::world::World;
-use crate::sim::write_history::{PARTITIONS, TOPIC};
-use crate::sim::{admin, producer, stored, writer};
+use crate::client::{Client, succeeded};
+use crate::cluster::REPLICATION_FACTOR;
+use crate::node::CONTROLLER_PORT;
+use crate::world::World;
+use crate::write_history::{PARTITIONS, TOPIC};
+use crate::{admin, producer, stored, writer};
+use barnabas_base::NodeId;
+use barnabas_base::logging::info;
+use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_os::sim::net::Link;
+use barnabas_os::{clock, sim};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::records::build::BatchBuilder;
 
 const LOGGER: &str = "barnabas::sim::themes::throttles";
 

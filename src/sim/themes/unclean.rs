@@ -2,12 +2,12 @@
 //! replicas agree again.
 
 use super::steps::{sleep_ms, start_all, stir_clients};
-use crate::metadata::image::configs::Resource;
-use crate::os::sim;
-use crate::sim::admin::{self, NEW_TOPIC_PREFIX};
-use crate::sim::client::Client;
-use crate::sim::write_history::{InherentLoss, PARTITIONS, TOPIC};
-use crate::sim::writer;
+use crate::admin::{self, NEW_TOPIC_PREFIX};
+use crate::client::Client;
+use crate::write_history::{InherentLoss, PARTITIONS, TOPIC};
+use crate::writer;
+use barnabas_metadata::image::configs::Resource;
+use barnabas_os::sim;
 
 pub(super) async fn run(mut client: Client) {
     writer::write_some(&client.world).await;

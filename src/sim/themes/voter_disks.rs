@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use super::steps::{sleep_ms, start_all};
-use crate::os::sim::net::{self, Link};
-use crate::os::{clock, sim};
-use crate::sim::admin;
-use crate::sim::client::Client;
-use crate::sim::node::SimNode;
-use crate::sim::stored::metadata_log_dir;
-use crate::sim::write_history::{self, InherentLoss};
+use crate::admin;
+use crate::client::Client;
+use crate::node::SimNode;
+use crate::stored::metadata_log_dir;
+use crate::write_history::{self, InherentLoss};
+use barnabas_os::sim::net::{self, Link};
+use barnabas_os::{clock, sim};
 
 /// A bare majority commits a change. One of them loses its disk, and the others vanish while it copies
 /// the log. It must not help to elect a voter that lacks the change, not even after a restart.

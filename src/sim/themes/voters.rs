@@ -10,16 +10,16 @@ use kafka_protocol::messages::{
 };
 
 use super::steps::{sleep_ms, stir_clients};
-use crate::base::Uuid;
-use crate::base::logging::info;
-use crate::os::sim;
-use crate::os::sim::host::Crash;
-use crate::os::sim::net::Link;
-use crate::protocol::error::ErrorCode;
-use crate::sim::admin;
-use crate::sim::client::{Client, succeeded, text};
-use crate::sim::node::{BROKER_PORT, CONTROLLER_PORT};
-use crate::sim::world::World;
+use crate::admin;
+use crate::client::{Client, succeeded, text};
+use crate::node::{BROKER_PORT, CONTROLLER_PORT};
+use crate::world::World;
+use barnabas_base::Uuid;
+use barnabas_base::logging::info;
+use barnabas_os::sim;
+use barnabas_os::sim::host::Crash;
+use barnabas_os::sim::net::Link;
+use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::sim::themes::voters";
 

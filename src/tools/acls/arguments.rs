@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use super::entries::{Entries, Entry, Pattern};
-use crate::security::acl::{
+use crate::exception::Exception;
+use crate::options::{OptionSpec, Options, Syntax};
+use crate::session::{BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG};
+use barnabas_security::acl::{
     CLUSTER_NAME, OperationCode, PatternType, Permission, Resource, ResourceType, WILDCARD,
 };
-use crate::security::principal::Principal;
-use crate::tools::exception::Exception;
-use crate::tools::options::{OptionSpec, Options, Syntax};
-use crate::tools::session::{BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG};
+use barnabas_security::principal::Principal;
 
 pub(super) const SYNTAX: Syntax = Syntax {
     purpose: "This tool helps to manage acls on kafka.",

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crate::security::acl::{OperationCode, PatternType, Permission, ResourceType};
+use barnabas_security::acl::{OperationCode, PatternType, Permission, ResourceType};
 
 /// The resources of an ACL or of a filter (ResourcePattern).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

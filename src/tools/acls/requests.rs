@@ -8,12 +8,12 @@ use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAcl
 use kafka_protocol::protocol::{Request, StrBytes};
 
 use super::entries::{Entries, Entry, Pattern, lines};
-use crate::client::{Cluster, Target};
-use crate::protocol::error::ErrorCode;
-use crate::security::acl::{OperationCode, PatternType, Permission, ResourceType};
-use crate::tools::exception::{EXECUTION_EXCEPTION, Exception};
-use crate::tools::names::string;
-use crate::tools::output::print_line;
+use crate::exception::{EXECUTION_EXCEPTION, Exception};
+use crate::names::string;
+use crate::output::print_line;
+use barnabas_client::{Cluster, Target};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_security::acl::{OperationCode, PatternType, Permission, ResourceType};
 
 /// Kafka's tool meets an unreachable cluster only in its first request.
 pub(super) fn connected(result: Result<Cluster, Exception>) -> Result<Cluster, Exception> {

@@ -14,17 +14,17 @@ use kafka_protocol::protocol::Request;
 use super::output::{print_error, print_line};
 use super::sampling::sampler::Access;
 use super::tool::run_to_end;
-use crate::client::{Cluster, Target};
-use crate::declared::file;
-use crate::declared::plan::{Change, Plan, StoredPassword};
-use crate::declared::requests::{self, Failure, Mode, Sender};
-use crate::declared::resources::Resources;
-use crate::protocol::error::{ErrorCode, Refusal};
+use barnabas_client::{Cluster, Target};
+use barnabas_declared::file;
+use barnabas_declared::plan::{Change, Plan, StoredPassword};
+use barnabas_declared::requests::{self, Failure, Mode, Sender};
+use barnabas_declared::resources::Resources;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Args)]
-pub(crate) struct ApplyArgs {
+pub struct ApplyArgs {
     /// The YAML file with topics, users, ACLs and quotas.
     file: PathBuf,
     /// One or more brokers, separated by commas.
@@ -39,7 +39,7 @@ pub(crate) struct ApplyArgs {
 }
 
 /// Runs the command and returns its exit code.
-pub(crate) fn run(args: &ApplyArgs) -> ExitCode {
+pub fn run(args: &ApplyArgs) -> ExitCode {
     run_to_end(async {
         let Err(errors) = Box::pin(apply(args)).await else {
             return ExitCode::SUCCESS;

@@ -8,15 +8,15 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 
-use crate::client::{Cluster, Target};
-use crate::config::describe::ConfigSource;
-use crate::declared::requests::{outcome, quota_entity};
-use crate::declared::resources::Resources;
-use crate::declared::state::{ClusterState, ExistingTopic};
-use crate::metadata::image::configs;
-use crate::protocol::error::ErrorCode;
-use crate::security::acl::{Acl, OperationCode, PatternType, Permission, ResourceType};
-use crate::tools::columns::printable;
+use crate::columns::printable;
+use barnabas_client::{Cluster, Target};
+use barnabas_config::describe::ConfigSource;
+use barnabas_declared::requests::{outcome, quota_entity};
+use barnabas_declared::resources::Resources;
+use barnabas_declared::state::{ClusterState, ExistingTopic};
+use barnabas_metadata::image::configs;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_security::acl::{Acl, OperationCode, PatternType, Permission, ResourceType};
 
 pub(super) async fn read_state(
     cluster: &mut Cluster,

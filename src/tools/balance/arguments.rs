@@ -13,7 +13,7 @@ use super::model::Goal;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Args)]
-pub(crate) struct BalanceArgs {
+pub struct BalanceArgs {
     /// One or more brokers, separated by commas.
     #[arg(long, value_name = "HOST:PORT", default_value = "localhost:9092")]
     bootstrap_server: String,

@@ -8,7 +8,7 @@ use super::planner::plan;
 use super::read;
 use super::testkit::{add_partition, drain, factor, layout};
 use super::text::{self, Pace};
-use crate::os::random::TestRng;
+use barnabas_os::random::TestRng;
 
 const PACE: Pace = Pace {
     throttle: 50e6,

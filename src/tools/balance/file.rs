@@ -10,9 +10,9 @@ use super::super::exception::Exception;
 use super::super::json_file::Json;
 use super::super::plan_file::{self, Plan};
 use super::model::{Change, Layout, partition_name};
-use crate::base::TopicPartition;
-use crate::config::encoding;
-use crate::os::disk::Disk;
+use barnabas_base::TopicPartition;
+use barnabas_config::encoding;
+use barnabas_os::disk::Disk;
 
 /// The size limit of a file, which suffices for a million partitions.
 const FILE_BYTES_MAX: u64 = 256 << 20;

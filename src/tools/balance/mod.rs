@@ -25,7 +25,7 @@ mod text;
 
 use std::process::ExitCode;
 
-pub(crate) use self::arguments::BalanceArgs;
+pub use self::arguments::BalanceArgs;
 use self::execute::{Executor, Settings};
 use self::file::PlanFile;
 use self::model::{Change, Layout};
@@ -40,7 +40,7 @@ use super::tool::run_to_end;
 const PLANS_MAX: usize = 5;
 
 /// Runs the command and returns its exit code.
-pub(crate) fn run(args: &BalanceArgs) -> ExitCode {
+pub fn run(args: &BalanceArgs) -> ExitCode {
     run_to_end(async {
         if !args.execute {
             return print_result(Box::pin(show(args)).await);

@@ -8,7 +8,7 @@ use nix::time::{ClockId, clock_gettime};
 use super::model::{Change, Goal, Layout, Partition};
 use super::planner::plan;
 use super::testkit::{add_partition, after, drain, factor, layout};
-use crate::os::random::TestRng;
+use barnabas_os::random::TestRng;
 
 const GB: i64 = 1_000_000_000;
 

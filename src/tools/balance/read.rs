@@ -7,7 +7,7 @@ use super::super::columns::printable;
 use super::super::sampling::sample::{self, BrokerState, Sample};
 use super::super::sampling::sampler::Sampler;
 use super::model::{Broker, Layout, Partition, Topic, id_list, partition_name};
-use crate::os::clock;
+use barnabas_os::clock;
 
 /// The number of samples within which a new topic or leader must have become known to its brokers.
 const ATTEMPTS: usize = 12;

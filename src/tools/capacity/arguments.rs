@@ -15,7 +15,7 @@ use super::super::values;
     after_help = "Example:\n  barnabas capacity --records-per-second 20k --record-size 1KB \
                         --compression-ratio 2:1 --retention 7d --groups 3"
 )]
-pub(crate) struct CapacityArgs {
+pub struct CapacityArgs {
     /// The records that all producers write in a second: 20000, 20,000 or 20k.
     #[arg(long, value_name = "RATE", value_parser = values::rate, allow_hyphen_values = true)]
     #[arg(required_unless_present = "bootstrap_server")]

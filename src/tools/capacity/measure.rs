@@ -15,7 +15,7 @@ use super::super::units;
 use super::arguments::CapacityArgs;
 use super::model::{self, Load, Needs};
 use super::plan::{self, Input, Measurement, Plan, Retention, SkewedPartition, Source, TopicPlan};
-use crate::os::clock;
+use barnabas_os::clock;
 
 const DEFAULT_SAMPLING_TIME: Duration = Duration::from_secs(10);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

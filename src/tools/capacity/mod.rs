@@ -17,13 +17,13 @@ mod text;
 
 use std::process::ExitCode;
 
-pub(crate) use self::arguments::CapacityArgs;
+pub use self::arguments::CapacityArgs;
 use self::plan::Plan;
 use super::output::print_result;
 use super::tool::run_to_end;
 
 /// Runs the command and returns its exit code.
-pub(crate) fn run(args: &CapacityArgs) -> ExitCode {
+pub fn run(args: &CapacityArgs) -> ExitCode {
     let format = |plan: Plan| match args.json {
         true => json::format(&plan),
         false => text::format(&plan),

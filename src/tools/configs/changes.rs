@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::failure::Failure;
-use crate::tools::options::Options;
-use crate::tools::session::ClientProperties;
+use crate::options::Options;
+use crate::session::ClientProperties;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Changes {

@@ -12,14 +12,14 @@ use kafka_protocol::messages::{
 
 use super::changes::Changes;
 use super::failure::{Failure, request_error};
-use crate::client::{Cluster, Target};
-use crate::config::broker;
-use crate::config::key::ConfigKey;
-use crate::protocol::error::ErrorCode;
-use crate::security::scram::{ITERATIONS, Mechanism, new_salt};
-use crate::tools::exception::Exception;
-use crate::tools::names::string;
-use crate::tools::output::print_line;
+use crate::exception::Exception;
+use crate::names::string;
+use crate::output::print_line;
+use barnabas_client::{Cluster, Target};
+use barnabas_config::broker;
+use barnabas_config::key::ConfigKey;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_security::scram::{ITERATIONS, Mechanism, new_salt};
 
 /// What is printed in place of a credential.
 const HIDDEN: &str = "[hidden]";

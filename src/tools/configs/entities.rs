@@ -1,9 +1,9 @@
 //! The resources that the options of the tool name: one, or a user together with a client.
 
 use super::failure::Failure;
-use crate::os::net;
-use crate::tools::options::Options;
-use crate::tools::session::{BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER};
+use crate::options::Options;
+use crate::session::{BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER};
+use barnabas_os::net;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EntityType {

@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use crate::client::ClientError;
-use crate::tools::exception::Exception;
+use crate::exception::Exception;
+use barnabas_client::ClientError;
 
 /// Why the tool ends without success.
 pub(super) enum Failure {

@@ -11,14 +11,14 @@ use super::changes::Changes;
 use super::credentials::{self, is_credential};
 use super::entities::{Entities, EntityType};
 use super::failure::{Failure, request_error};
-use crate::client::{Cluster, Target};
-use crate::config::key;
-use crate::config::quota::{CLIENT_QUOTA_KEYS, IP_QUOTA_KEYS};
-use crate::config::value::print_double;
-use crate::security::quota::limits::{CLIENT_ID, IP, USER};
-use crate::tools::exception::Exception;
-use crate::tools::names::string;
-use crate::tools::output::print_line;
+use crate::exception::Exception;
+use crate::names::string;
+use crate::output::print_line;
+use barnabas_client::{Cluster, Target};
+use barnabas_config::key;
+use barnabas_config::quota::{CLIENT_QUOTA_KEYS, IP_QUOTA_KEYS};
+use barnabas_config::value::print_double;
+use barnabas_security::quota::limits::{CLIENT_ID, IP, USER};
 
 /// How a filter selects entities of a type.
 const MATCH_NAME: i8 = 0;

@@ -17,12 +17,12 @@ use kafka_protocol::protocol::StrBytes;
 use super::changes::Changes;
 use super::entities::{Entities, EntityType};
 use super::failure::{Failure, request_error};
-use crate::client::{Cluster, EndpointType, Target};
-use crate::metadata::names::validate_topic_name;
-use crate::protocol::error::ErrorCode;
-use crate::tools::exception::Exception;
-use crate::tools::names::string;
-use crate::tools::output::print_line;
+use crate::exception::Exception;
+use crate::names::string;
+use crate::output::print_line;
+use barnabas_client::{Cluster, EndpointType, Target};
+use barnabas_metadata::names::validate_topic_name;
+use barnabas_protocol::error::ErrorCode;
 
 /// The names of the sources of a value, by their codes in the protocol.
 const SOURCES: [&str; 9] = [

@@ -2,10 +2,10 @@
 
 use std::process::ExitCode;
 
-use crate::tools::exception::Exception;
-use crate::tools::options::Options;
-use crate::tools::output::print_error;
-use crate::tools::session::BOOTSTRAP_SERVER;
+use crate::exception::Exception;
+use crate::options::Options;
+use crate::output::print_error;
+use crate::session::BOOTSTRAP_SERVER;
 
 const ACTIONS: [&str; 6] = [
     "list",
@@ -73,7 +73,7 @@ pub(super) fn check(options: &Options) -> Result<(), ExitCode> {
 }
 
 /// Refuses options that belong to an action without that action.
-pub(in crate::tools) fn check_availability(options: &Options) -> Result<(), ExitCode> {
+pub(crate) fn check_availability(options: &Options) -> Result<(), ExitCode> {
     let requirements: [(&str, &[&str]); 5] = [
         ("members", &["describe"]),
         ("offsets", &["describe"]),
@@ -92,7 +92,7 @@ pub(in crate::tools) fn check_availability(options: &Options) -> Result<(), Exit
     Ok(())
 }
 
-pub(in crate::tools) fn check_describe(options: &Options) -> Result<(), ExitCode> {
+pub(crate) fn check_describe(options: &Options) -> Result<(), ExitCode> {
     if options.has("describe") {
         if !options.has("group") && !options.has("all-groups") {
             return Err(options
@@ -112,10 +112,7 @@ pub(in crate::tools) fn check_describe(options: &Options) -> Result<(), ExitCode
 }
 
 /// Refuses more than one of these options.
-pub(in crate::tools) fn forbid_combinations(
-    options: &Options,
-    names: &[&str],
-) -> Result<(), ExitCode> {
+pub(crate) fn forbid_combinations(options: &Options, names: &[&str]) -> Result<(), ExitCode> {
     names.iter().try_for_each(|name| {
         let others = names.iter().copied().filter(|other| other != name);
         options.forbid(name, &others.collect::<Vec<_>>())

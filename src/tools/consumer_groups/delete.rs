@@ -17,8 +17,8 @@ use super::failure::{Failure, print_failure};
 use super::list::selected_groups;
 use super::partitions::{Selection, partitions_of};
 use super::requests::{call_coordinator, group_id};
-use crate::client::Cluster;
-use crate::protocol::error::ErrorCode;
+use barnabas_client::Cluster;
+use barnabas_protocol::error::ErrorCode;
 
 pub(super) async fn delete_groups(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
     let mut results = Vec::new();
@@ -31,7 +31,7 @@ pub(super) async fn delete_groups(cluster: &mut Cluster, options: &Options) -> R
 }
 
 /// Prints which groups of a type were deleted, and why the others were not.
-pub(in crate::tools) fn print_deletions(kind: &str, results: Vec<(String, Result<(), Exception>)>) {
+pub(crate) fn print_deletions(kind: &str, results: Vec<(String, Result<(), Exception>)>) {
     let (mut deleted, mut failed) = (Vec::new(), Vec::new());
     for (id, result) in results {
         match result {
@@ -59,10 +59,7 @@ pub(in crate::tools) fn print_deletions(kind: &str, results: Vec<(String, Result
     }
 }
 
-pub(in crate::tools) async fn delete_group(
-    cluster: &mut Cluster,
-    id: &str,
-) -> Result<(), Exception> {
+pub(crate) async fn delete_group(cluster: &mut Cluster, id: &str) -> Result<(), Exception> {
     let request = DeleteGroupsRequest::default().with_groups_names(vec![group_id(id)]);
     let response = call_coordinator(cluster, id, &request, |response| {
         response.results.first().map_or(0, |group| group.error_code)

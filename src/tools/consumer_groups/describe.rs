@@ -11,7 +11,7 @@ use super::failure::{Failure, print_failure};
 use super::list::selected_groups;
 use super::requests::{Group, Member, committed_offsets, describe_group};
 use super::reset::offsets_at;
-use crate::client::{Cluster, NextOffset};
+use barnabas_client::{Cluster, NextOffset};
 
 /// What stands in a cell without a value.
 const MISSING: &str = "-";
@@ -68,7 +68,7 @@ fn announce_state(group: &Group) -> Result<bool, Exception> {
 }
 
 /// A cell with a value, or with a dash.
-pub(in crate::tools) fn cell(value: Option<impl ToString>) -> String {
+pub(crate) fn cell(value: Option<impl ToString>) -> String {
     value.map_or_else(|| MISSING.to_owned(), |value| value.to_string())
 }
 
@@ -228,7 +228,7 @@ fn print_members(group: &Group, is_verbose: bool) -> Result<(), Exception> {
 }
 
 /// Writes sorted partitions as `a:0,1;b:0`.
-pub(in crate::tools) fn assignment_text(partitions: &[Partition]) -> String {
+pub(crate) fn assignment_text(partitions: &[Partition]) -> String {
     let topics = partitions.chunk_by(|(one, _), (next, _)| one == next);
     let topics = topics.map(|partitions| {
         let indexes = partitions.iter().map(|(_, index)| index.to_string());
@@ -242,7 +242,7 @@ pub(in crate::tools) fn assignment_text(partitions: &[Partition]) -> String {
 }
 
 /// The address and the id of the broker that coordinates a group.
-pub(in crate::tools) async fn coordinator_address(
+pub(crate) async fn coordinator_address(
     cluster: &mut Cluster,
     id: &str,
 ) -> Result<String, Exception> {

@@ -1,11 +1,11 @@
 //! Why an action fails, and how that is printed.
 
-use crate::tools::exception::Exception;
-use crate::tools::output::print_line;
+use crate::exception::Exception;
+use crate::output::print_line;
 
 /// Why the tool ends.
 #[derive(Debug)]
-pub(in crate::tools) enum Failure {
+pub(crate) enum Failure {
     /// The command line is wrong: the tool prints its help text and ends with exit code 1.
     Usage(String),
     /// The action failed: the tool prints why on standard output and ends with exit code 0.
@@ -19,6 +19,6 @@ impl<E: Into<Exception>> From<E> for Failure {
 }
 
 /// Prints an error as Kafka's tool does: on standard output, after an empty line.
-pub(in crate::tools) fn print_failure(message: impl std::fmt::Display) {
+pub(crate) fn print_failure(message: impl std::fmt::Display) {
     print_line(format_args!("\nError: {message}"));
 }

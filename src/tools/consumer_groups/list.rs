@@ -6,7 +6,7 @@ use super::super::output::Width::Fixed;
 use super::super::output::{print_line, print_table};
 use super::failure::Failure;
 use super::requests::{GROUP_TYPES, ListedGroup, STATES, list_groups};
-use crate::client::Cluster;
+use barnabas_client::Cluster;
 
 /// The minimum width of the column of group ids, and the space that follows the longest id.
 const ID_WIDTH_MIN: usize = 15;
@@ -55,7 +55,7 @@ pub(super) async fn group_ids(cluster: &mut Cluster) -> Result<Vec<String>, Exce
 }
 
 /// Parses a list of names, without regard to case. An empty list or none selects everything.
-pub(in crate::tools) fn parse_filter(
+pub(crate) fn parse_filter(
     list: Option<&str>,
     subject: &str,
     valid: &[&'static str],

@@ -34,8 +34,8 @@ use super::options::{OptionSpec, Options, Syntax};
 use super::output::{print_error, print_line};
 use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use super::tool::Tool;
-use crate::base::re2::TopicRegex;
-use crate::client::Cluster;
+use barnabas_base::re2::TopicRegex;
+use barnabas_client::Cluster;
 
 pub(crate) const TOOL: Tool = Tool::with_options(
     "consumer-groups",

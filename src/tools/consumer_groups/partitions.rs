@@ -3,7 +3,7 @@
 use super::super::exception::Exception;
 use super::super::offsets::Partition;
 use super::failure::Failure;
-use crate::client::Cluster;
+use barnabas_client::Cluster;
 
 /// The values of `--topic`.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -48,7 +48,7 @@ fn parse_partitions(value: &str) -> Result<Vec<Partition>, Failure> {
 }
 
 /// The partitions of each topic, or why they are not known.
-pub(in crate::tools) async fn partitions_of<'a>(
+pub(crate) async fn partitions_of<'a>(
     cluster: &mut Cluster,
     topics: &[&'a str],
 ) -> Result<Vec<(&'a str, Result<Vec<Partition>, Exception>)>, Exception> {

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use super::super::exception::Exception;
 use super::super::offsets::Partition;
-use crate::os::disk::Disk;
+use barnabas_os::disk::Disk;
 
 /// Kafka's tool quotes longer values, and those with a character below `UNQUOTED_MIN`.
 const UNQUOTED_LEN_MAX: usize = 24;
@@ -15,7 +15,7 @@ const UNQUOTED_MIN: char = '-';
 
 /// A line of a file.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::tools) struct PlannedOffset {
+pub(crate) struct PlannedOffset {
     pub(super) group: String,
     pub(super) partition: Partition,
     pub(super) offset: i64,
@@ -93,7 +93,7 @@ fn quote(value: &str) -> String {
 }
 
 /// Writes the offsets of groups, with a line break after each.
-pub(in crate::tools) fn write(
+pub(crate) fn write(
     resets: &[(String, BTreeMap<Partition, i64>)],
     has_single_group: bool,
 ) -> String {

@@ -19,9 +19,9 @@ use kafka_protocol::protocol::{Request, StrBytes};
 use super::super::exception::Exception;
 use super::super::names::{string, topic_name};
 use super::super::offsets::Partition;
-use crate::client::{Cluster, NextOffset, Target};
-use crate::protocol::error::ErrorCode;
-use crate::protocol::subscription::{Assignment, PROTOCOL_TYPE};
+use barnabas_client::{Cluster, NextOffset, Target};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::subscription::{Assignment, PROTOCOL_TYPE};
 
 /// OffsetCommit and OffsetFetch have topic names up to this version, and ids later. The other
 /// requests here have no newer version.
@@ -73,7 +73,7 @@ pub(super) struct Member {
     pub(super) is_upgraded: Option<bool>,
 }
 
-pub(in crate::tools) fn group_id(id: &str) -> GroupId {
+pub(crate) fn group_id(id: &str) -> GroupId {
     GroupId(string(id))
 }
 
@@ -97,7 +97,7 @@ fn is_temporary(code: i16) -> bool {
 /// Sends a request to the coordinator of a group. Repeats it while the error code that `code_of`
 /// finds in the response says that the coordinator is loading or has moved, or while it is
 /// unreachable.
-pub(in crate::tools) async fn call_coordinator<R: Request>(
+pub(crate) async fn call_coordinator<R: Request>(
     cluster: &mut Cluster,
     group_id: &str,
     request: &R,
@@ -162,7 +162,7 @@ pub(super) async fn list_groups(
 }
 
 /// The response of each broker. Waits while a coordinator is loading.
-pub(in crate::tools) async fn list_groups_of_all_brokers(
+pub(crate) async fn list_groups_of_all_brokers(
     cluster: &mut Cluster,
     mut request: ListGroupsRequest,
 ) -> Result<Vec<ListGroupsResponse>, Exception> {
@@ -285,7 +285,7 @@ fn partitions(assignment: &DescribedAssignment) -> Vec<Partition> {
     sorted(topics.map(|topic| (topic.topic_name.to_string(), topic.partitions.clone())))
 }
 
-pub(in crate::tools) fn sorted(topics: impl Iterator<Item = (String, Vec<i32>)>) -> Vec<Partition> {
+pub(crate) fn sorted(topics: impl Iterator<Item = (String, Vec<i32>)>) -> Vec<Partition> {
     let partitions = topics.flat_map(|(topic, indexes)| {
         let indexes = indexes.into_iter();
         indexes.map(move |index| (topic.clone(), index))

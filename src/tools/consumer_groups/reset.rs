@@ -15,18 +15,18 @@ use super::partitions::{Selection, partitions_of};
 use super::plan::{self, PlannedOffset};
 use super::requests::{commit_offsets, committed_offsets, describe_group};
 use super::time;
-use crate::base::logging::warn;
-use crate::client::Cluster;
-use crate::os::clock;
-use crate::protocol::error::ErrorCode;
+use barnabas_base::logging::warn;
+use barnabas_client::Cluster;
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::tools::consumer_groups::reset";
 
-pub(in crate::tools) type Offsets = BTreeMap<Partition, i64>;
+pub(crate) type Offsets = BTreeMap<Partition, i64>;
 
 /// Where offsets are reset to.
 #[derive(Debug)]
-pub(in crate::tools) enum Scenario {
+pub(crate) enum Scenario {
     Offset(i64),
     Earliest,
     Latest,
@@ -40,7 +40,7 @@ pub(in crate::tools) enum Scenario {
 }
 
 impl Scenario {
-    pub(in crate::tools) fn parse(options: &Options) -> Result<Self, Failure> {
+    pub(crate) fn parse(options: &Options) -> Result<Self, Failure> {
         if let Some(offset) = number(options, "to-offset")? {
             Ok(Self::Offset(offset))
         } else if let Some(count) = number(options, "shift-by")? {
@@ -116,7 +116,7 @@ async fn state_with_members(
 }
 
 /// The exception that Kafka's tool throws if a request fails within another one.
-pub(in crate::tools) fn nested(error: &Exception) -> Exception {
+pub(crate) fn nested(error: &Exception) -> Exception {
     let cause = error.wrap(EXECUTION_EXCEPTION);
     cause.wrap("java.lang.RuntimeException")
 }
@@ -148,7 +148,7 @@ async fn reset_group(
     Ok(offsets)
 }
 
-pub(in crate::tools) async fn selected_partitions(
+pub(crate) async fn selected_partitions(
     cluster: &mut Cluster,
     options: &Options,
 ) -> Result<Vec<Partition>, Failure> {
@@ -163,7 +163,7 @@ pub(in crate::tools) async fn selected_partitions(
 }
 
 /// The offsets that a scenario gives to partitions. `committed` has the current offsets of the group.
-pub(in crate::tools) async fn new_offsets(
+pub(crate) async fn new_offsets(
     cluster: &mut Cluster,
     id: &str,
     partitions: &[Partition],

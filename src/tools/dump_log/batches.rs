@@ -6,13 +6,13 @@ use std::path::Path;
 
 use super::failure::Failure;
 use super::file::WindowedFile;
-use crate::protocol::records::batch::{
+use barnabas_protocol::records::batch::{
     BadBatch, Batch, BatchHeader, COMMON_HEADER_LEN, CRC_START, CommonHeader, HEADER_LEN,
     TimestampType, add_sequence,
 };
-use crate::protocol::records::compress::{Codec, is_size_limit_error};
-use crate::protocol::records::legacy::LegacyBatch;
-use crate::protocol::records::record::{BadMessages, BadRecord, Record, Records};
+use barnabas_protocol::records::compress::{Codec, is_size_limit_error};
+use barnabas_protocol::records::legacy::LegacyBatch;
+use barnabas_protocol::records::record::{BadMessages, BadRecord, Record, Records};
 
 /// A file of record batches.
 pub(super) struct LogFile {

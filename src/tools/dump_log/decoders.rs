@@ -7,16 +7,16 @@ use std::sync::Arc;
 use super::batches::StoredRecord;
 use super::failure::Failure;
 use super::json::Json;
-use crate::coordinator::entry::StoredRecord as _;
-use crate::coordinator::group::records::{GroupRecord, split_version};
-use crate::coordinator::share_state::records::StateRecord;
-use crate::coordinator::txn::records::Transaction;
-use crate::metadata::record::Record;
-use crate::protocol::codec::{self, Malformed};
-use crate::protocol::inspect::Content;
-use crate::protocol::records::control::ControlRecord;
-use crate::protocol::subscription::PROTOCOL_TYPE;
-use crate::protocol::text::decode_lossy;
+use barnabas_coordinator::entry::StoredRecord as _;
+use barnabas_coordinator::group::records::{GroupRecord, split_version};
+use barnabas_coordinator::share_state::records::StateRecord;
+use barnabas_coordinator::txn::records::Transaction;
+use barnabas_metadata::record::Record;
+use barnabas_protocol::codec::{self, Malformed};
+use barnabas_protocol::inspect::Content;
+use barnabas_protocol::records::control::ControlRecord;
+use barnabas_protocol::subscription::PROTOCOL_TYPE;
+use barnabas_protocol::text::decode_lossy;
 
 /// How the records of a topic are decoded.
 #[derive(Clone, Copy, Debug)]

@@ -9,11 +9,11 @@ use super::dump_file;
 use super::failure::Failure;
 use super::findings::{Findings, KEPT_MAX, Kind};
 use super::settings::{BATCH_BYTES_MAX, Settings};
-use crate::log::producers::snapshot::{StoredProducer, encode_snapshot};
-use crate::os::random::TestRng;
-use crate::os::testkit::TempDir;
-use crate::protocol::records::build::BatchBuilder;
-use crate::protocol::records::compress::Codec;
+use barnabas_log::producers::snapshot::{StoredProducer, encode_snapshot};
+use barnabas_os::random::TestRng;
+use barnabas_os::testkit::TempDir;
+use barnabas_protocol::records::build::BatchBuilder;
+use barnabas_protocol::records::compress::Codec;
 
 const TEXT: Decoder = Decoder::Plain {
     key: Plain::Text,

@@ -4,8 +4,8 @@ use std::fmt::Display;
 use std::io;
 use std::path::Path;
 
-use crate::protocol::error::ErrorCode;
-use crate::tools::exception::Exception;
+use crate::exception::Exception;
+use barnabas_protocol::error::ErrorCode;
 
 /// Why a file is not printed to its end.
 #[derive(Debug, thiserror::Error)]

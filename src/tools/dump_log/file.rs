@@ -5,8 +5,8 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use super::failure::Failure;
-use crate::os::disk::{Disk, File, OpenMode};
-use crate::protocol::records::checksum::crc32c_append;
+use barnabas_os::disk::{Disk, File, OpenMode};
+use barnabas_protocol::records::checksum::crc32c_append;
 
 const WINDOW_BYTES: usize = 64 << 10;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use crate::os::disk::Disk;
+use barnabas_os::disk::Disk;
 
 /// The number of findings that are kept; further ones are counted. A compacted segment can have a
 /// gap before each of its records.

@@ -10,7 +10,7 @@ use super::failure::Failure;
 use super::file::{WindowedFile, base_offset, sibling};
 use super::findings::{Findings, Kind};
 use super::settings::Settings;
-use crate::os::disk::Disk;
+use barnabas_os::disk::Disk;
 
 const OFFSET_ENTRY_BYTES: u64 = 8;
 const TIME_ENTRY_BYTES: u64 = 12;

@@ -8,9 +8,9 @@ use std::fmt::{self, Display, Write};
 use base64::display::Base64Display;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::config::value::print_double;
-use crate::protocol::inspect::{Content, Inspect};
-use crate::protocol::subscription::{Assignment, Subscription, subscription_version};
+use barnabas_config::value::print_double;
+use barnabas_protocol::inspect::{Content, Inspect};
+use barnabas_protocol::subscription::{Assignment, Subscription, subscription_version};
 
 /// Structs, each with fields and their names in Kafka's schema.
 const RENAMED: &[(&str, &[(&str, &str)])] = &[

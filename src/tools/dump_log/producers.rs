@@ -6,9 +6,9 @@ use std::path::Path;
 use super::decoders::OptionalLong;
 use super::failure::Failure;
 use super::file::WindowedFile;
-use crate::log::index::txn_index::{self, AbortedTxn};
-use crate::log::producers::snapshot::{self, StoredProducer};
-use crate::os::disk::Disk;
+use barnabas_log::index::txn_index::{self, AbortedTxn};
+use barnabas_log::producers::snapshot::{self, StoredProducer};
+use barnabas_os::disk::Disk;
 
 /// The version, the checksum and the number of producers.
 const SNAPSHOT_HEADER_BYTES: usize = snapshot::PREFIX_BYTES + 4;

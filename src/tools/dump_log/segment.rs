@@ -9,10 +9,10 @@ use super::failure::Failure;
 use super::file::{base_offset, file_name};
 use super::findings::{Findings, Kind};
 use super::settings::Settings;
-use crate::protocol::records::batch::TimestampType;
-use crate::protocol::records::compress::Codec;
-use crate::protocol::text::decode_lossy;
-use crate::tools::exception::Exception;
+use crate::exception::Exception;
+use barnabas_protocol::records::batch::TimestampType;
+use barnabas_protocol::records::compress::Codec;
+use barnabas_protocol::text::decode_lossy;
 
 pub(super) fn dump_segment(
     path: &Path,

@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 use super::decoders::{Decoder, Plain};
-use crate::tools::exception::Exception;
-use crate::tools::options::{OptionSpec, Options, Syntax};
-use crate::tools::output::print_error;
+use crate::exception::Exception;
+use crate::options::{OptionSpec, Options, Syntax};
+use crate::output::print_error;
 
 pub(super) const FILES: &str = "files";
 

@@ -3,7 +3,7 @@
 //! - `update`: upgrades, downgrades and disables features.
 //! - `releases`: the levels of a release and their dependencies, which need no cluster.
 
-pub(crate) mod releases;
+pub mod releases;
 mod update;
 
 use super::admin::{self, request_error};
@@ -12,8 +12,8 @@ use super::output::print_line;
 use super::session::ClientProperties;
 use super::subcommands::{Argument, Call, Command, Parser};
 use super::tool::Tool;
-use crate::client::{Target, api_versions_request};
-use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
+use barnabas_client::{Target, api_versions_request};
+use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
 
 use self::update::{DRY_RUN, FEATURE, METADATA, RELEASE_VERSION, UNSAFE};
 

@@ -1,11 +1,11 @@
 //! The levels of features in a release, and their dependencies. `storage` prints them too.
 
-use crate::metadata::releases::FEATURES;
-use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
-use crate::tools::output::print_line;
+use crate::output::print_line;
+use barnabas_metadata::releases::FEATURES;
+use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
 
 /// Prints the level of each feature in a release, by default in that of a new cluster.
-pub(crate) fn print_levels(release: Option<&str>) -> Result<(), String> {
+pub fn print_levels(release: Option<&str>) -> Result<(), String> {
     let name_of = |version: MetadataVersion| version.name().unwrap_or_default();
     let [oldest, newest] = [MetadataVersion::OLDEST, MetadataVersion::NEWEST].map(name_of);
     let name = release.unwrap_or_else(|| name_of(MetadataVersion::DEFAULT));
@@ -23,7 +23,7 @@ pub(crate) fn print_levels(release: Option<&str>) -> Result<(), String> {
 }
 
 /// Prints what the level of a feature needs. Each tool has its own message for an unknown level.
-pub(crate) fn print_dependencies(
+pub fn print_dependencies(
     name: &str,
     level: i16,
     unknown_level: impl FnOnce() -> String,

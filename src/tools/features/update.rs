@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
-use crate::metadata::releases::FEATURES;
-use crate::metadata::version::{METADATA_VERSION, MetadataVersion};
-use crate::tools::admin::{self, ClientFailure};
-use crate::tools::exception::Exception;
-use crate::tools::names::string;
-use crate::tools::output::print_line;
-use crate::tools::session::ClientProperties;
-use crate::tools::subcommands::{Argument, Call};
+use crate::admin::{self, ClientFailure};
+use crate::exception::Exception;
+use crate::names::string;
+use crate::output::print_line;
+use crate::session::ClientProperties;
+use crate::subcommands::{Argument, Call};
+use barnabas_metadata::releases::FEATURES;
+use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
 
 pub(super) const METADATA: Argument = Argument::with_value(
     "--metadata",

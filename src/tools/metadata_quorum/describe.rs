@@ -4,17 +4,17 @@ use kafka_protocol::messages::describe_quorum_request::{self, TopicData};
 use kafka_protocol::messages::describe_quorum_response::{Node, PartitionData, ReplicaState};
 use kafka_protocol::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 
-use crate::base::Uuid;
-use crate::client::Cluster;
-use crate::config::listeners::{Endpoint, print_endpoints};
-use crate::os::clock;
-use crate::protocol::error::ErrorCode;
-use crate::tools::admin::{self, request_error};
-use crate::tools::exception::Exception;
-use crate::tools::names::topic_name;
-use crate::tools::output::{print_line, print_tab_table};
-use crate::tools::session::ClientProperties;
-use crate::tools::subcommands::{Argument, Call};
+use crate::admin::{self, request_error};
+use crate::exception::Exception;
+use crate::names::topic_name;
+use crate::output::{print_line, print_tab_table};
+use crate::session::ClientProperties;
+use crate::subcommands::{Argument, Call};
+use barnabas_base::Uuid;
+use barnabas_client::Cluster;
+use barnabas_config::listeners::{Endpoint, print_endpoints};
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
 
 const STATUS: Argument = Argument::flag("--status", "", "Print the leader, voters and observers.");
 const REPLICATION: Argument = Argument::flag(

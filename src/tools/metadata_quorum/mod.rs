@@ -14,7 +14,7 @@ use super::exception::Exception;
 use super::session::ClientProperties;
 use super::subcommands::{Argument, Call, Command, Parser};
 use super::tool::Tool;
-use crate::os::disk::Disk;
+use barnabas_os::disk::Disk;
 
 const COMMAND_CONFIG: Argument = Argument::with_value(
     "--command-config",

@@ -6,16 +6,16 @@ use std::slice;
 use kafka_protocol::messages::add_raft_voter_request::Listener;
 use kafka_protocol::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
 
-use crate::base::Uuid;
-use crate::config::listeners::{Endpoint, parse_endpoints, print_endpoints};
-use crate::os::disk::Disk;
-use crate::protocol::error::ErrorCode;
-use crate::tools::admin::{self, request_error};
-use crate::tools::exception::Exception;
-use crate::tools::names::string;
-use crate::tools::output::print_line;
-use crate::tools::session::ClientProperties;
-use crate::tools::subcommands::{Argument, Call};
+use crate::admin::{self, request_error};
+use crate::exception::Exception;
+use crate::names::string;
+use crate::output::print_line;
+use crate::session::ClientProperties;
+use crate::subcommands::{Argument, Call};
+use barnabas_base::Uuid;
+use barnabas_config::listeners::{Endpoint, parse_endpoints, print_endpoints};
+use barnabas_os::disk::Disk;
+use barnabas_protocol::error::ErrorCode;
 
 const DRY_RUN: Argument = Argument::flag("--dry-run", "", "Print the change without making it.");
 const ID: Argument = Argument::with_value("--controller-id", "-i", "ID", "The id of the voter.")

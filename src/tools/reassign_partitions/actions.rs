@@ -6,13 +6,13 @@ use super::arguments::Settings;
 use super::directories;
 use super::requests::{self, MissingTopic};
 use super::throttles;
-use crate::base::TopicPartition;
-use crate::client::Cluster;
-use crate::tools::admin;
-use crate::tools::exception::Exception;
-use crate::tools::lists::{join, plural};
-use crate::tools::output::{print_line, print_text};
-use crate::tools::plan_file::{self, Assignment, Directories, Plan};
+use crate::admin;
+use crate::exception::Exception;
+use crate::lists::{join, plural};
+use crate::output::{print_line, print_text};
+use crate::plan_file::{self, Assignment, Directories, Plan};
+use barnabas_base::TopicPartition;
+use barnabas_client::Cluster;
 
 pub(super) async fn execute(
     cluster: &mut Cluster,

@@ -10,16 +10,16 @@ use kafka_protocol::messages::alter_replica_log_dirs_request::{
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest};
 
-use crate::base::TopicPartition;
-use crate::client::{Cluster, Target};
-use crate::os::clock;
-use crate::protocol::error::ErrorCode;
-use crate::tools::admin::{self, request_error};
-use crate::tools::exception::Exception;
-use crate::tools::lists::{by_topic, join, plural};
-use crate::tools::names::{string, topic_name};
-use crate::tools::output::print_line;
-use crate::tools::plan_file::{Directories, Replica};
+use crate::admin::{self, request_error};
+use crate::exception::Exception;
+use crate::lists::{by_topic, join, plural};
+use crate::names::{string, topic_name};
+use crate::output::print_line;
+use crate::plan_file::{Directories, Replica};
+use barnabas_base::TopicPartition;
+use barnabas_client::{Cluster, Target};
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
 
 /// The time between requests while a broker has not created a replica yet.
 const BACKOFF: Duration = Duration::from_millis(100);

@@ -7,16 +7,16 @@ use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 
 use super::arguments::{BROKER_LIST, IGNORE_RACKS, TOPICS_FILE};
 use super::requests::{self, MissingTopic};
-use crate::base::{NodeId, TopicPartition};
-use crate::client::Cluster;
-use crate::metadata::placement::{UsableBroker, place_replicas};
-use crate::os::random::random_below;
-use crate::tools::exception::Exception;
-use crate::tools::lists::{by_topic, duplicates, join};
-use crate::tools::options::Options;
-use crate::tools::output::print_line;
-use crate::tools::plan_file::{self, Assignment};
-use crate::tools::{admin, json_file};
+use crate::exception::Exception;
+use crate::lists::{by_topic, duplicates, join};
+use crate::options::Options;
+use crate::output::print_line;
+use crate::plan_file::{self, Assignment};
+use crate::{admin, json_file};
+use barnabas_base::{NodeId, TopicPartition};
+use barnabas_client::Cluster;
+use barnabas_metadata::placement::{UsableBroker, place_replicas};
+use barnabas_os::random::random_below;
 
 pub(super) struct Request {
     topics: Vec<String>,

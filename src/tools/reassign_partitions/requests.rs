@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_protocol::messages::{BrokerId, ListPartitionReassignmentsRequest};
 
-use crate::base::TopicPartition;
-use crate::client::Cluster;
-use crate::protocol::error::ErrorCode;
-use crate::tools::admin::{self, request_error};
-use crate::tools::exception::Exception;
-use crate::tools::moves::reassignment_request;
-use crate::tools::plan_file::Assignment;
+use crate::admin::{self, request_error};
+use crate::exception::Exception;
+use crate::moves::reassignment_request;
+use crate::plan_file::Assignment;
+use barnabas_base::TopicPartition;
+use barnabas_client::Cluster;
+use barnabas_protocol::error::ErrorCode;
 
 /// A reassignment in progress.
 #[derive(Debug)]

@@ -6,13 +6,13 @@ use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsRes
 use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 
 use super::requests::Reassignments;
-use crate::base::TopicPartition;
-use crate::client::{Cluster, EndpointType, Target};
-use crate::tools::admin::{self, request_error};
-use crate::tools::exception::Exception;
-use crate::tools::lists::join;
-use crate::tools::moves::{BROKER, LISTS, RATES, TOPIC, option_changes};
-use crate::tools::plan_file::Assignment;
+use crate::admin::{self, request_error};
+use crate::exception::Exception;
+use crate::lists::join;
+use crate::moves::{BROKER, LISTS, RATES, TOPIC, option_changes};
+use crate::plan_file::Assignment;
+use barnabas_base::TopicPartition;
+use barnabas_client::{Cluster, EndpointType, Target};
 
 const DIRECTORY_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 

@@ -11,9 +11,9 @@ use super::super::names::topic_name;
 use super::gaps::{Gaps, Subject};
 use super::link::Query;
 use super::sample::Sample;
-use crate::client::{ClientError, Connection};
-use crate::protocol::records::batch::{Batch, Batches};
-use crate::protocol::records::record::Records;
+use barnabas_client::{ClientError, Connection};
+use barnabas_protocol::records::batch::{Batch, Batches};
+use barnabas_protocol::records::record::Records;
 
 /// The last version of Fetch with the names of topics.
 const FETCH_WITH_NAMES: i16 = 12;
@@ -209,8 +209,8 @@ fn measure(batch: &Batch<'_>) -> Option<BatchSample> {
 mod tests {
     use super::super::testkit::Story;
     use super::*;
-    use crate::protocol::records::build::BatchBuilder;
-    use crate::protocol::records::compress::Codec;
+    use barnabas_protocol::records::build::BatchBuilder;
+    use barnabas_protocol::records::compress::Codec;
 
     fn batch(mut builder: BatchBuilder, records: usize) -> Vec<u8> {
         for _ in 0..records {

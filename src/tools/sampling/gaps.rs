@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::columns::printable;
-use crate::protocol::error::ErrorCode;
+use barnabas_protocol::error::ErrorCode;
 
 /// The number of names in a line.
 const NAMES_MAX: usize = 3;

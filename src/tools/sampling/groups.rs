@@ -9,9 +9,9 @@ use kafka_protocol::messages::{ListGroupsRequest, ListGroupsResponse, OffsetFetc
 use super::gaps::Subject;
 use super::link::Query;
 use super::sample::{Group, Sample};
-use crate::client::{ClientError, Connection};
-use crate::os::clock;
-use crate::protocol::subscription::PROTOCOL_TYPE;
+use barnabas_client::{ClientError, Connection};
+use barnabas_os::clock;
+use barnabas_protocol::subscription::PROTOCOL_TYPE;
 
 /// The protocol types of groups with committed offsets. A group that never had members has none.
 const TYPES_WITH_OFFSETS: [&str; 3] = ["", PROTOCOL_TYPE, "streams"];

@@ -17,8 +17,8 @@ use super::super::names::string;
 use super::gaps::Subject;
 use super::link::{Address, Query};
 use super::sample::{BrokerState, Partition, Sample, Topic, TopicConfig};
-use crate::client::{ClientError, Connection};
-use crate::os::clock;
+use barnabas_client::{ClientError, Connection};
+use barnabas_os::clock;
 
 /// The type of a topic in DescribeConfigs.
 const TOPIC_RESOURCE: i8 = 2;

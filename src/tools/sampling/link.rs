@@ -9,8 +9,8 @@ use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::super::columns::printable;
-use crate::client::{ClientError, ClusterOptions, Connection};
-use crate::os::tasks::Tasks;
+use barnabas_client::{ClientError, ClusterOptions, Connection};
+use barnabas_os::tasks::Tasks;
 
 /// A host and a port.
 pub(super) type Address = (String, u16);
@@ -159,8 +159,8 @@ mod tests {
 
     use super::super::groups::GroupsQuery;
     use super::*;
-    use crate::client::Security;
-    use crate::os::clock;
+    use barnabas_client::Security;
+    use barnabas_os::clock;
 
     #[tokio::test(start_paused = true)]
     async fn only_the_first_query_waits_for_a_frozen_broker() {

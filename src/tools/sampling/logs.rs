@@ -14,8 +14,8 @@ use super::super::names::topic_name;
 use super::gaps::Subject;
 use super::link::Query;
 use super::sample::{Disk, Offsets, Sample};
-use crate::client::{ClientError, Connection, EARLIEST, LATEST};
-use crate::os::clock;
+use barnabas_client::{ClientError, Connection, EARLIEST, LATEST};
+use barnabas_os::clock;
 
 /// The partitions that one broker leads.
 #[derive(Default)]

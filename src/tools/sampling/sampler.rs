@@ -13,21 +13,21 @@ use super::layout::{LayoutReader, ReassignmentsQuery, add_reassignments};
 use super::link::{Address, Connector, Link};
 use super::logs::{Logs, LogsQuery};
 use super::sample::{BrokerState, Sample};
-use crate::client::{ClientError, ClusterOptions, Connection};
+use barnabas_client::{ClientError, ClusterOptions, Connection};
 
 /// How to reach a cluster.
-pub(crate) struct Access<'a> {
-    pub(crate) bootstrap_servers: &'a str,
+pub struct Access<'a> {
+    pub bootstrap_servers: &'a str,
     /// The file with the properties of the client.
-    pub(crate) command_config: Option<&'a str>,
-    pub(crate) client_id: &'a str,
+    pub command_config: Option<&'a str>,
+    pub client_id: &'a str,
     /// The limit for one request, unless the file has `request.timeout.ms`.
-    pub(crate) timeout: Duration,
+    pub timeout: Duration,
 }
 
 impl Access<'_> {
     /// Reads and checks the properties of the client.
-    pub(crate) fn options(&self) -> Result<ClusterOptions, String> {
+    pub fn options(&self) -> Result<ClusterOptions, String> {
         let options = ClientProperties::read(self.command_config).and_then(|mut properties| {
             let timeout_ms = self.timeout.as_millis().to_string();
             properties.merge("request.timeout.ms", None, &timeout_ms);

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use uuid::Uuid;
 
 use super::sample::{BrokerState, Group, Offsets, Partition, Sample, Topic, TopicConfig};
-use crate::os::clock;
+use barnabas_os::clock;
 
 pub(crate) struct Story {
     pub(crate) cluster: Sample,

@@ -2,12 +2,10 @@
 
 use std::process::ExitCode;
 
-use crate::tools::consumer_groups::arguments::{
-    check_availability, check_describe, forbid_combinations,
-};
-use crate::tools::exception::Exception;
-use crate::tools::options::Options;
-use crate::tools::session::BOOTSTRAP_SERVER;
+use crate::consumer_groups::arguments::{check_availability, check_describe, forbid_combinations};
+use crate::exception::Exception;
+use crate::options::Options;
+use crate::session::BOOTSTRAP_SERVER;
 
 const ACTIONS: [&str; 5] = [
     "list",

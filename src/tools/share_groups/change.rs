@@ -4,20 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::describe::print_columns;
 use super::requests::{self, alter_offsets, describe_group, list_groups, start_offsets};
-use crate::client::Cluster;
-use crate::protocol::error::ErrorCode;
-use crate::tools::consumer_groups::delete::{delete_group, print_deletions};
-use crate::tools::consumer_groups::failure::{Failure, print_failure};
-use crate::tools::consumer_groups::partitions::partitions_of;
-use crate::tools::consumer_groups::plan;
-use crate::tools::consumer_groups::reset::{
-    Offsets, Scenario, nested, new_offsets, selected_partitions,
-};
-use crate::tools::exception::Exception;
-use crate::tools::offsets::Partition;
-use crate::tools::options::Options;
-use crate::tools::output::Width::{Fit, Fixed};
-use crate::tools::output::print_line;
+use crate::consumer_groups::delete::{delete_group, print_deletions};
+use crate::consumer_groups::failure::{Failure, print_failure};
+use crate::consumer_groups::partitions::partitions_of;
+use crate::consumer_groups::plan;
+use crate::consumer_groups::reset::{Offsets, Scenario, nested, new_offsets, selected_partitions};
+use crate::exception::Exception;
+use crate::offsets::Partition;
+use crate::options::Options;
+use crate::output::Width::{Fit, Fixed};
+use crate::output::print_line;
+use barnabas_client::Cluster;
+use barnabas_protocol::error::ErrorCode;
 
 /// DeleteGroups deletes groups of any type, so the list of share groups is checked first.
 pub(super) async fn delete_groups(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {

@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use kafka_protocol::messages::share_group_describe_response::DescribedGroup;
 
 use super::requests::{describe_group, list_groups, start_offsets};
-use crate::client::Cluster;
-use crate::tools::consumer_groups::describe::{assignment_text, cell, coordinator_address};
-use crate::tools::consumer_groups::failure::Failure;
-use crate::tools::consumer_groups::list::parse_filter;
-use crate::tools::consumer_groups::requests::sorted;
-use crate::tools::exception::{EXECUTION_EXCEPTION, Exception};
-use crate::tools::options::Options;
-use crate::tools::output::Width::{self, Fit, Fixed};
-use crate::tools::output::{print_error, print_line, print_table};
+use crate::consumer_groups::describe::{assignment_text, cell, coordinator_address};
+use crate::consumer_groups::failure::Failure;
+use crate::consumer_groups::list::parse_filter;
+use crate::consumer_groups::requests::sorted;
+use crate::exception::{EXECUTION_EXCEPTION, Exception};
+use crate::options::Options;
+use crate::output::Width::{self, Fit, Fixed};
+use crate::output::{print_error, print_line, print_table};
+use barnabas_client::Cluster;
 
 const STATES: [&str; 3] = ["Stable", "Dead", "Empty"];
 

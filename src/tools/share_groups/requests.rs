@@ -12,17 +12,17 @@ use kafka_protocol::messages::{
     ShareGroupDescribeRequest,
 };
 
-use crate::client::Cluster;
-use crate::protocol::newer::share_offsets::{
+use crate::consumer_groups::list_groups_of_all_brokers;
+use crate::consumer_groups::requests::{call_coordinator, group_id};
+use crate::consumer_groups::reset::Offsets;
+use crate::exception::Exception;
+use crate::names::{string, topic_name};
+use crate::offsets::Partition;
+use barnabas_client::Cluster;
+use barnabas_protocol::newer::share_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
     DescribeShareGroupOffsetsResponsePartition,
 };
-use crate::tools::consumer_groups::list_groups_of_all_brokers;
-use crate::tools::consumer_groups::requests::{call_coordinator, group_id};
-use crate::tools::consumer_groups::reset::Offsets;
-use crate::tools::exception::Exception;
-use crate::tools::names::{string, topic_name};
-use crate::tools::offsets::Partition;
 
 /// The states of the share groups on all brokers by id. An empty filter selects all states.
 pub(super) async fn list_groups(

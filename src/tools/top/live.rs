@@ -16,7 +16,7 @@ use super::monitor::Monitor;
 use super::screen;
 use super::tables::Overview;
 use super::terminal::Terminal;
-use crate::os::{clock, tasks};
+use barnabas_os::{clock, tasks};
 
 /// The latest time for the first rates, and the time between two checks for a late sample.
 const SECOND: Duration = Duration::from_secs(1);

@@ -40,13 +40,13 @@ use super::output::print_result;
 use super::sampling::sampler::{Access, Sampler};
 use super::tool::run_to_end;
 use super::values;
-use crate::os::clock;
+use barnabas_os::clock;
 
 /// The time after which a broker counts as unreachable.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Args)]
-pub(crate) struct TopArgs {
+pub struct TopArgs {
     /// One or more brokers, separated by commas.
     #[arg(long, value_name = "HOST:PORT", default_value = "localhost:9092")]
     bootstrap_server: String,
@@ -94,7 +94,7 @@ fn rows(text: &str) -> Result<usize, &'static str> {
 }
 
 /// Runs the command and returns its exit code.
-pub(crate) fn run(args: &TopArgs) -> ExitCode {
+pub fn run(args: &TopArgs) -> ExitCode {
     run_to_end(async {
         let shown = Box::pin(show(args)).await;
         shown.unwrap_or_else(|why| print_result(Err(why)))

@@ -79,7 +79,7 @@ impl LagHistory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::clock;
+    use barnabas_os::clock;
 
     /// The trend after a sample every two seconds, up to `end`.
     fn trend_at(end: u32, lag_at: impl Fn(u32) -> u32) -> Trend {

@@ -1,10 +1,10 @@
 //! The sub-commands of the tool with their arguments, and the cluster that these name.
 
 use super::report::failed;
-use crate::client::Cluster;
-use crate::tools::leaders::Partition;
-use crate::tools::session::ClientProperties;
-use crate::tools::subcommands::{Argument, Call, Command, Parser, VERSION};
+use crate::leaders::Partition;
+use crate::session::ClientProperties;
+use crate::subcommands::{Argument, Call, Command, Parser, VERSION};
+use barnabas_client::Cluster;
 
 pub(super) const PARSER: Parser = Parser {
     program: "kafka-transactions.sh",

@@ -7,10 +7,10 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::Request;
 
-use crate::client::{Cluster, Target};
-use crate::protocol::error::ErrorCode;
-use crate::tools::exception::Exception;
-use crate::tools::names::string;
+use crate::exception::Exception;
+use crate::names::string;
+use barnabas_client::{Cluster, Target};
+use barnabas_protocol::error::ErrorCode;
 
 /// The transactions of all brokers, each with its coordinator, sorted by that and by their ids.
 pub(super) async fn list(

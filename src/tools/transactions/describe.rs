@@ -6,10 +6,10 @@ use super::arguments::{connect, partition};
 use super::coordinators;
 use super::partitions::describe_producers;
 use super::report::{failed, number_or_none};
-use crate::os::clock;
-use crate::tools::names::string;
-use crate::tools::output::print_tab_table;
-use crate::tools::subcommands::Call;
+use crate::names::string;
+use crate::output::print_tab_table;
+use crate::subcommands::Call;
+use barnabas_os::clock;
 
 pub(super) async fn list(call: &Call) -> Result<(), String> {
     let pattern = call.value("--transactional-id-pattern");

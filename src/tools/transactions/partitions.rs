@@ -14,11 +14,11 @@ use kafka_protocol::messages::{
     WriteTxnMarkersResponse,
 };
 
-use crate::client::{ClientError, Cluster};
-use crate::protocol::error::ErrorCode;
-use crate::tools::exception::Exception;
-use crate::tools::leaders::{Partition, Results, by_topic, call_leaders};
-use crate::tools::names::topic_name;
+use crate::exception::Exception;
+use crate::leaders::{Partition, Results, by_topic, call_leaders};
+use crate::names::topic_name;
+use barnabas_client::{ClientError, Cluster};
+use barnabas_protocol::error::ErrorCode;
 
 /// The producers of each partition, sorted by id, from its leader or from `replica`.
 pub(super) async fn describe_producers(

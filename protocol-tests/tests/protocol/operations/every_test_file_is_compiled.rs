@@ -11,7 +11,7 @@ fn every_file_of_tests_is_a_module_of_its_folder() {
     let mut files = files_below(&package.join("tests/protocol"));
     files.extend(files_below(&package.join("../src")));
     files.retain(|file| file.extension().is_some_and(|it| it == "rs"));
-    files.retain(|file| !file.ends_with("main.rs"));
+    files.retain(|file| !file.ends_with("main.rs") && !file.ends_with("lib.rs"));
     assert!(files.iter().any(|file| file.ends_with("operations/mod.rs")));
     files.retain(|file| !is_declared(file) && !is_named_by_path(file));
     assert_eq!(files, [] as [PathBuf; 0]);
@@ -27,6 +27,7 @@ fn is_declared(file: &Path) -> bool {
     let parents = [
         folder.join("mod.rs"),
         folder.join("main.rs"),
+        folder.join("lib.rs"),
         folder.with_extension("rs"),
     ];
     let texts = parents.iter().flat_map(fs::read_to_string);

@@ -5,11 +5,11 @@ use std::time::Instant;
 use kafka_protocol::messages::FetchRequest;
 
 use super::version::{carries_replica_state, may_read_from_followers};
-use crate::api::state::fetch_session::requested::FetchPosition;
-use crate::base::NodeId;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::replica::partition::FetchIsolation;
-use crate::replica::partition::follower_progress::FollowerFetch;
+use crate::state::fetch_session::requested::FetchPosition;
+use barnabas_base::NodeId;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_replica::partition::FetchIsolation;
+use barnabas_replica::partition::follower_progress::FollowerFetch;
 
 const CONSUMER_REPLICA_ID: i32 = -1;
 /// The replica id of a consumer that may read from any replica (ReplicaVerificationTool).

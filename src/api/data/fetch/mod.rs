@@ -44,16 +44,16 @@ use self::read::{PartitionResult, ResponseSpace};
 use self::response::error_response;
 use self::throttle::LeaderThrottle;
 use self::version::carries_topic_ids;
-use crate::api::context::RequestContext;
-use crate::api::data::traffic;
-use crate::api::serve::{Refuse, Reply};
-use crate::api::state::fetch_session::parked::ReadConditions;
-use crate::api::state::fetch_session::{FetchContext, SessionUse};
-use crate::os::clock;
-use crate::protocol::error::Refusal;
-use crate::protocol::fetch::FetchResponseFrame;
-use crate::replica::partition::wait_list::WaitRegistration;
-use crate::security::acl::{Operation, Resource};
+use crate::context::RequestContext;
+use crate::data::traffic;
+use crate::serve::{Refuse, Reply};
+use crate::state::fetch_session::parked::ReadConditions;
+use crate::state::fetch_session::{FetchContext, SessionUse};
+use barnabas_os::clock;
+use barnabas_protocol::error::Refusal;
+use barnabas_protocol::fetch::FetchResponseFrame;
+use barnabas_replica::partition::wait_list::WaitRegistration;
+use barnabas_security::acl::{Operation, Resource};
 
 /// Each change makes a waiting request read its partitions again. After a failover, thousands change
 /// one by one, and a follower's next request is the cheaper way to skip them again.

@@ -8,15 +8,15 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 
 use super::client::FetchClient;
 use super::version::carries_topic_ids;
-use crate::api::context::RequestContext;
-use crate::api::errors::partition_error;
-use crate::api::state::fetch_session::requested::{
+use crate::context::RequestContext;
+use crate::errors::partition_error;
+use crate::state::fetch_session::requested::{
     FetchPosition, RequestedKey, RequestedPartition, TopicKey,
 };
-use crate::base::TopicId;
-use crate::protocol::error::ErrorCode;
-use crate::replica::partition::Partition;
-use crate::security::acl::{Operation, Resource};
+use barnabas_base::TopicId;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_replica::partition::Partition;
+use barnabas_security::acl::{Operation, Resource};
 
 /// The limits for the number of record bytes in one response.
 #[derive(Clone, Copy, Debug)]

@@ -1,8 +1,8 @@
 //! The rack of a consumer, and the brokers in it to which this broker may direct it (KIP-392).
 
-use crate::api::context::RequestContext;
-use crate::base::NodeId;
-use crate::replica::partition::Partition;
+use crate::context::RequestContext;
+use barnabas_base::NodeId;
+use barnabas_replica::partition::Partition;
 
 /// What follows from the rack in a fetch request.
 pub(super) struct ClientRack {

@@ -10,16 +10,16 @@ use super::client::FetchClient;
 use super::partitions::{FetchLimits, ResolvedPartition};
 use super::rack::ClientRack;
 use super::throttle::LeaderThrottle;
-use crate::api::context::RequestContext;
-use crate::api::errors::partition_error;
-use crate::api::state::fetch_session::requested::{FetchPosition, RequestedPartition};
-use crate::base::{LeaderEpoch, NodeId};
-use crate::log::read::{LogSlice, LookupResult, ReadRange, ReadableBytes};
-use crate::protocol::chunk::FileSlice;
-use crate::protocol::error::ErrorCode;
-use crate::replica::partition::isr::LeaderAndIsr;
-use crate::replica::partition::leader_contact::Referral;
-use crate::replica::partition::{FetchIsolation, LogOffsetSnapshot, Partition};
+use crate::context::RequestContext;
+use crate::errors::partition_error;
+use crate::state::fetch_session::requested::{FetchPosition, RequestedPartition};
+use barnabas_base::{LeaderEpoch, NodeId};
+use barnabas_log::read::{LogSlice, LookupResult, ReadRange, ReadableBytes};
+use barnabas_protocol::chunk::FileSlice;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_replica::partition::isr::LeaderAndIsr;
+use barnabas_replica::partition::leader_contact::Referral;
+use barnabas_replica::partition::{FetchIsolation, LogOffsetSnapshot, Partition};
 
 /// The result of reading one partition.
 pub(super) struct PartitionResult {

@@ -16,15 +16,15 @@ use super::read::PartitionResult;
 use super::version::{
     carries_current_leader, carries_log_start_offset, carries_topic_ids, knows_storage_error,
 };
-use crate::api::context::RequestContext;
-use crate::api::state::fetch_session::requested::TopicKey;
-use crate::api::state::fetch_session::{FetchSession, NO_SESSION, SessionUse};
-use crate::api::text::topic_name;
-use crate::base::NodeId;
-use crate::os::clock;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::fetch::FetchResponseFrame;
-use crate::replica::partition::idle_reads::EmptyRead;
+use crate::context::RequestContext;
+use crate::state::fetch_session::requested::TopicKey;
+use crate::state::fetch_session::{FetchSession, NO_SESSION, SessionUse};
+use crate::text::topic_name;
+use barnabas_base::NodeId;
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::fetch::FetchResponseFrame;
+use barnabas_replica::partition::idle_reads::EmptyRead;
 
 /// Builds the response and updates the fetch session.
 pub(super) fn build_response(

@@ -7,12 +7,12 @@
 use std::time::Instant;
 
 use super::client::FetchClient;
-use crate::api::context::RequestContext;
-use crate::log::read::{LookupResult, ReadRange};
-use crate::os::clock;
-use crate::replica::fault::PartitionFault;
-use crate::replica::partition::Partition;
-use crate::replica::quota::{Grant, Peer, Side, Transfer};
+use crate::context::RequestContext;
+use barnabas_log::read::{LookupResult, ReadRange};
+use barnabas_os::clock;
+use barnabas_replica::fault::PartitionFault;
+use barnabas_replica::partition::Partition;
+use barnabas_replica::quota::{Grant, Peer, Side, Transfer};
 
 /// The use of the quota by one read of all partitions of a request.
 #[derive(Default)]

@@ -9,16 +9,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::checks::{PartitionChecks, Referrals, check_member, lock_timeout_ms, to_refusal};
-use crate::api::context::RequestContext;
-use crate::api::serve::{Refuse, Reply};
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::share_acknowledge::{
+use crate::context::RequestContext;
+use crate::serve::{Refuse, Reply};
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::share_acknowledge::{
     AcknowledgeTopic, ShareAcknowledgePartitionResponse, ShareAcknowledgeRequest,
     ShareAcknowledgeResponse, ShareAcknowledgeTopicResponse,
 };
-use crate::share::loaded::Unconfirmed;
-use crate::share::partition::Acknowledgements;
-use crate::share::session::{FINAL_EPOCH, INITIAL_EPOCH, PartitionId, ShareSession};
+use barnabas_share::loaded::Unconfirmed;
+use barnabas_share::partition::Acknowledgements;
+use barnabas_share::session::{FINAL_EPOCH, INITIAL_EPOCH, PartitionId, ShareSession};
 
 impl Refuse for ShareAcknowledgeRequest {
     type Response = ShareAcknowledgeResponse;

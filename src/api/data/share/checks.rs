@@ -1,14 +1,14 @@
 //! The checks and errors of both ShareFetch and ShareAcknowledge.
 
-use crate::api::context::RequestContext;
-use crate::api::errors::partition_error;
-use crate::base::{NodeId, TopicId};
-use crate::coordinator::share_settings::{ShareSettings, serves_share_groups};
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::share_acknowledge::{LeaderIdAndEpoch, NodeEndpoint};
-use crate::security::acl::{Operation, Resource};
-use crate::share::failure::Failure;
-use crate::share::session::PartitionId;
+use crate::context::RequestContext;
+use crate::errors::partition_error;
+use barnabas_base::{NodeId, TopicId};
+use barnabas_coordinator::share_settings::{ShareSettings, serves_share_groups};
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::share_acknowledge::{LeaderIdAndEpoch, NodeEndpoint};
+use barnabas_security::acl::{Operation, Resource};
+use barnabas_share::failure::Failure;
+use barnabas_share::session::PartitionId;
 
 /// The length of a member id, in the units of Java's strings.
 const MEMBER_ID_LEN: std::ops::RangeInclusive<usize> = 1..=36;

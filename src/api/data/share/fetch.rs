@@ -16,21 +16,21 @@ use tokio::sync::watch;
 
 use super::acknowledge::Applied;
 use super::checks::{PartitionChecks, Referrals, check_member, lock_timeout_ms, to_refusal};
-use crate::api::context::RequestContext;
-use crate::api::errors::partition_error;
-use crate::api::serve::{Refuse, Reply};
-use crate::os::clock;
-use crate::protocol::chunk::FileSlice;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::share_fetch::{
+use crate::context::RequestContext;
+use crate::errors::partition_error;
+use crate::serve::{Refuse, Reply};
+use barnabas_os::clock;
+use barnabas_protocol::chunk::FileSlice;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::share_fetch::{
     ShareFetchPartitionResponse, ShareFetchRequest, ShareFetchTopicResponse,
 };
-use crate::protocol::share_fetch_frame::ShareFetchFrame;
-use crate::share::confirmation::Confirmations;
-use crate::share::fetch::{Delivery, ShareFetch};
-use crate::share::loaded::LoadedPartition;
-use crate::share::partition::{AcquireMode, Demand};
-use crate::share::session::{FINAL_EPOCH, INITIAL_EPOCH, PartitionId, ShareSession};
+use barnabas_protocol::share_fetch_frame::ShareFetchFrame;
+use barnabas_share::confirmation::Confirmations;
+use barnabas_share::fetch::{Delivery, ShareFetch};
+use barnabas_share::loaded::LoadedPartition;
+use barnabas_share::partition::{AcquireMode, Demand};
+use barnabas_share::session::{FINAL_EPOCH, INITIAL_EPOCH, PartitionId, ShareSession};
 
 /// The most partitions of a session that the cluster does not have. They stay in it, since this
 /// broker may learn of a new topic later than its client. A session with more ends.

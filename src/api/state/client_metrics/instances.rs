@@ -23,10 +23,10 @@ use super::series::{
     SERIES_MAX, Series, label_value,
 };
 use super::subscriptions::{Client, ClientSubscription, Subscriptions};
-use crate::base::Uuid;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::otlp::MetricKind;
-use crate::protocol::records::compress::Codec;
+use barnabas_base::Uuid;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::otlp::MetricKind;
+use barnabas_protocol::records::compress::Codec;
 
 /// The size of Kafka's cache of instances.
 pub(super) const INSTANCES_MAX: usize = 16_384;
@@ -74,16 +74,16 @@ pub(super) struct Push {
 }
 
 /// The latest series of an instance.
-pub(crate) struct InstanceSeries {
-    pub(crate) user: Arc<str>,
-    pub(crate) client: Client,
-    pub(crate) began: Instant,
-    pub(crate) series: Arc<[Series]>,
+pub struct InstanceSeries {
+    pub user: Arc<str>,
+    pub client: Client,
+    pub began: Instant,
+    pub series: Arc<[Series]>,
 }
 
 impl InstanceSeries {
     /// The labels that each series has besides its own. They differ between any two instances.
-    pub(crate) fn labels(&self) -> impl Iterator<Item = (&'static str, Cow<'_, str>)> {
+    pub fn labels(&self) -> impl Iterator<Item = (&'static str, Cow<'_, str>)> {
         client_labels(&self.client, &self.user)
     }
 }

@@ -10,12 +10,12 @@ use super::memory::ALL_SERIES_BYTES_MAX;
 use super::series::{DropReason, Dropped, PushedSeries, Series};
 use super::series_test::{decode, lines};
 use super::subscriptions::{Client, cut_property};
-use crate::base::Uuid;
-use crate::os::clock;
-use crate::protocol::error::ErrorCode::{self, ThrottlingQuotaExceeded, UnknownSubscriptionId};
-use crate::protocol::otlp::testkit::{counter, gauge, payload};
-use crate::protocol::records::compress::Codec;
-use crate::security::session::ClientSoftware;
+use barnabas_base::Uuid;
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode::{self, ThrottlingQuotaExceeded, UnknownSubscriptionId};
+use barnabas_protocol::otlp::testkit::{counter, gauge, payload};
+use barnabas_protocol::records::compress::Codec;
+use barnabas_security::session::ClientSoftware;
 
 const EVERYTHING: &str = "metrics:* interval.ms:1000";
 

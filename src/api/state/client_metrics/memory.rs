@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::base::Uuid;
+use barnabas_base::Uuid;
 
 /// The memory for the series of all clients.
 pub(super) const ALL_SERIES_BYTES_MAX: usize = 32 << 20;

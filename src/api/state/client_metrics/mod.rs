@@ -9,7 +9,7 @@
 
 mod instances;
 mod memory;
-pub(crate) mod series;
+pub mod series;
 mod subscriptions;
 
 #[cfg(test)]
@@ -24,20 +24,20 @@ use kafka_protocol::messages::PushTelemetryRequest;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Semaphore, watch};
 
-pub(crate) use self::instances::InstanceSeries;
+pub use self::instances::InstanceSeries;
 use self::instances::{Instances, Push, Sender};
 use self::series::{Payload, PayloadError, PushedSeries};
 pub(crate) use self::subscriptions::cut_property;
 use self::subscriptions::{Client, ClientSubscription};
-use crate::base::Uuid;
-use crate::base::logging::warn;
-use crate::os::clock;
-use crate::os::log_limit::LogLimit;
-use crate::os::tasks::{self, Tasks};
-use crate::protocol::error::ErrorCode;
-use crate::protocol::records::compress::Codec;
-use crate::quorum::PublishedImage;
-use crate::security::session::Session;
+use barnabas_base::Uuid;
+use barnabas_base::logging::warn;
+use barnabas_os::clock;
+use barnabas_os::log_limit::LogLimit;
+use barnabas_os::tasks::{self, Tasks};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::records::compress::Codec;
+use barnabas_quorum::PublishedImage;
+use barnabas_security::session::Session;
 
 const LOGGER: &str = "barnabas::api::state::client_metrics";
 
@@ -51,7 +51,7 @@ const DECODERS_MAX: usize = 4;
 const DECOMPRESSED_FACTOR: usize = 4;
 
 /// The clients of a broker that take part in telemetry.
-pub(crate) struct ClientMetrics {
+pub struct ClientMetrics {
     metadata: watch::Receiver<PublishedImage>,
     /// Whether scrapes read the series. If not, nothing of a client outlasts its request.
     is_scraped: bool,
@@ -64,15 +64,15 @@ pub(crate) struct ClientMetrics {
 }
 
 /// What a scrape reads.
-pub(crate) struct ClientMetricsReport {
+pub struct ClientMetricsReport {
     /// The instances that have series.
-    pub(crate) series: Vec<InstanceSeries>,
+    pub series: Vec<InstanceSeries>,
     /// The number of all instances.
-    pub(crate) instances: usize,
+    pub instances: usize,
     /// The pushes that were refused for their subscription id.
-    pub(crate) unknown_subscriptions: u64,
+    pub unknown_subscriptions: u64,
     /// The values of accepted pushes that were invalid or beyond a limit.
-    pub(crate) dropped_values: u64,
+    pub dropped_values: u64,
 }
 
 /// The origin of a request.
@@ -85,7 +85,7 @@ pub(crate) struct Origin<'a> {
 }
 
 impl ClientMetrics {
-    pub(crate) fn new(
+    pub fn new(
         metadata: watch::Receiver<PublishedImage>,
         is_scraped: bool,
         push_bytes_max: i32,
@@ -103,7 +103,7 @@ impl ClientMetrics {
     }
 
     /// Returns the latest series of all clients, without copying them.
-    pub(crate) fn report(&self) -> ClientMetricsReport {
+    pub fn report(&self) -> ClientMetricsReport {
         let mut instances = self.lock_instances();
         ClientMetricsReport {
             series: instances.series(clock::now()),

@@ -14,11 +14,11 @@ use bytes::Bytes;
 use prost::DecodeError;
 
 use super::subscriptions::ClientSubscription;
-use crate::protocol::otlp::{self, Attribute, MetricKind};
-use crate::protocol::records::compress::{self, Codec};
+use barnabas_protocol::otlp::{self, Attribute, MetricKind};
+use barnabas_protocol::records::compress::{self, Codec};
 
 /// The beginning of the names of all metrics of clients.
-pub(crate) const NAME_PREFIX: &str = "kafka_client_";
+pub const NAME_PREFIX: &str = "kafka_client_";
 /// The beginning of the standard names of KIP-714, which [`NAME_PREFIX`] replaces.
 const STANDARD_PREFIX: &[u8] = b"org.apache.kafka.";
 const COUNTER_SUFFIX: &str = "_total";
@@ -50,15 +50,15 @@ const TERMINATOR: char = '\0';
 
 /// One value that a client has pushed.
 #[derive(Clone, Debug)]
-pub(crate) struct Series {
-    pub(crate) name: Box<str>,
+pub struct Series {
+    pub name: Box<str>,
     /// Names and values in turn, sorted by name. One string is smaller than a list.
     labels: Box<str>,
-    pub(crate) value: f64,
+    pub value: f64,
 }
 
 impl Series {
-    pub(crate) fn kind(&self) -> MetricKind {
+    pub fn kind(&self) -> MetricKind {
         match self.name.ends_with(COUNTER_SUFFIX) {
             true => MetricKind::Counter,
             false => MetricKind::Gauge,
@@ -66,13 +66,13 @@ impl Series {
     }
 
     /// The labels that the client has set, as names and values.
-    pub(crate) fn labels(&self) -> impl Iterator<Item = (&str, &str)> {
+    pub fn labels(&self) -> impl Iterator<Item = (&str, &str)> {
         let mut parts = self.labels.split_terminator(TERMINATOR);
         std::iter::from_fn(move || Some((parts.next()?, parts.next()?)))
     }
 
     /// The memory that the series takes.
-    pub(crate) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         size_of::<Self>() + self.name.len() + self.labels.len()
     }
 }

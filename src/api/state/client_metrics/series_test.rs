@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use super::series::{CLIENT_LABELS, DropReason, Payload, PayloadError, PushedSeries};
 use super::series::{NAME_PREFIX, SERIES_BYTES_MAX, SERIES_MAX, Series, label_value};
 use super::subscriptions::ClientSubscription;
-use crate::os::random::TestRng;
-use crate::protocol::otlp::testkit::{counter, field, gauge, metric, payload, point};
-use crate::protocol::records::compress::{Codec, Compression};
+use barnabas_os::random::TestRng;
+use barnabas_protocol::otlp::testkit::{counter, field, gauge, metric, payload, point};
+use barnabas_protocol::records::compress::{Codec, Compression};
 
 fn decode_with(codec: Codec, bytes: &[u8], prefix: &str) -> Result<PushedSeries, PayloadError> {
     let subscription = ClientSubscription {

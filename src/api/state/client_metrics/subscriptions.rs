@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use regex_lite::Regex;
 
-use crate::base::logging::warn;
-use crate::base::{Uuid, java_regex};
-use crate::config::client_metrics::{ClientMetricsConfig, parse_match};
-use crate::config::order::sort_like_java;
-use crate::metadata::image::configs::{Configs, DynamicOptions, ResourceType};
-use crate::protocol::records::checksum::crc32c;
-use crate::security::session::ClientSoftware;
+use barnabas_base::logging::warn;
+use barnabas_base::{Uuid, java_regex};
+use barnabas_config::client_metrics::{ClientMetricsConfig, parse_match};
+use barnabas_config::order::sort_like_java;
+use barnabas_metadata::image::configs::{Configs, DynamicOptions, ResourceType};
+use barnabas_protocol::records::checksum::crc32c;
+use barnabas_security::session::ClientSoftware;
 
 const LOGGER: &str = "barnabas::api::state::client_metrics::subscriptions";
 
@@ -33,9 +33,9 @@ const CONFLUENT_BINDINGS: [&str; 4] = [
 
 /// The properties by which subscriptions select a client.
 #[derive(Clone, Debug)]
-pub(crate) struct Client {
+pub struct Client {
     pub(crate) instance_id: Uuid,
-    pub(crate) id: Arc<str>,
+    pub id: Arc<str>,
     /// `None` if the client has not named its software.
     pub(crate) software: Option<Arc<ClientSoftware>>,
     pub(crate) address: SocketAddr,

@@ -6,11 +6,11 @@ use kafka_protocol::messages::FetchRequest;
 
 use super::requested::{self, RequestedKey, RequestedPartition, TopicKey};
 use super::{FetchSessionCache, INITIAL_EPOCH};
-use crate::base::TopicId;
+use barnabas_base::TopicId;
 
 impl FetchSessionCache {
     /// All partitions of a session, including the parked ones.
-    pub(crate) fn partitions(&self, id: i32) -> Vec<RequestedPartition> {
+    pub fn partitions(&self, id: i32) -> Vec<RequestedPartition> {
         let Some(session) = self.find(id) else {
             return Vec::new();
         };
@@ -20,7 +20,7 @@ impl FetchSessionCache {
     }
 
     /// The partitions that a request reads without listing them.
-    pub(crate) fn implied_partitions(&self, request: &FetchRequest) -> Vec<RequestedPartition> {
+    pub fn implied_partitions(&self, request: &FetchRequest) -> Vec<RequestedPartition> {
         let session = self.find(request.session_id);
         let Some(session) = session.filter(|_| request.session_epoch > INITIAL_EPOCH) else {
             return Vec::new();
@@ -43,7 +43,7 @@ impl FetchSessionCache {
     }
 
     /// Makes the next response contain these partitions, whose offsets the client did not get.
-    pub(crate) fn mark_unsent(&self, id: i32, keys: impl IntoIterator<Item = RequestedKey>) {
+    pub fn mark_unsent(&self, id: i32, keys: impl IntoIterator<Item = RequestedKey>) {
         let Some(session) = self.find(id) else {
             return;
         };

@@ -8,7 +8,7 @@
 
 mod contents;
 pub(crate) mod parked;
-pub(crate) mod requested;
+pub mod requested;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -18,14 +18,14 @@ use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use parking_lot::Mutex;
 
-use crate::base::FastMap;
-use crate::metadata::image::MetadataImage;
-use crate::os::per_worker::ReadMostly;
-use crate::os::random;
-use crate::protocol::error::ErrorCode;
-use crate::replica::partition::Partition;
-use crate::replica::partition::idle_reads::EmptyRead;
-use crate::replica::partition::parked_fetch::SessionActivity;
+use barnabas_base::FastMap;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_os::per_worker::ReadMostly;
+use barnabas_os::random;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_replica::partition::Partition;
+use barnabas_replica::partition::idle_reads::EmptyRead;
+use barnabas_replica::partition::parked_fetch::SessionActivity;
 use parked::{Parked, ReadConditions};
 use requested::{RequestedKey, RequestedPartition};
 
@@ -34,13 +34,13 @@ use requested::{RequestedKey, RequestedPartition};
 const SESSION_EVICTION_AGE: Duration = Duration::from_secs(120);
 
 /// The session id of requests and responses without a session.
-pub(crate) const NO_SESSION: i32 = 0;
+pub const NO_SESSION: i32 = 0;
 /// The session epoch of a request that creates a session.
 const INITIAL_EPOCH: i32 = 0;
 /// The session epoch of a request that closes a session or uses none.
 const FINAL_EPOCH: i32 = -1;
 
-pub(crate) struct FetchSessionCache {
+pub struct FetchSessionCache {
     sessions_max: usize,
     sessions: Box<ReadMostly<HashMap<i32, CachedSession>>>,
 }
@@ -179,7 +179,7 @@ impl SessionUse {
 
 impl FetchSessionCache {
     /// Creates a cache for at most `slots` sessions.
-    pub(crate) fn new(slots: i32) -> Self {
+    pub fn new(slots: i32) -> Self {
         Self {
             sessions_max: usize::try_from(slots).unwrap_or(0),
             sessions: Box::default(),
@@ -225,7 +225,7 @@ impl FetchSessionCache {
         Ok(FetchContext::new(partitions, session_use))
     }
 
-    pub(crate) fn close(&self, id: i32) {
+    pub fn close(&self, id: i32) {
         if id != NO_SESSION {
             // The partitions of a large session are released without the lock of the cache.
             let closed = self.sessions.write().remove(&id);

@@ -9,9 +9,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::replica::partition::Partition;
-use crate::replica::partition::idle_reads::EmptyRead;
-use crate::replica::partition::parked_fetch::{Parking, SessionActivity};
+use barnabas_replica::partition::Partition;
+use barnabas_replica::partition::idle_reads::EmptyRead;
+use barnabas_replica::partition::parked_fetch::{Parking, SessionActivity};
 
 /// All that decides the result of a read without records, apart from the partition and the position.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -5,21 +5,21 @@ use std::sync::Arc;
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::ForgottenTopic;
 
-use crate::base::TopicId;
-use crate::metadata::image::MetadataImage;
+use barnabas_base::TopicId;
+use barnabas_metadata::image::MetadataImage;
 
 /// The name or id by which a fetch request refers to a topic.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum TopicKey {
+pub enum TopicKey {
     Name(Arc<str>),
     Id(TopicId),
 }
 
 /// The topic and index by which a fetch request refers to a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct RequestedKey {
-    pub(crate) topic: TopicKey,
-    pub(crate) index: i32,
+pub struct RequestedKey {
+    pub topic: TopicKey,
+    pub index: i32,
 }
 
 /// Where to start reading a partition, and how much, as given by the fetch request.
@@ -35,10 +35,10 @@ pub(crate) struct FetchPosition {
 
 /// One partition of a fetch request, without references to the request's buffer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct RequestedPartition {
-    pub(crate) key: RequestedKey,
+pub struct RequestedPartition {
+    pub key: RequestedKey,
     /// The topic's name, even after its deletion; `None` while the topic id is unknown.
-    pub(crate) topic_name: Option<Arc<str>>,
+    pub topic_name: Option<Arc<str>>,
     pub(crate) position: FetchPosition,
     /// Orders the partitions of a session for reading; 0 outside of a session.
     pub(crate) rank: u64,

@@ -1,6 +1,6 @@
 use super::requested::{FetchPosition, TopicKey};
 use super::*;
-use crate::os::clock;
+use barnabas_os::clock;
 use kafka_protocol::messages::fetch_request::ForgottenTopic;
 use kafka_protocol::messages::{BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;

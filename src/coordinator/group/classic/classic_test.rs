@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use crate::coordinator::group::records::GroupRecord;
-use crate::coordinator::group::requests::SyncGroup;
-use crate::coordinator::group::scenario::{
+use crate::group::records::GroupRecord;
+use crate::group::requests::SyncGroup;
+use crate::group::scenario::{
     GroupScenario, JoinOptions, arc, group_shard, new_group, secs, stable_group,
 };
-use crate::protocol::error::ErrorCode::{
+use barnabas_protocol::error::ErrorCode::{
     FencedInstanceId, GroupIdNotFound, GroupMaxSizeReached, IllegalGeneration,
     InconsistentGroupProtocol, InvalidGroupId, InvalidSessionTimeout, MemberIdRequired,
     None as NoError, RebalanceInProgress, UnknownMemberId, UnknownServerError,
@@ -644,7 +644,7 @@ fn a_loaded_group_above_the_size_limit_rebalances() {
     it.stable_group(3);
     let records = it.new_records().into_iter();
     let mut smaller = group_shard(&[("group.max.size", "2")]);
-    let entries = records.map(crate::coordinator::group::machine::JournalEntry::Record);
+    let entries = records.map(crate::group::machine::JournalEntry::Record);
     smaller.scenario.appends(entries.collect());
     smaller.reloads();
     assert_eq!(smaller.state(), "PreparingRebalance");

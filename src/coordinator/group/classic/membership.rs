@@ -7,15 +7,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::rebalance::join_result;
-use crate::coordinator::group::machine::{Deadline, EventContext, GroupMachine};
-use crate::coordinator::group::rebalance_log::log_static_replacement;
-use crate::coordinator::group::records::{GroupMetadataValue, KEY_STRING_BYTES_MAX};
-use crate::coordinator::group::requests::{Answer, JoinGroup, LeaveGroup, LeavingMember};
-use crate::coordinator::group::state::classic::{ClassicGroup, ClassicGroupState, Member};
-use crate::coordinator::group::state::group::Group;
-use crate::coordinator::group::state::rebalance::{Cause, Reason};
-use crate::machine::RequestId;
-use crate::protocol::error::ErrorCode;
+use crate::group::machine::{Deadline, EventContext, GroupMachine};
+use crate::group::rebalance_log::log_static_replacement;
+use crate::group::records::{GroupMetadataValue, KEY_STRING_BYTES_MAX};
+use crate::group::requests::{Answer, JoinGroup, LeaveGroup, LeavingMember};
+use crate::group::state::classic::{ClassicGroup, ClassicGroupState, Member};
+use crate::group::state::group::Group;
+use crate::group::state::rebalance::{Cause, Reason};
+use barnabas_machine::RequestId;
+use barnabas_protocol::error::ErrorCode;
 
 /// The maximum length of strings that a member sends. Some become part of a member id, which must
 /// fit into a record.
@@ -26,7 +26,7 @@ const NEW_MEMBER_JOIN_TIMEOUT_MS: i32 = 5 * 60 * 1000;
 
 // Handling of JoinGroup requests.
 impl GroupMachine {
-    pub(in crate::coordinator::group) fn join(
+    pub(in crate::group) fn join(
         &mut self,
         ctx: &mut EventContext,
         request_id: RequestId,
@@ -315,7 +315,7 @@ impl GroupMachine {
 
 // Removal of members by LeaveGroup requests and session timeouts.
 impl GroupMachine {
-    pub(in crate::coordinator::group) fn leave(
+    pub(in crate::group) fn leave(
         &mut self,
         ctx: &mut EventContext,
         req: LeaveGroup,
@@ -396,7 +396,7 @@ impl GroupMachine {
         }
     }
 
-    pub(in crate::coordinator::group) fn expire_session(
+    pub(in crate::group) fn expire_session(
         &mut self,
         ctx: &mut EventContext,
         id: &Arc<str>,
@@ -429,21 +429,21 @@ impl GroupMachine {
 
 // Loading and replay of classic group records.
 impl GroupMachine {
-    pub(in crate::coordinator::group) fn classic(&mut self, id: &str) -> Option<&mut ClassicGroup> {
+    pub(in crate::group) fn classic(&mut self, id: &str) -> Option<&mut ClassicGroup> {
         match self.groups.get_mut(id) {
             Some(Group::Classic(group)) => Some(group),
             Some(Group::Consumer(_) | Group::Share(_) | Group::Streams(_)) | None => None,
         }
     }
 
-    pub(in crate::coordinator::group) fn insert_classic(&mut self, group: ClassicGroup) {
+    pub(in crate::group) fn insert_classic(&mut self, group: ClassicGroup) {
         let id = group.id.clone();
         self.groups.insert(id, Group::Classic(Box::new(group)));
     }
 
     /// Applies the record of a classic group. After loading, the group in memory is newer than its
     /// own record and is kept.
-    pub(in crate::coordinator::group) fn replay_classic(
+    pub(in crate::group) fn replay_classic(
         &mut self,
         id: &Arc<str>,
         value: Option<&GroupMetadataValue>,
@@ -463,10 +463,7 @@ impl GroupMachine {
 
     /// Starts the session timeouts of all loaded members, and rebalances groups that exceed the
     /// size limit.
-    pub(in crate::coordinator::group) fn finish_loading_classic_groups(
-        &mut self,
-        ctx: &mut EventContext,
-    ) {
+    pub(in crate::group) fn finish_loading_classic_groups(&mut self, ctx: &mut EventContext) {
         let max = self.group_size_max();
         let mut sessions = Vec::new();
         let mut too_large = Vec::new();

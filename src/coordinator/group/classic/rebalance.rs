@@ -12,14 +12,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::coordinator::group::machine::{Deadline, EventContext, GroupMachine};
-use crate::coordinator::group::requests::{Answer, Heartbeat, JoinResult, SyncGroup, SyncResult};
-use crate::coordinator::group::state::classic::{
-    ClassicGroup, ClassicGroupState, InitialRebalance,
-};
-use crate::coordinator::group::state::rebalance::{Cause, Reason};
-use crate::machine::RequestId;
-use crate::protocol::error::ErrorCode;
+use crate::group::machine::{Deadline, EventContext, GroupMachine};
+use crate::group::requests::{Answer, Heartbeat, JoinResult, SyncGroup, SyncResult};
+use crate::group::state::classic::{ClassicGroup, ClassicGroupState, InitialRebalance};
+use crate::group::state::rebalance::{Cause, Reason};
+use barnabas_machine::RequestId;
+use barnabas_protocol::error::ErrorCode;
 
 /// How long the first rebalance waits for another member if `group.initial.rebalance.delay.ms` is
 /// not set.
@@ -50,11 +48,7 @@ impl GroupMachine {
     }
 
     /// Starts a rebalance in which all members must rejoin.
-    pub(in crate::coordinator::group) fn prepare_rebalance(
-        &mut self,
-        ctx: &mut EventContext,
-        id: &Arc<str>,
-    ) {
+    pub(in crate::group) fn prepare_rebalance(&mut self, ctx: &mut EventContext, id: &Arc<str>) {
         let delay = self.initial_rebalance_delay();
         let Some(group) = self.classic(id) else {
             return;
@@ -136,11 +130,7 @@ impl GroupMachine {
     }
 
     /// Ends or extends the join phase after its timeout.
-    pub(in crate::coordinator::group) fn expire_join_phase(
-        &mut self,
-        ctx: &mut EventContext,
-        id: &Arc<str>,
-    ) {
+    pub(in crate::group) fn expire_join_phase(&mut self, ctx: &mut EventContext, id: &Arc<str>) {
         let delay = self.initial_rebalance_delay();
         let Some(group) = self.classic(id) else {
             return;
@@ -228,7 +218,7 @@ impl GroupMachine {
 
 // Handling of SyncGroup and Heartbeat requests.
 impl GroupMachine {
-    pub(in crate::coordinator::group) fn sync(
+    pub(in crate::group) fn sync(
         &mut self,
         ctx: &mut EventContext,
         request_id: RequestId,
@@ -336,11 +326,7 @@ impl GroupMachine {
     }
 
     /// Removes the members that have not synced in time and starts a new rebalance.
-    pub(in crate::coordinator::group) fn expire_sync_phase(
-        &mut self,
-        ctx: &mut EventContext,
-        id: &Arc<str>,
-    ) {
+    pub(in crate::group) fn expire_sync_phase(&mut self, ctx: &mut EventContext, id: &Arc<str>) {
         let Some(group) = self.classic(id) else {
             return;
         };
@@ -362,7 +348,7 @@ impl GroupMachine {
         self.prepare_rebalance(ctx, id);
     }
 
-    pub(in crate::coordinator::group) fn heartbeat(
+    pub(in crate::group) fn heartbeat(
         &mut self,
         ctx: &EventContext,
         req: &Heartbeat,
@@ -402,7 +388,7 @@ impl GroupMachine {
     }
 
     /// Starts or restarts the session timeout of a member.
-    pub(in crate::coordinator::group) fn start_session(
+    pub(in crate::group) fn start_session(
         &mut self,
         ctx: &EventContext,
         group: &Arc<str>,
@@ -412,7 +398,7 @@ impl GroupMachine {
         self.schedule(ctx, Deadline::Session(group.clone(), member.clone()), ms);
     }
 
-    pub(in crate::coordinator::group) fn restart_session(
+    pub(in crate::group) fn restart_session(
         &mut self,
         ctx: &EventContext,
         group: &Arc<str>,

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use super::assign::Assignor;
-use crate::config::group_limits::{
+use crate::group::state::consumer::ConsumerGroup;
+use crate::group::state::share::NEVER_ASSIGNED;
+use barnabas_config::group_limits::{
     CONSUMER_HEARTBEAT_INTERVAL, CONSUMER_SESSION_TIMEOUT, consumer_assignment_interval_ms,
 };
-use crate::config::release::Release;
-use crate::config::{BrokerConfig, OptionValues};
-use crate::coordinator::group::state::consumer::ConsumerGroup;
-use crate::coordinator::group::state::share::NEVER_ASSIGNED;
-use crate::machine::Now;
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::configs::{Resource, ResourceType};
+use barnabas_config::release::Release;
+use barnabas_config::{BrokerConfig, OptionValues};
+use barnabas_machine::Now;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::configs::{Resource, ResourceType};
 
 /// The configuration of one consumer group: broker options and the group configs that override
 /// them.

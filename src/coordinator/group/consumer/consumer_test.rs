@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::testkit::{group_with_topic, heartbeat_request, join_request, parse_assignment};
-use crate::coordinator::group::records::GroupRecord;
-use crate::coordinator::group::requests::ConsumerHeartbeat;
-use crate::coordinator::group::scenario::{GroupScenario, arc, secs};
-use crate::protocol::error::ErrorCode::{
+use crate::group::records::GroupRecord;
+use crate::group::requests::ConsumerHeartbeat;
+use crate::group::scenario::{GroupScenario, arc, secs};
+use barnabas_protocol::error::ErrorCode::{
     FencedInstanceId, GroupIdNotFound, GroupMaxSizeReached, GroupSubscribedToTopic,
     InvalidRegularExpression, InvalidRequest, NonEmptyGroup, StaleMemberEpoch, UnknownMemberId,
     UnreleasedInstanceId, UnsupportedAssignor, UnsupportedVersion,

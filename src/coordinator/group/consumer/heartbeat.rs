@@ -17,23 +17,21 @@ use super::assign::Assignor;
 use super::config::GroupConfig;
 use super::reconcile::{self, OwnedPartitions, ReconciliationTarget};
 use super::subscription;
-use crate::base::TopicId;
-use crate::base::re2::TopicRegex;
-use crate::config::release::Release;
-use crate::coordinator::group::machine::MetadataView;
-use crate::coordinator::group::modern::draft::Draft;
-use crate::coordinator::group::modern::members::{group_is_full, is_blank, unknown_member};
-use crate::coordinator::group::records::{GroupRecord, KEY_STRING_BYTES_MAX};
-use crate::coordinator::group::requests::{
-    ConsumerHeartbeat, ConsumerHeartbeatResult, UnresolvedPatterns,
-};
-use crate::coordinator::group::state::consumer::{
+use crate::group::machine::MetadataView;
+use crate::group::modern::draft::Draft;
+use crate::group::modern::members::{group_is_full, is_blank, unknown_member};
+use crate::group::records::{GroupRecord, KEY_STRING_BYTES_MAX};
+use crate::group::requests::{ConsumerHeartbeat, ConsumerHeartbeatResult, UnresolvedPatterns};
+use crate::group::state::consumer::{
     ConsumerGroup, LEAVE_GROUP_STATIC_EPOCH, Member, MemberState, RefreshState,
 };
-use crate::coordinator::group::state::share::NEVER_ASSIGNED;
-use crate::machine::Now;
-use crate::metadata::image::MetadataImage;
-use crate::protocol::error::{ErrorCode, Refusal};
+use crate::group::state::share::NEVER_ASSIGNED;
+use barnabas_base::TopicId;
+use barnabas_base::re2::TopicRegex;
+use barnabas_config::release::Release;
+use barnabas_machine::Now;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// The minimum interval between two resolutions of the same regular expressions.
 const REGEX_REFRESH_INTERVAL_MS: i64 = 10_000;
@@ -513,7 +511,7 @@ pub(super) fn apply_resolved_regexes<'a>(
             continue;
         }
         changed |= before.map_or(!topics.is_empty(), |before| before.topics != topics);
-        let resolved = crate::coordinator::group::state::consumer::ResolvedRegex {
+        let resolved = crate::group::state::consumer::ResolvedRegex {
             topics,
             version,
             timestamp_ms: inputs.now.wall_ms,

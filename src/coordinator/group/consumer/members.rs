@@ -10,29 +10,29 @@ use super::config::GroupConfig;
 use super::heartbeat::{self, DecisionInputs, GroupDraft, HeartbeatOutcome};
 use super::migration;
 use super::subscription;
-use crate::base::logging::{info, warn};
-use crate::coordinator::group::machine::{
+use crate::group::machine::{
     Deadline, Effect, EventContext, GroupMachine, MetadataView, member_deadlines,
 };
-use crate::coordinator::group::modern::draft::Replay;
-use crate::coordinator::group::modern::members::{LEAVE_GROUP_EPOCH, unknown_member};
-use crate::coordinator::group::records::GroupRecord;
-use crate::coordinator::group::requests::{
+use crate::group::modern::draft::Replay;
+use crate::group::modern::members::{LEAVE_GROUP_EPOCH, unknown_member};
+use crate::group::records::GroupRecord;
+use crate::group::requests::{
     ConsumerHeartbeat, ConsumerHeartbeatResult, DescribeConsumerGroups, DescribedConsumer,
     DescribedConsumerGroup, StoreResolvedRegexes, UnresolvedPatterns,
 };
-use crate::coordinator::group::state::consumer::{
+use crate::group::state::consumer::{
     ConsumerGroup, LEAVE_GROUP_STATIC_EPOCH, Member, MemberState, RefreshState,
 };
-use crate::coordinator::group::state::group::Group;
-use crate::coordinator::group::state::rebalance::{Cause, Reason};
-use crate::coordinator::group::state::share::NEVER_ASSIGNED;
-use crate::protocol::error::{ErrorCode, Refusal};
+use crate::group::state::group::Group;
+use crate::group::state::rebalance::{Cause, Reason};
+use crate::group::state::share::NEVER_ASSIGNED;
+use barnabas_base::logging::{info, warn};
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 const LOGGER: &str = "barnabas::coordinator::group::consumer::members";
 
 impl GroupMachine {
-    pub(in crate::coordinator::group) fn consumer(&self, id: &str) -> Option<&ConsumerGroup> {
+    pub(in crate::group) fn consumer(&self, id: &str) -> Option<&ConsumerGroup> {
         match self.groups.get(id) {
             Some(Group::Consumer(group)) => Some(group),
             Some(Group::Classic(_) | Group::Share(_) | Group::Streams(_)) | None => None,
@@ -51,7 +51,7 @@ impl GroupMachine {
         Err(Refusal::new(ErrorCode::GroupIdNotFound, words))
     }
 
-    pub(in crate::coordinator::group) fn consumer_heartbeat(
+    pub(in crate::group) fn consumer_heartbeat(
         &mut self,
         ctx: &mut EventContext,
         req: &ConsumerHeartbeat,
@@ -221,7 +221,7 @@ impl GroupMachine {
     }
 
     /// Removes members. The group becomes classic if only classic members are left.
-    pub(in crate::coordinator::group) fn fence(
+    pub(in crate::group) fn fence(
         &mut self,
         ctx: &mut EventContext,
         id: &Arc<str>,
@@ -285,7 +285,7 @@ impl GroupMachine {
     }
 
     /// Whether the member must be removed because this deadline has passed.
-    pub(in crate::coordinator::group) fn must_fence_member(&self, deadline: &Deadline) -> bool {
+    pub(in crate::group) fn must_fence_member(&self, deadline: &Deadline) -> bool {
         let Some((group, member)) = deadline.member() else {
             return false;
         };
@@ -298,10 +298,7 @@ impl GroupMachine {
     /// Starts the session timeouts of all loaded members. Like Kafka, this uses the group session
     /// timeout even for classic members, until their next request
     /// (`GroupMetadataManager.onLoaded`).
-    pub(in crate::coordinator::group) fn finish_loading_consumer_groups(
-        &mut self,
-        ctx: &EventContext,
-    ) {
+    pub(in crate::group) fn finish_loading_consumer_groups(&mut self, ctx: &EventContext) {
         let view = (self.settings.view)();
         let mut loaded = Vec::new();
         for (id, group) in &self.groups {
@@ -334,7 +331,7 @@ impl GroupMachine {
 
     /// Applies a record of a consumer group and creates the group if it is missing. Tombstones are
     /// ignored if the group is missing or has become classic.
-    pub(in crate::coordinator::group) fn replay_consumer(&mut self, record: &GroupRecord) {
+    pub(in crate::group) fn replay_consumer(&mut self, record: &GroupRecord) {
         let id = record.group();
         if matches!(record, GroupRecord::ConsumerGroupMetadata(_, None)) {
             if self.consumer(id).is_some() {
@@ -356,7 +353,7 @@ impl GroupMachine {
         }
     }
 
-    pub(in crate::coordinator::group) fn store_regexes(
+    pub(in crate::group) fn store_regexes(
         &mut self,
         ctx: &mut EventContext,
         req: StoreResolvedRegexes,
@@ -396,7 +393,7 @@ impl GroupMachine {
         });
     }
 
-    pub(in crate::coordinator::group) fn describe_consumers(
+    pub(in crate::group) fn describe_consumers(
         &self,
         req: &DescribeConsumerGroups,
     ) -> Vec<Result<DescribedConsumerGroup, Refusal>> {

@@ -11,18 +11,18 @@ use bytes::Bytes;
 
 use super::heartbeat::GroupDraft;
 use super::subscription;
-use crate::base::logging::info;
-use crate::config::BrokerConfig;
-use crate::coordinator::group::machine::{Deadline, EventContext, GroupMachine};
-use crate::coordinator::group::modern::assignment::Assignment;
-use crate::coordinator::group::records::{ClassicMemberMetadata, ClassicProtocol, GroupRecord};
-use crate::coordinator::group::state::classic::{self, ClassicGroup, ClassicGroupState};
-use crate::coordinator::group::state::consumer::{ConsumerGroup, Member};
-use crate::coordinator::group::state::share::NEVER_ASSIGNED;
-use crate::machine::Now;
-use crate::metadata::image::MetadataImage;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::subscription::{
+use crate::group::machine::{Deadline, EventContext, GroupMachine};
+use crate::group::modern::assignment::Assignment;
+use crate::group::records::{ClassicMemberMetadata, ClassicProtocol, GroupRecord};
+use crate::group::state::classic::{self, ClassicGroup, ClassicGroupState};
+use crate::group::state::consumer::{ConsumerGroup, Member};
+use crate::group::state::share::NEVER_ASSIGNED;
+use barnabas_base::logging::info;
+use barnabas_config::BrokerConfig;
+use barnabas_machine::Now;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::subscription::{
     Assignment as NamedAssignment, NamedPartitions, PROTOCOL_TYPE, Subscription,
     subscription_version as named_version,
 };
@@ -227,7 +227,7 @@ pub(super) fn can_downgrade(
 
 impl GroupMachine {
     /// Fails all waiting requests and stops the timers of a classic group after its conversion.
-    pub(in crate::coordinator::group) fn cancel_classic_rebalance(
+    pub(in crate::group) fn cancel_classic_rebalance(
         &mut self,
         ctx: &mut EventContext,
         mut group: ClassicGroup,

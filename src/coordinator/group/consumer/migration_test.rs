@@ -8,18 +8,18 @@ use super::testkit::{
     format_assignment, group_with_topic, heartbeat_request, join_request, parse_assignment,
     topic_id,
 };
-use crate::coordinator::group::requests::{JoinGroup, SyncGroup};
-use crate::coordinator::group::scenario::{
+use crate::group::requests::{JoinGroup, SyncGroup};
+use crate::group::scenario::{
     GroupScenario, JoinOptions, KAFKA_INITIAL_DELAY, arc, join_group_request, secs,
 };
-use crate::machine::RequestId;
-use crate::protocol::codec;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::error::ErrorCode::{
+use barnabas_machine::RequestId;
+use barnabas_protocol::codec;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::error::ErrorCode::{
     GroupIdNotFound, IllegalGeneration, InconsistentGroupProtocol, InvalidRequest,
     MemberIdRequired, None as NoError, RebalanceInProgress, UnknownMemberId, UnknownServerError,
 };
-use crate::protocol::subscription::{Assignment, NamedPartitions, Subscription};
+use barnabas_protocol::subscription::{Assignment, NamedPartitions, Subscription};
 
 /// Makes the first rebalance of a classic group start immediately.
 const NO_INITIAL_DELAY: (&str, &str) = ("group.initial.rebalance.delay.ms", "0");

@@ -10,22 +10,22 @@ use super::heartbeat::{self, DecisionInputs, GroupDraft, MemberRequest};
 use super::migration::{
     can_downgrade, classic_metadata, encode_assignment, migration_is_disabled, to_assignment_by_id,
 };
-use crate::base::TopicId;
-use crate::config::release::Release;
-use crate::coordinator::group::machine::{Deadline, EventContext, GroupMachine, MetadataView};
-use crate::coordinator::group::requests::{
+use crate::group::machine::{Deadline, EventContext, GroupMachine, MetadataView};
+use crate::group::requests::{
     Answer, Heartbeat, JoinGroup, JoinResult, LeaveGroup, LeavingMember, SyncGroup, SyncResult,
     UnresolvedPatterns,
 };
-use crate::coordinator::group::state::classic::share_a_protocol;
-use crate::coordinator::group::state::consumer::{ConsumerGroup, Member, MemberState};
-use crate::coordinator::group::state::rebalance::Reason;
-use crate::machine::RequestId;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::subscription::{self, PROTOCOL_TYPE, Subscription};
+use crate::group::state::classic::share_a_protocol;
+use crate::group::state::consumer::{ConsumerGroup, Member, MemberState};
+use crate::group::state::rebalance::Reason;
+use barnabas_base::TopicId;
+use barnabas_config::release::Release;
+use barnabas_machine::RequestId;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::subscription::{self, PROTOCOL_TYPE, Subscription};
 
 impl GroupMachine {
-    pub(in crate::coordinator::group) fn join_consumer(
+    pub(in crate::group) fn join_consumer(
         &mut self,
         ctx: &mut EventContext,
         request_id: RequestId,
@@ -188,7 +188,7 @@ impl GroupMachine {
         Ok((group, found))
     }
 
-    pub(in crate::coordinator::group) fn sync_consumer(
+    pub(in crate::group) fn sync_consumer(
         &mut self,
         ctx: &EventContext,
         req: &SyncGroup,
@@ -231,7 +231,7 @@ impl GroupMachine {
         })
     }
 
-    pub(in crate::coordinator::group) fn heartbeat_consumer(
+    pub(in crate::group) fn heartbeat_consumer(
         &mut self,
         ctx: &EventContext,
         req: &Heartbeat,
@@ -271,7 +271,7 @@ impl GroupMachine {
         member.epoch < group.target_epoch || (member.epoch < group.epoch && is_due())
     }
 
-    pub(in crate::coordinator::group) fn leave_consumer(
+    pub(in crate::group) fn leave_consumer(
         &mut self,
         ctx: &mut EventContext,
         req: &LeaveGroup,

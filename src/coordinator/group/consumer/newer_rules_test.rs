@@ -1,12 +1,12 @@
 //! Tests of the rules that consumer groups have gained in Kafka 4.2 to 4.4.
 
 use super::testkit::{group_with_topic, heartbeat_request, join_request, topic_id};
-use crate::coordinator::group::modern::draft::Replay;
-use crate::coordinator::group::records::GroupRecord;
-use crate::coordinator::group::requests::ConsumerHeartbeat;
-use crate::coordinator::group::scenario::{GroupScenario, arc, secs};
-use crate::coordinator::group::state::consumer::{ConsumerGroup, Member};
-use crate::protocol::error::ErrorCode::StaleMemberEpoch;
+use crate::group::modern::draft::Replay;
+use crate::group::records::GroupRecord;
+use crate::group::requests::ConsumerHeartbeat;
+use crate::group::scenario::{GroupScenario, arc, secs};
+use crate::group::state::consumer::{ConsumerGroup, Member};
+use barnabas_protocol::error::ErrorCode::StaleMemberEpoch;
 
 fn group_at_level(level: i16) -> GroupScenario {
     let group = group_with_topic(&[]);

@@ -5,12 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::testkit::{heartbeat_request, join_request, topic_id};
-use crate::base::TopicId;
-use crate::coordinator::group::modern::assignment::Assignment;
-use crate::coordinator::group::requests::ConsumerHeartbeat;
-use crate::coordinator::group::scenario::{GroupScenario, arc, group_shard, secs};
-use crate::os::random::TestRng;
-use crate::protocol::error::ErrorCode;
+use crate::group::modern::assignment::Assignment;
+use crate::group::requests::ConsumerHeartbeat;
+use crate::group::scenario::{GroupScenario, arc, group_shard, secs};
+use barnabas_base::TopicId;
+use barnabas_os::random::TestRng;
+use barnabas_protocol::error::ErrorCode;
 
 /// A simulated member and its view of the group.
 #[derive(Clone)]

@@ -15,10 +15,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::base::TopicId;
-use crate::coordinator::group::modern::assignment::Assignment;
-use crate::coordinator::group::state::consumer::{Member, MemberState};
-use crate::protocol::error::{ErrorCode, Refusal};
+use crate::group::modern::assignment::Assignment;
+use crate::group::state::consumer::{Member, MemberState};
+use barnabas_base::TopicId;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// Partitions by topic, as a member reports them.
 pub(super) type OwnedPartitions = [(TopicId, Vec<i32>)];

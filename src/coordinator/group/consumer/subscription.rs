@@ -8,13 +8,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::base::TopicId;
-use crate::base::re2::TopicRegex;
-use crate::coordinator::group::modern::assignment::{Assignment, GroupSpec, MemberSpec};
-use crate::coordinator::group::modern::topic_hash::topics_hash;
-use crate::coordinator::group::requests::UnresolvedPatterns;
-use crate::coordinator::group::state::consumer::{ConsumerGroup, Member};
-use crate::metadata::image::MetadataImage;
+use crate::group::modern::assignment::{Assignment, GroupSpec, MemberSpec};
+use crate::group::modern::topic_hash::topics_hash;
+use crate::group::requests::UnresolvedPatterns;
+use crate::group::state::consumer::{ConsumerGroup, Member};
+use barnabas_base::TopicId;
+use barnabas_base::re2::TopicRegex;
+use barnabas_metadata::image::MetadataImage;
 
 /// The hash of all existing topics that the group is subscribed to; zero if there are none.
 pub(super) fn group_hash(group: &ConsumerGroup, image: &MetadataImage) -> i64 {
@@ -114,12 +114,12 @@ mod tests {
     use twox_hash::XxHash3_64;
 
     use super::*;
-    use crate::base::{LeaderEpoch, NodeId, Uuid};
-    use crate::coordinator::group::modern::draft::Replay;
-    use crate::coordinator::group::modern::topic_hash::topic_hash;
-    use crate::coordinator::group::records::{GroupRecord, MemberKey};
-    use crate::coordinator::group::requests::TopicFilter;
-    use crate::metadata::record::{PartitionRecord, RegisterBrokerRecord, TopicRecord};
+    use crate::group::modern::draft::Replay;
+    use crate::group::modern::topic_hash::topic_hash;
+    use crate::group::records::{GroupRecord, MemberKey};
+    use crate::group::requests::TopicFilter;
+    use barnabas_base::{LeaderEpoch, NodeId, Uuid};
+    use barnabas_metadata::record::{PartitionRecord, RegisterBrokerRecord, TopicRecord};
 
     fn image() -> MetadataImage {
         let mut image = MetadataImage::default();

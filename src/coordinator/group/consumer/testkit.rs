@@ -5,31 +5,28 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::subscription::resolve_regexes;
-use crate::base::{TopicId, Uuid};
-use crate::coordinator::group::machine::Effect;
-use crate::coordinator::group::modern::assignment::Assignment;
-use crate::coordinator::group::requests::{
+use crate::group::machine::Effect;
+use crate::group::modern::assignment::Assignment;
+use crate::group::requests::{
     CommittedPartition, CommittedTopic, ConsumerHeartbeat, DescribeConsumerGroups,
     DescribedConsumerGroup, StoreResolvedRegexes, TopicFilter,
 };
-use crate::coordinator::group::scenario::{GroupScenario, arc, group_shard, test_client};
-use crate::coordinator::testkit::{new_topic_records, remove_topic_record};
-use crate::metadata::record::{ConfigRecord, FeatureLevelRecord, Record};
-use crate::metadata::version::METADATA_VERSION;
-use crate::protocol::error::{ErrorCode, Refusal};
+use crate::group::scenario::{GroupScenario, arc, group_shard, test_client};
+use crate::testkit::{new_topic_records, remove_topic_record};
+use barnabas_base::{TopicId, Uuid};
+use barnabas_metadata::record::{ConfigRecord, FeatureLevelRecord, Record};
+use barnabas_metadata::version::METADATA_VERSION;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// Starts a group state machine in a cluster with the topic `t` of four partitions.
-pub(in crate::coordinator::group) fn group_with_topic(options: &[(&str, &str)]) -> GroupScenario {
+pub(in crate::group) fn group_with_topic(options: &[(&str, &str)]) -> GroupScenario {
     let group = group_shard(options);
     group.grow_topic("t", 4);
     group
 }
 
 /// A heartbeat without changes.
-pub(in crate::coordinator::group) fn heartbeat_request(
-    member: &str,
-    epoch: i32,
-) -> ConsumerHeartbeat {
+pub(in crate::group) fn heartbeat_request(member: &str, epoch: i32) -> ConsumerHeartbeat {
     ConsumerHeartbeat {
         group: arc("g"),
         member: arc(member),
@@ -48,10 +45,7 @@ pub(in crate::coordinator::group) fn heartbeat_request(
 }
 
 /// The first heartbeat of a member that subscribes to these topics.
-pub(in crate::coordinator::group) fn join_request(
-    member: &str,
-    topics: &[&str],
-) -> ConsumerHeartbeat {
+pub(in crate::group) fn join_request(member: &str, topics: &[&str]) -> ConsumerHeartbeat {
     ConsumerHeartbeat {
         rebalance_timeout_ms: Some(30_000),
         topics: Some(topics.iter().map(|name| arc(name)).collect()),
@@ -61,7 +55,7 @@ pub(in crate::coordinator::group) fn join_request(
 }
 
 /// Derives the topic id from the topic name.
-pub(in crate::coordinator::group) fn topic_id(name: &str) -> TopicId {
+pub(in crate::group) fn topic_id(name: &str) -> TopicId {
     let mut id = [0; 16];
     id[..name.len()].copy_from_slice(name.as_bytes());
     TopicId(Uuid(id))
@@ -73,7 +67,7 @@ fn topic_name(id: TopicId) -> String {
 }
 
 /// Formats an assignment as `t:0,1 u:2`; empty without partitions.
-pub(in crate::coordinator::group) fn format_assignment(assignment: &Assignment) -> String {
+pub(in crate::group) fn format_assignment(assignment: &Assignment) -> String {
     let topics: BTreeMap<String, _> = assignment
         .iter()
         .map(|(id, partitions)| (topic_name(*id), partitions))
@@ -98,7 +92,7 @@ pub(super) fn parse_assignment(text: &str) -> Vec<(TopicId, Vec<i32>)> {
 
 impl GroupScenario {
     /// Applies metadata records to the cluster of the test.
-    pub(in crate::coordinator::group) fn change_metadata(&self, records: Vec<Record>) {
+    pub(in crate::group) fn change_metadata(&self, records: Vec<Record>) {
         let mut view = self.metadata.lock();
         for record in records {
             Arc::make_mut(&mut view.image).replay(&record).unwrap();
@@ -107,7 +101,7 @@ impl GroupScenario {
     }
 
     /// Creates a topic or adds partitions to it.
-    pub(in crate::coordinator::group) fn grow_topic(&self, name: &str, partitions: i32) {
+    pub(in crate::group) fn grow_topic(&self, name: &str, partitions: i32) {
         let image = self.metadata.lock().image.clone();
         let topic = image.topics.topic_by_name(name);
         let known_records = topic.map_or(0, |topic| 1 + topic.partitions.len());
@@ -115,7 +109,7 @@ impl GroupScenario {
         self.change_metadata(records.skip(known_records).collect());
     }
 
-    pub(in crate::coordinator::group) fn delete_topic(&self, name: &str) {
+    pub(in crate::group) fn delete_topic(&self, name: &str) {
         self.change_metadata(vec![remove_topic_record(topic_id(name))]);
     }
 
@@ -155,7 +149,7 @@ impl GroupScenario {
     }
 
     /// Sets a config of the group.
-    pub(in crate::coordinator::group) fn set_group_config(&self, name: &str, value: &str) {
+    pub(in crate::group) fn set_group_config(&self, name: &str, value: &str) {
         let record = ConfigRecord {
             resource_type: 32,
             resource_name: "g".into(),
@@ -167,10 +161,7 @@ impl GroupScenario {
 
     /// Sends a heartbeat and returns its result as text: `5 = t:0,1` is an epoch with a new
     /// assignment, `5` an unchanged assignment, anything else an error code.
-    pub(in crate::coordinator::group) fn sends_heartbeat(
-        &mut self,
-        request: ConsumerHeartbeat,
-    ) -> String {
+    pub(in crate::group) fn sends_heartbeat(&mut self, request: ConsumerHeartbeat) -> String {
         match self.requests(request) {
             Ok(heartbeat) => match heartbeat.assignment {
                 Some(assigned) => format!("{} = {}", heartbeat.epoch, format_assignment(&assigned)),
@@ -181,20 +172,12 @@ impl GroupScenario {
     }
 
     /// Joins a member that subscribes to these topics.
-    pub(in crate::coordinator::group) fn joins_consumer(
-        &mut self,
-        member: &str,
-        topics: &[&str],
-    ) -> String {
+    pub(in crate::group) fn joins_consumer(&mut self, member: &str, topics: &[&str]) -> String {
         self.sends_heartbeat(join_request(member, topics))
     }
 
     /// Sends a heartbeat without changes.
-    pub(in crate::coordinator::group) fn consumer_heartbeats(
-        &mut self,
-        member: &str,
-        epoch: i32,
-    ) -> String {
+    pub(in crate::group) fn consumer_heartbeats(&mut self, member: &str, epoch: i32) -> String {
         self.sends_heartbeat(heartbeat_request(member, epoch))
     }
 
@@ -206,7 +189,7 @@ impl GroupScenario {
         })
     }
 
-    pub(in crate::coordinator::group) fn consumer_group_description(
+    pub(in crate::group) fn consumer_group_description(
         &mut self,
     ) -> Result<DescribedConsumerGroup, Refusal> {
         let groups = vec![self.group.clone()];
@@ -214,7 +197,7 @@ impl GroupScenario {
     }
 
     /// The state and epoch of the group, such as `Stable 3`.
-    pub(in crate::coordinator::group) fn state_and_epoch(&mut self) -> String {
+    pub(in crate::group) fn state_and_epoch(&mut self) -> String {
         match self.consumer_group_description() {
             Ok(group) => format!("{} {}", group.state, group.epoch),
             Err(refusal) => refusal.code.name().to_owned(),
@@ -222,9 +205,7 @@ impl GroupScenario {
     }
 
     /// Resolves the requested regular expressions, and returns the requests that store the results.
-    pub(in crate::coordinator::group) fn take_resolved_regexes(
-        &mut self,
-    ) -> Vec<StoreResolvedRegexes> {
+    pub(in crate::group) fn take_resolved_regexes(&mut self) -> Vec<StoreResolvedRegexes> {
         let requests = self.scenario.take_effects().into_iter().map(|effect| {
             let Effect::ResolveRegexes {
                 group,
@@ -244,7 +225,7 @@ impl GroupScenario {
     }
 
     /// Resolves and stores the requested regular expressions. Returns whether there were any.
-    pub(in crate::coordinator::group) fn resolves_regexes(&mut self) -> bool {
+    pub(in crate::group) fn resolves_regexes(&mut self) -> bool {
         let requests = self.take_resolved_regexes();
         let any = !requests.is_empty();
         for request in requests {
@@ -254,7 +235,7 @@ impl GroupScenario {
     }
 
     /// The error code and message of a refused heartbeat.
-    pub(in crate::coordinator::group) fn refusal_of(
+    pub(in crate::group) fn refusal_of(
         &mut self,
         request: ConsumerHeartbeat,
     ) -> (ErrorCode, String) {

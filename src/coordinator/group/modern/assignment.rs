@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::base::TopicId;
-use crate::coordinator::group::records::TopicPartitions;
+use crate::group::records::TopicPartitions;
+use barnabas_base::TopicId;
 
 /// Partitions by topic id. Topics without partitions are left out.
-pub(crate) type Assignment = BTreeMap<TopicId, BTreeSet<i32>>;
+pub type Assignment = BTreeMap<TopicId, BTreeSet<i32>>;
 
 /// The input of an assignor for one member.
 #[derive(Clone, Debug)]

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::coordinator::group::records::GroupRecord;
+use crate::group::records::GroupRecord;
 
 /// A group whose durable state is derived from records.
 pub(crate) trait Replay: Clone {

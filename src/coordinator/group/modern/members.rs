@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::coordinator::group::records::MemberKey;
-use crate::protocol::error::{ErrorCode, Refusal};
+use crate::group::records::MemberKey;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// The member epoch of a member that left permanently (`LEAVE_GROUP_MEMBER_EPOCH`).
 pub(crate) const LEAVE_GROUP_EPOCH: i32 = -1;

@@ -5,7 +5,7 @@
 //! - `members`: keys, checks and refusals of members.
 //! - `topic_hash`: the hash that shows whether a topic needs a new assignment.
 
-pub(crate) mod assignment;
+pub mod assignment;
 pub(super) mod draft;
 pub(super) mod members;
 pub(super) mod topic_hash;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use twox_hash::XxHash3_64;
 
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::topics::Topic;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::topics::Topic;
 
 /// The first byte of the hashed data, which identifies the version of the hash format.
 const TOPIC_HASH_MAGIC_BYTE: u8 = 0;

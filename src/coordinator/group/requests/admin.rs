@@ -5,73 +5,73 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::client::Client;
-use crate::base::TopicPartition;
-use crate::coordinator::group::modern::assignment::Assignment;
+use crate::group::modern::assignment::Assignment;
+use barnabas_base::TopicPartition;
 
 /// Lists the groups of this partition (ListGroups). An empty filter matches all groups.
 #[derive(Clone, Debug)]
-pub(crate) struct ListGroups {
+pub struct ListGroups {
     /// The group states to list, in lower case.
-    pub(crate) states: Vec<String>,
+    pub states: Vec<String>,
     /// The group types to list, in lower case.
-    pub(crate) types: Vec<String>,
+    pub types: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ListedGroup {
-    pub(crate) group: Arc<str>,
-    pub(crate) protocol_type: Arc<str>,
-    pub(crate) state: &'static str,
-    pub(crate) kind: &'static str,
+pub struct ListedGroup {
+    pub group: Arc<str>,
+    pub protocol_type: Arc<str>,
+    pub state: &'static str,
+    pub kind: &'static str,
 }
 
 /// Describes classic groups (DescribeGroups).
 #[derive(Clone, Debug)]
-pub(crate) struct DescribeGroups {
-    pub(crate) groups: Vec<Arc<str>>,
+pub struct DescribeGroups {
+    pub groups: Vec<Arc<str>>,
 }
 
 /// The description of a classic group.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct DescribedGroup {
-    pub(crate) state: &'static str,
-    pub(crate) protocol_type: Arc<str>,
+pub struct DescribedGroup {
+    pub state: &'static str,
+    pub protocol_type: Arc<str>,
     /// The name of the selected protocol; empty unless the group is stable.
-    pub(crate) protocol: Arc<str>,
-    pub(crate) members: Vec<DescribedMember>,
+    pub protocol: Arc<str>,
+    pub members: Vec<DescribedMember>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct DescribedMember {
-    pub(crate) member: Arc<str>,
-    pub(crate) instance: Option<Arc<str>>,
-    pub(crate) client: Client,
-    pub(crate) metadata: Bytes,
-    pub(crate) assignment: Bytes,
+pub struct DescribedMember {
+    pub member: Arc<str>,
+    pub instance: Option<Arc<str>>,
+    pub client: Client,
+    pub metadata: Bytes,
+    pub assignment: Bytes,
 }
 
 /// Deletes groups without members and their offsets (DeleteGroups). A share group gets the result
 /// OPERATION_NOT_ATTEMPTED, and needs `DeleteShareGroup`.
 #[derive(Clone, Debug)]
-pub(crate) struct DeleteGroups {
+pub struct DeleteGroups {
     /// The ids of the groups, without duplicates.
-    pub(crate) groups: Vec<Arc<str>>,
+    pub groups: Vec<Arc<str>>,
 }
 
 /// Returns the state and the committed offsets of all groups of this partition, for metrics.
 #[derive(Clone, Debug)]
-pub(crate) struct SummarizeGroups;
+pub struct SummarizeGroups;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct GroupSummary {
-    pub(crate) group: Arc<str>,
-    pub(crate) kind: &'static str,
-    pub(crate) state: &'static str,
-    pub(crate) members: usize,
+pub struct GroupSummary {
+    pub group: Arc<str>,
+    pub kind: &'static str,
+    pub state: &'static str,
+    pub members: usize,
     /// The generation of a classic group, or the group epoch of another type.
-    pub(crate) epoch: i32,
+    pub epoch: i32,
     /// The committed offsets, sorted by partition.
-    pub(crate) offsets: Vec<(TopicPartition, i64)>,
+    pub offsets: Vec<(TopicPartition, i64)>,
     /// The initialized partitions of a share group, whose offsets are at the share coordinator.
-    pub(crate) share_partitions: Assignment,
+    pub share_partitions: Assignment,
 }

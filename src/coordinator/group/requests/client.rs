@@ -4,20 +4,20 @@ use std::fmt;
 use std::sync::Arc;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Client {
-    pub(crate) id: Arc<str>,
+pub struct Client {
+    pub id: Arc<str>,
     /// The client address in the format of Java: `/127.0.0.1`.
-    pub(crate) host: Arc<str>,
+    pub host: Arc<str>,
 }
 
 /// Selects topics by name; by default all.
 #[derive(Clone, Default)]
-pub(crate) struct TopicFilter(Option<Arc<SelectsTopic>>);
+pub struct TopicFilter(Option<Arc<SelectsTopic>>);
 
 type SelectsTopic = dyn Fn(&str) -> bool + Send + Sync;
 
 impl TopicFilter {
-    pub(crate) fn new(selects: impl Fn(&str) -> bool + Send + Sync + 'static) -> Self {
+    pub fn new(selects: impl Fn(&str) -> bool + Send + Sync + 'static) -> Self {
         Self(Some(Arc::new(selects)))
     }
 

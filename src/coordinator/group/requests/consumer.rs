@@ -4,72 +4,72 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::client::{Client, TopicFilter};
-use crate::base::TopicId;
-use crate::coordinator::group::modern::assignment::Assignment;
+use crate::group::modern::assignment::Assignment;
+use barnabas_base::TopicId;
 
 /// A consumer group member joins, reports its state, or leaves (ConsumerGroupHeartbeat). Fields are
 /// `None` if they did not change.
 #[derive(Clone, Debug)]
-pub(crate) struct ConsumerHeartbeat {
-    pub(crate) group: Arc<str>,
-    pub(crate) member: Arc<str>,
+pub struct ConsumerHeartbeat {
+    pub group: Arc<str>,
+    pub member: Arc<str>,
     /// The member epoch: 0 to join, -1 to leave, -2 to leave temporarily as a static member.
-    pub(crate) epoch: i32,
-    pub(crate) instance: Option<Arc<str>>,
-    pub(crate) rack: Option<Arc<str>>,
-    pub(crate) rebalance_timeout_ms: Option<i32>,
-    pub(crate) topics: Option<Vec<Arc<str>>>,
-    pub(crate) regex: Option<Arc<str>>,
-    pub(crate) assignor: Option<Arc<str>>,
+    pub epoch: i32,
+    pub instance: Option<Arc<str>>,
+    pub rack: Option<Arc<str>>,
+    pub rebalance_timeout_ms: Option<i32>,
+    pub topics: Option<Vec<Arc<str>>>,
+    pub regex: Option<Arc<str>>,
+    pub assignor: Option<Arc<str>>,
     /// The partitions that the member currently owns.
-    pub(crate) owned: Option<Vec<(TopicId, Vec<i32>)>>,
-    pub(crate) client: Client,
+    pub owned: Option<Vec<(TopicId, Vec<i32>)>>,
+    pub client: Client,
     /// Whether the client generates its own member id (version 1 and later).
-    pub(crate) must_have_id: bool,
+    pub must_have_id: bool,
     /// The topics that the client may see. Its regular expression matches no others.
-    pub(crate) visible_topics: TopicFilter,
+    pub visible_topics: TopicFilter,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ConsumerHeartbeatResult {
-    pub(crate) member: Arc<str>,
-    pub(crate) epoch: i32,
-    pub(crate) interval_ms: i32,
+pub struct ConsumerHeartbeatResult {
+    pub member: Arc<str>,
+    pub epoch: i32,
+    pub interval_ms: i32,
     /// The assigned partitions; `None` if they did not change.
-    pub(crate) assignment: Option<Assignment>,
+    pub assignment: Option<Assignment>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct DescribeConsumerGroups {
-    pub(crate) groups: Vec<Arc<str>>,
+pub struct DescribeConsumerGroups {
+    pub groups: Vec<Arc<str>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct DescribedConsumerGroup {
-    pub(crate) state: &'static str,
-    pub(crate) epoch: i32,
-    pub(crate) assignment_epoch: i32,
-    pub(crate) assignor: Arc<str>,
-    pub(crate) members: Vec<DescribedConsumer>,
+pub struct DescribedConsumerGroup {
+    pub state: &'static str,
+    pub epoch: i32,
+    pub assignment_epoch: i32,
+    pub assignor: Arc<str>,
+    pub members: Vec<DescribedConsumer>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct DescribedConsumer {
-    pub(crate) member: Arc<str>,
-    pub(crate) instance: Option<Arc<str>>,
-    pub(crate) rack: Option<Arc<str>>,
-    pub(crate) epoch: i32,
-    pub(crate) client: Client,
-    pub(crate) topics: Vec<Arc<str>>,
-    pub(crate) regex: Option<Arc<str>>,
-    pub(crate) assigned: Assignment,
-    pub(crate) target: Assignment,
-    pub(crate) is_classic: bool,
+pub struct DescribedConsumer {
+    pub member: Arc<str>,
+    pub instance: Option<Arc<str>>,
+    pub rack: Option<Arc<str>>,
+    pub epoch: i32,
+    pub client: Client,
+    pub topics: Vec<Arc<str>>,
+    pub regex: Option<Arc<str>>,
+    pub assigned: Assignment,
+    pub target: Assignment,
+    pub is_classic: bool,
 }
 
 /// Stores the topics that the regular expressions of a group resolved to.
 #[derive(Clone, Debug)]
-pub(crate) struct StoreResolvedRegexes {
+pub struct StoreResolvedRegexes {
     pub(crate) group: Arc<str>,
     /// The version of the metadata image used to resolve the expressions.
     pub(crate) version: i64,
@@ -78,7 +78,7 @@ pub(crate) struct StoreResolvedRegexes {
 
 /// Regular expressions whose topics are not known yet.
 #[derive(Clone, Debug)]
-pub(crate) struct UnresolvedPatterns {
+pub struct UnresolvedPatterns {
     pub(crate) patterns: Vec<Arc<str>>,
     /// The topics that the member may see whose request needs the result. As in Kafka, the result
     /// then applies to the whole group.

@@ -19,35 +19,37 @@ mod streams;
 
 use std::collections::BTreeMap;
 
-pub(crate) use self::admin::{
-    DeleteGroups, DescribeGroups, DescribedGroup, DescribedMember, GroupSummary, ListGroups,
-    ListedGroup, SummarizeGroups,
+pub use self::admin::{DeleteGroups, DescribeGroups, DescribedGroup, GroupSummary, ListGroups};
+pub(crate) use self::admin::{DescribedMember, ListedGroup, SummarizeGroups};
+pub(crate) use self::classic::JoinedMember;
+pub use self::classic::{
+    Heartbeat, JoinGroup, JoinResult, LeaveGroup, LeavingMember, SyncGroup, SyncResult,
 };
-pub(crate) use self::classic::{
-    Heartbeat, JoinGroup, JoinResult, JoinedMember, LeaveGroup, LeavingMember, SyncGroup,
-    SyncResult,
-};
-pub(crate) use self::client::{Client, TopicFilter};
-pub(crate) use self::consumer::{
+pub use self::client::{Client, TopicFilter};
+pub use self::consumer::{
     ConsumerHeartbeat, ConsumerHeartbeatResult, DescribeConsumerGroups, DescribedConsumer,
-    DescribedConsumerGroup, StoreResolvedRegexes, UnresolvedPatterns,
+    DescribedConsumerGroup,
 };
-pub(crate) use self::offsets::{
-    CommitOffsets, CommittedPartition, CommittedTopic, DeleteOffsets, DeleteTopicOffsets,
-    EndOffsetTransaction, ExpireOffsets, FetchOffsets, FetchedOffset, FetchedTopic, PerPartition,
-    RequestedTopic,
+pub(crate) use self::consumer::{StoreResolvedRegexes, UnresolvedPatterns};
+pub use self::offsets::{
+    CommitOffsets, CommittedPartition, CommittedTopic, DeleteOffsets, ExpireOffsets, FetchOffsets,
+    FetchedOffset, FetchedTopic, RequestedTopic,
+};
+pub(crate) use self::offsets::{DeleteTopicOffsets, EndOffsetTransaction, PerPartition};
+pub use self::share::{
+    AlterShareOffsets, DeleteShareGroup, DeleteShareOffsets, DescribeShareGroups,
+    DescribedShareGroup, DescribedShareMember, ListSharePartitions, ShareHeartbeat,
 };
 pub(crate) use self::share::{
-    AlterShareOffsets, DeleteShareGroup, DeleteShareOffsets, DescribeShareGroups,
-    DescribedShareGroup, DescribedShareMember, FinishShareChange, HEARTBEAT_WAIT_MAX,
-    ListSharePartitions, PartitionFailures, ShareHeartbeat, ShareHeartbeatResult,
+    FinishShareChange, HEARTBEAT_WAIT_MAX, PartitionFailures, ShareHeartbeatResult,
 };
-pub(crate) use self::streams::{DescribeStreamsGroups, StreamsHeartbeat, StreamsHeartbeatResult};
+pub(crate) use self::streams::StreamsHeartbeatResult;
+pub use self::streams::{DescribeStreamsGroups, StreamsHeartbeat};
 use super::modern::assignment::Assignment;
-use crate::base::TopicId;
-use crate::machine::request::define_requests;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::streams_describe;
+use barnabas_base::TopicId;
+use barnabas_machine::request::define_requests;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::streams_describe;
 
 define_requests! {
     JoinGroup -> JoinResult;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::client::Client;
-use crate::base::TopicId;
-use crate::coordinator::group::modern::assignment::Assignment;
-use crate::protocol::error::Refusal;
+use crate::group::modern::assignment::Assignment;
+use barnabas_base::TopicId;
+use barnabas_protocol::error::Refusal;
 
 /// How long the response to a heartbeat waits for the initialization of partitions. Kafka responds
 /// at once, and assigns these partitions one heartbeat interval later.
@@ -19,86 +19,86 @@ pub(crate) type PartitionFailures = BTreeMap<TopicId, BTreeMap<i32, Refusal>>;
 /// A share group member joins, stays or leaves (ShareGroupHeartbeat). Fields are `None` if they did
 /// not change. A heartbeat that has waited gets the result `None`, and must be repeated.
 #[derive(Clone, Debug)]
-pub(crate) struct ShareHeartbeat {
-    pub(crate) group: Arc<str>,
-    pub(crate) member: Arc<str>,
+pub struct ShareHeartbeat {
+    pub group: Arc<str>,
+    pub member: Arc<str>,
     /// The member epoch: 0 to join, -1 to leave.
-    pub(crate) epoch: i32,
-    pub(crate) rack: Option<Arc<str>>,
-    pub(crate) topics: Option<BTreeSet<Arc<str>>>,
-    pub(crate) client: Client,
+    pub epoch: i32,
+    pub rack: Option<Arc<str>>,
+    pub topics: Option<BTreeSet<Arc<str>>>,
+    pub client: Client,
     /// Whether the response may wait for the initialization of partitions.
-    pub(crate) may_wait: bool,
+    pub may_wait: bool,
     /// A repeated join does not bring back a member that has left meanwhile.
-    pub(crate) is_repeated: bool,
+    pub is_repeated: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ShareHeartbeatResult {
-    pub(crate) epoch: i32,
-    pub(crate) interval: Duration,
+pub struct ShareHeartbeatResult {
+    pub epoch: i32,
+    pub interval: Duration,
     /// The assigned partitions; `None` if they did not change.
-    pub(crate) assignment: Option<Assignment>,
+    pub assignment: Option<Assignment>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct DescribeShareGroups {
-    pub(crate) groups: Vec<Arc<str>>,
+pub struct DescribeShareGroups {
+    pub groups: Vec<Arc<str>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct DescribedShareGroup {
-    pub(crate) state: &'static str,
-    pub(crate) epoch: i32,
-    pub(crate) assignment_epoch: i32,
-    pub(crate) assignor: &'static str,
-    pub(crate) members: Vec<DescribedShareMember>,
+pub struct DescribedShareGroup {
+    pub state: &'static str,
+    pub epoch: i32,
+    pub assignment_epoch: i32,
+    pub assignor: &'static str,
+    pub members: Vec<DescribedShareMember>,
     /// Whether the members have their final assignments, with all subscribed partitions.
-    pub(crate) is_assigned: bool,
+    pub is_assigned: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct DescribedShareMember {
-    pub(crate) member: Arc<str>,
-    pub(crate) rack: Option<Arc<str>>,
-    pub(crate) epoch: i32,
-    pub(crate) client: Client,
-    pub(crate) topics: Vec<Arc<str>>,
-    pub(crate) assigned: Assignment,
+pub struct DescribedShareMember {
+    pub member: Arc<str>,
+    pub rack: Option<Arc<str>>,
+    pub epoch: i32,
+    pub client: Client,
+    pub topics: Vec<Arc<str>>,
+    pub assigned: Assignment,
 }
 
 /// Returns the initialized partitions of a share group; `None` if the id is not that of a share group.
 #[derive(Clone, Debug)]
-pub(crate) struct ListSharePartitions {
-    pub(crate) group: Arc<str>,
+pub struct ListSharePartitions {
+    pub group: Arc<str>,
 }
 
 /// Sets start offsets of a group without members, and creates a missing group
 /// (AlterShareGroupOffsets).
 #[derive(Clone, Debug)]
-pub(crate) struct AlterShareOffsets {
-    pub(crate) group: Arc<str>,
+pub struct AlterShareOffsets {
+    pub group: Arc<str>,
     /// The name and the new offsets of each topic. All partitions exist, and each topic has one.
-    pub(crate) topics: BTreeMap<TopicId, (Arc<str>, BTreeMap<i32, i64>)>,
+    pub topics: BTreeMap<TopicId, (Arc<str>, BTreeMap<i32, i64>)>,
 }
 
 /// Deletes the states of topics in a group without members (DeleteShareGroupOffsets). The result has
 /// the topics that fail.
 #[derive(Clone, Debug)]
-pub(crate) struct DeleteShareOffsets {
-    pub(crate) group: Arc<str>,
-    pub(crate) topics: BTreeSet<TopicId>,
+pub struct DeleteShareOffsets {
+    pub group: Arc<str>,
+    pub topics: BTreeSet<TopicId>,
 }
 
 /// Deletes the states of a share group without members, and then the group.
 #[derive(Clone, Debug)]
-pub(crate) struct DeleteShareGroup {
-    pub(crate) group: Arc<str>,
+pub struct DeleteShareGroup {
+    pub group: Arc<str>,
 }
 
 /// Delivers the result of `Effect::ChangeShareStates`.
 #[derive(Clone, Debug)]
-pub(crate) struct FinishShareChange {
+pub struct FinishShareChange {
     pub(crate) group: Arc<str>,
     pub(crate) failures: PartitionFailures,
 }

@@ -4,28 +4,28 @@
 use std::sync::Arc;
 
 use super::client::Client;
-use crate::protocol::newer::streams::TopicInfo;
-use crate::protocol::newer::streams_heartbeat::{
+use barnabas_protocol::newer::streams::TopicInfo;
+use barnabas_protocol::newer::streams_heartbeat::{
     StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
 };
 
 /// A streams group member joins, stays or leaves. The message has passed `streams::check_heartbeat`.
 #[derive(Clone, Debug)]
-pub(crate) struct StreamsHeartbeat {
-    pub(crate) message: Arc<StreamsGroupHeartbeatRequest>,
-    pub(crate) client: Client,
+pub struct StreamsHeartbeat {
+    pub message: Arc<StreamsGroupHeartbeatRequest>,
+    pub client: Client,
     /// Whether the client understands the status MISSING_CLIENT_TAGS (version 1 and later).
-    pub(crate) supports_tag_status: bool,
+    pub supports_tag_status: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct StreamsHeartbeatResult {
-    pub(crate) response: StreamsGroupHeartbeatResponse,
+pub struct StreamsHeartbeatResult {
+    pub response: StreamsGroupHeartbeatResponse,
     /// The internal topics that the caller should create in the name of the client.
-    pub(crate) missing_topics: Arc<[TopicInfo]>,
+    pub missing_topics: Arc<[TopicInfo]>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct DescribeStreamsGroups {
-    pub(crate) groups: Vec<Arc<str>>,
+pub struct DescribeStreamsGroups {
+    pub groups: Vec<Arc<str>>,
 }

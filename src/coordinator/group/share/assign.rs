@@ -8,8 +8,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::base::TopicId;
-use crate::coordinator::group::modern::assignment::{Assignment, MemberSpec};
+use crate::group::modern::assignment::{Assignment, MemberSpec};
+use barnabas_base::TopicId;
 
 pub(super) const NAME: &str = "simple";
 

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::assign::{assign, provisional};
-use crate::coordinator::group::consumer::testkit::{format_assignment, topic_id};
-use crate::coordinator::group::modern::assignment::{Assignment, MemberSpec};
-use crate::os::random::TestRng;
+use crate::group::consumer::testkit::{format_assignment, topic_id};
+use crate::group::modern::assignment::{Assignment, MemberSpec};
+use barnabas_os::random::TestRng;
 
 fn member(topics: &[&str], previous: Assignment) -> MemberSpec {
     MemberSpec {

@@ -14,26 +14,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::assign;
-use crate::base::TopicId;
-use crate::coordinator::group::machine::MetadataView;
-use crate::coordinator::group::modern::assignment::{Assignment, MemberSpec};
-use crate::coordinator::group::modern::draft::Draft;
-use crate::coordinator::group::modern::members::{
-    LEAVE_GROUP_EPOCH, group_is_full, is_blank, unknown_member,
-};
-use crate::coordinator::group::modern::topic_hash::topics_hash;
-use crate::coordinator::group::records::{GroupRecord, KEY_STRING_BYTES_MAX};
-use crate::coordinator::group::requests::{
-    HEARTBEAT_WAIT_MAX, ShareHeartbeat, ShareHeartbeatResult,
-};
-use crate::coordinator::group::state::share::{NEVER_ASSIGNED, ShareGroup, ShareMember};
-use crate::coordinator::group::state::share_partitions::StoredPartitions;
-use crate::coordinator::share_settings::ShareSettings;
-use crate::coordinator::share_state::requests::NO_START_OFFSET;
-use crate::coordinator::share_state::{InitializeState, SharePartitionKey};
-use crate::machine::Now;
-use crate::metadata::image::MetadataImage;
-use crate::protocol::error::{ErrorCode, Refusal};
+use crate::group::machine::MetadataView;
+use crate::group::modern::assignment::{Assignment, MemberSpec};
+use crate::group::modern::draft::Draft;
+use crate::group::modern::members::{LEAVE_GROUP_EPOCH, group_is_full, is_blank, unknown_member};
+use crate::group::modern::topic_hash::topics_hash;
+use crate::group::records::{GroupRecord, KEY_STRING_BYTES_MAX};
+use crate::group::requests::{HEARTBEAT_WAIT_MAX, ShareHeartbeat, ShareHeartbeatResult};
+use crate::group::state::share::{NEVER_ASSIGNED, ShareGroup, ShareMember};
+use crate::group::state::share_partitions::StoredPartitions;
+use crate::share_settings::ShareSettings;
+use crate::share_state::requests::NO_START_OFFSET;
+use crate::share_state::{InitializeState, SharePartitionKey};
+use barnabas_base::TopicId;
+use barnabas_machine::Now;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 pub(super) type GroupDraft<'a> = Draft<'a, ShareGroup>;
 

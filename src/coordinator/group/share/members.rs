@@ -5,26 +5,26 @@ use std::time::Duration;
 
 use super::assign;
 use super::heartbeat::{self, DecisionInputs, GroupDraft};
-use crate::coordinator::group::machine::{Deadline, EventContext, GroupMachine, StateChange};
-use crate::coordinator::group::modern::draft::Replay;
-use crate::coordinator::group::modern::members::{LEAVE_GROUP_EPOCH, unknown_member};
-use crate::coordinator::group::modern::topic_hash::topics_hash;
-use crate::coordinator::group::records::GroupRecord;
-use crate::coordinator::group::requests::{
+use crate::group::machine::{Deadline, EventContext, GroupMachine, StateChange};
+use crate::group::modern::draft::Replay;
+use crate::group::modern::members::{LEAVE_GROUP_EPOCH, unknown_member};
+use crate::group::modern::topic_hash::topics_hash;
+use crate::group::records::GroupRecord;
+use crate::group::requests::{
     Answer, DescribeShareGroups, DescribedShareGroup, DescribedShareMember, ShareHeartbeat,
     ShareHeartbeatResult,
 };
-use crate::coordinator::group::state::group::Group;
-use crate::coordinator::group::state::rebalance::{Cause, Reason};
-use crate::coordinator::group::state::share::{NEVER_ASSIGNED, ShareGroup, ShareMember};
-use crate::coordinator::group::state::share_partitions::Purpose;
-use crate::coordinator::share_settings::ShareSettings;
-use crate::machine::RequestId;
-use crate::metadata::image::MetadataImage;
-use crate::protocol::error::{ErrorCode, Refusal};
+use crate::group::state::group::Group;
+use crate::group::state::rebalance::{Cause, Reason};
+use crate::group::state::share::{NEVER_ASSIGNED, ShareGroup, ShareMember};
+use crate::group::state::share_partitions::Purpose;
+use crate::share_settings::ShareSettings;
+use barnabas_machine::RequestId;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 impl GroupMachine {
-    pub(in crate::coordinator::group) fn share(&self, id: &str) -> Option<&ShareGroup> {
+    pub(in crate::group) fn share(&self, id: &str) -> Option<&ShareGroup> {
         match self.groups.get(id) {
             Some(Group::Share(group)) => Some(group),
             Some(Group::Classic(_) | Group::Consumer(_) | Group::Streams(_)) | None => None,
@@ -54,7 +54,7 @@ impl GroupMachine {
     }
 
     /// Handles a heartbeat, and responds to it unless it waits for the initialization of partitions.
-    pub(in crate::coordinator::group) fn share_heartbeat(
+    pub(in crate::group) fn share_heartbeat(
         &mut self,
         ctx: &mut EventContext,
         request_id: RequestId,
@@ -154,7 +154,7 @@ impl GroupMachine {
         })
     }
 
-    pub(in crate::coordinator::group) fn remove_share_member(
+    pub(in crate::group) fn remove_share_member(
         &mut self,
         ctx: &mut EventContext,
         id: &Arc<str>,
@@ -182,10 +182,7 @@ impl GroupMachine {
     }
 
     /// Starts the session timeouts of all loaded members.
-    pub(in crate::coordinator::group) fn finish_loading_share_groups(
-        &mut self,
-        ctx: &EventContext,
-    ) {
+    pub(in crate::group) fn finish_loading_share_groups(&mut self, ctx: &EventContext) {
         for (id, group) in &self.groups {
             let Group::Share(group) = group else {
                 continue;
@@ -201,7 +198,7 @@ impl GroupMachine {
 
     /// Applies a record of a share group and creates the group if it is missing. A compacted log may
     /// have tombstones of a group that is missing or has another type by then; they are ignored.
-    pub(in crate::coordinator::group) fn replay_share(&mut self, record: &GroupRecord) {
+    pub(in crate::group) fn replay_share(&mut self, record: &GroupRecord) {
         let id = record.group();
         match self.share_mut(id) {
             Some(_) if matches!(record, GroupRecord::ShareGroupMetadata(_, None)) => {
@@ -217,7 +214,7 @@ impl GroupMachine {
         }
     }
 
-    pub(in crate::coordinator::group) fn describe_share_groups(
+    pub(in crate::group) fn describe_share_groups(
         &self,
         req: &DescribeShareGroups,
     ) -> Vec<Result<DescribedShareGroup, Refusal>> {

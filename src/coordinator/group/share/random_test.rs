@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::testkit::{ShareScenario, heartbeat, new_offsets, repeated, share_group};
-use crate::coordinator::entry::StoredRecord as _;
-use crate::coordinator::group::machine::{GroupMachine, JournalEntry, StateChange};
-use crate::coordinator::group::requests::{DeleteShareGroup, ShareHeartbeat};
-use crate::coordinator::group::scenario::{arc, secs};
-use crate::machine::Machine;
-use crate::machine::testkit::ReplayableMachine;
-use crate::os::random::TestRng;
+use crate::entry::StoredRecord as _;
+use crate::group::machine::{GroupMachine, JournalEntry, StateChange};
+use crate::group::requests::{DeleteShareGroup, ShareHeartbeat};
+use crate::group::scenario::{arc, secs};
+use barnabas_machine::Machine;
+use barnabas_machine::testkit::ReplayableMachine;
+use barnabas_os::random::TestRng;
 
 const SUBSCRIPTIONS: [&[&str]; 3] = [&["t"], &["u"], &["t", "u"]];
 

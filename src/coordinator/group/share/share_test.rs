@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 
 use super::testkit::{ShareScenario, heartbeat, new_offsets, repeated, share_group};
-use crate::base::{TopicId, Uuid};
-use crate::coordinator::group::consumer::testkit::{join_request, topic_id};
-use crate::coordinator::group::machine::JournalEntry;
-use crate::coordinator::group::records::GroupRecord;
-use crate::coordinator::group::requests::{
+use crate::group::consumer::testkit::{join_request, topic_id};
+use crate::group::machine::JournalEntry;
+use crate::group::records::GroupRecord;
+use crate::group::requests::{
     AlterShareOffsets, DeleteShareGroup, DeleteShareOffsets, DeleteTopicOffsets, ExpireOffsets,
     PartitionFailures, ShareHeartbeat,
 };
-use crate::coordinator::group::scenario::{arc, secs};
-use crate::coordinator::testkit::new_topic_records;
-use crate::protocol::error::ErrorCode;
+use crate::group::scenario::{arc, secs};
+use crate::testkit::new_topic_records;
+use barnabas_base::{TopicId, Uuid};
+use barnabas_protocol::error::ErrorCode;
 
 const ALL_OF_T: &str = "2 = t:0,1,2,3";
 
@@ -364,7 +364,7 @@ fn tombstones_of_a_share_group_leave_a_later_group_of_another_type() {
     story.group.joins_consumer("ann", &["t"]);
     let machine = &mut story.group.scenario.machine;
     for record in tombstones {
-        crate::machine::Machine::replay(machine, &JournalEntry::Record(record));
+        barnabas_machine::Machine::replay(machine, &JournalEntry::Record(record));
     }
     assert_eq!(story.group.listed_groups(), ["g consumer Stable"]);
 }

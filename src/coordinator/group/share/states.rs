@@ -9,22 +9,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::base::TopicId;
-use crate::base::logging::warn;
-use crate::coordinator::group::machine::{Effect, EventContext, GroupMachine, StateChange};
-use crate::coordinator::group::modern::assignment::Assignment;
-use crate::coordinator::group::requests::{
+use crate::group::machine::{Effect, EventContext, GroupMachine, StateChange};
+use crate::group::modern::assignment::Assignment;
+use crate::group::requests::{
     AlterShareOffsets, Answer, DeleteShareGroup, DeleteShareOffsets, FinishShareChange,
     PartitionFailures,
 };
-use crate::coordinator::group::state::group::Group;
-use crate::coordinator::group::state::share::ShareGroup;
-use crate::coordinator::group::state::share_partitions::{
-    PendingChange, Purpose, StoredPartitions,
-};
-use crate::coordinator::share_state::{InitializeState, SharePartitionKey};
-use crate::machine::RequestId;
-use crate::protocol::error::{ErrorCode, Refusal};
+use crate::group::state::group::Group;
+use crate::group::state::share::ShareGroup;
+use crate::group::state::share_partitions::{PendingChange, Purpose, StoredPartitions};
+use crate::share_state::{InitializeState, SharePartitionKey};
+use barnabas_base::TopicId;
+use barnabas_base::logging::warn;
+use barnabas_machine::RequestId;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 const LOGGER: &str = "barnabas::coordinator::group::share::states";
 
@@ -34,7 +32,7 @@ const RETRY_DELAY_MS: i32 = 1000;
 
 // Requests of administrators. Each returns `None` if its response waits for the change.
 impl GroupMachine {
-    pub(in crate::coordinator::group) fn alter_share_offsets(
+    pub(in crate::group) fn alter_share_offsets(
         &mut self,
         ctx: &mut EventContext,
         request_id: RequestId,
@@ -68,7 +66,7 @@ impl GroupMachine {
         None
     }
 
-    pub(in crate::coordinator::group) fn delete_share_offsets(
+    pub(in crate::group) fn delete_share_offsets(
         &mut self,
         ctx: &mut EventContext,
         request_id: RequestId,
@@ -91,7 +89,7 @@ impl GroupMachine {
         None
     }
 
-    pub(in crate::coordinator::group) fn delete_share_group(
+    pub(in crate::group) fn delete_share_group(
         &mut self,
         ctx: &mut EventContext,
         request_id: RequestId,
@@ -177,7 +175,7 @@ impl GroupMachine {
     }
 
     /// Stores the result of the pending change, and responds to the requests that wait for it.
-    pub(in crate::coordinator::group) fn finish_share_change(
+    pub(in crate::group) fn finish_share_change(
         &mut self,
         ctx: &mut EventContext,
         FinishShareChange {
@@ -241,7 +239,7 @@ impl GroupMachine {
 // Topics that are gone. The share coordinator deletes their states by itself.
 impl GroupMachine {
     /// Removes the topics for which `is_deleted` holds from all share groups.
-    pub(in crate::coordinator::group) fn remove_share_topics(
+    pub(in crate::group) fn remove_share_topics(
         &self,
         ctx: &mut EventContext,
         is_deleted: impl Fn(TopicId) -> bool,
@@ -260,7 +258,7 @@ impl GroupMachine {
     /// Removes the topics that were deleted while the groups had no coordinator, and repeats
     /// unfinished deletions. This does not run right after a load, because the metadata image may
     /// then lack a topic that the previous coordinator knew.
-    pub(in crate::coordinator::group) fn clean_up_share_groups(&mut self, ctx: &mut EventContext) {
+    pub(in crate::group) fn clean_up_share_groups(&mut self, ctx: &mut EventContext) {
         let image = (self.settings.view)().image;
         self.remove_share_topics(ctx, |id| image.topics.topic_by_id(id).is_none());
         self.once_appended(ctx, |machine, ctx| {

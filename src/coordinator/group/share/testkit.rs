@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::TopicId;
-use crate::coordinator::group::consumer::testkit::{format_assignment, group_with_topic, topic_id};
-use crate::coordinator::group::machine::{Effect, StateChange};
-use crate::coordinator::group::requests::{
+use crate::group::consumer::testkit::{format_assignment, group_with_topic, topic_id};
+use crate::group::machine::{Effect, StateChange};
+use crate::group::requests::{
     AlterShareOffsets, DescribeShareGroups, DescribedShareGroup, FinishShareChange,
     PartitionFailures, ShareHeartbeat, ShareHeartbeatResult,
 };
-use crate::coordinator::group::scenario::{GroupScenario, arc, test_client};
-use crate::protocol::error::{ErrorCode, Refusal};
+use crate::group::scenario::{GroupScenario, arc, test_client};
+use barnabas_base::TopicId;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// The share group `g` in a cluster with the topic `t` of four partitions.
 pub(super) struct ShareScenario {

@@ -16,15 +16,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::coordinator::group::records::{
-    ClassicMember, GroupKey, GroupMetadataValue, GroupRecord,
-};
-use crate::coordinator::group::requests::{
+use crate::group::records::{ClassicMember, GroupKey, GroupMetadataValue, GroupRecord};
+use crate::group::requests::{
     Answer, Client, DescribedGroup, DescribedMember, JoinResult, JoinedMember,
 };
-use crate::machine::RequestId;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::subscription;
+use barnabas_machine::RequestId;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::subscription;
 
 /// The rebalance phase of a classic group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

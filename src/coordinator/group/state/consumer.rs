@@ -16,20 +16,18 @@ use std::sync::Arc;
 
 use super::classic::most_frequent;
 use super::share::NEVER_ASSIGNED;
-use crate::base::TopicId;
-use crate::coordinator::group::modern::assignment::{
-    Assignment, to_assignment, to_topic_partitions,
-};
-use crate::coordinator::group::modern::draft::Replay;
-use crate::coordinator::group::modern::members::{LEAVE_GROUP_EPOCH, decrement, member_key};
-use crate::coordinator::group::records::{
+use crate::group::modern::assignment::{Assignment, to_assignment, to_topic_partitions};
+use crate::group::modern::draft::Replay;
+use crate::group::modern::members::{LEAVE_GROUP_EPOCH, decrement, member_key};
+use crate::group::records::{
     ClassicMemberMetadata, ConsumerGroupCurrentMemberAssignmentValue,
     ConsumerGroupMemberMetadataValue, ConsumerGroupMetadataValue,
     ConsumerGroupRegularExpressionKey, ConsumerGroupRegularExpressionValue,
     ConsumerGroupTargetAssignmentMemberValue, ConsumerGroupTargetAssignmentMetadataValue, GroupKey,
     GroupRecord, Nullable, OwnedTopicPartitions, share_records, streams_records,
 };
-use crate::coordinator::group::requests::Client;
+use crate::group::requests::Client;
+use barnabas_base::TopicId;
 
 /// The member epoch of a static member that left temporarily (`LEAVE_GROUP_STATIC_MEMBER_EPOCH`,
 /// KIP-345).

@@ -6,10 +6,10 @@ use super::classic::{ClassicGroup, ClassicGroupState};
 use super::consumer::ConsumerGroup;
 use super::share::ShareGroup;
 use super::streams::StreamsGroup;
-use crate::coordinator::group::records::{GroupRecord, OffsetCommitValue};
-use crate::machine::Now;
-use crate::protocol::error::ErrorCode;
-use crate::protocol::subscription;
+use crate::group::records::{GroupRecord, OffsetCommitValue};
+use barnabas_machine::Now;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::subscription;
 
 #[derive(Debug)]
 pub(crate) enum Group {
@@ -65,7 +65,7 @@ impl OffsetExpiration {
             Self::Since(ms) => ms,
         };
         match value.expire_timestamp {
-            crate::coordinator::group::records::NO_EXPIRY => now.age_ms(since) >= keep_ms,
+            crate::group::records::NO_EXPIRY => now.age_ms(since) >= keep_ms,
             own => now.age_ms(value.commit_timestamp) >= own.saturating_sub(value.commit_timestamp),
         }
     }

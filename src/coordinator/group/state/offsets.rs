@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use crate::base::{ProducerId, TopicId};
-use crate::coordinator::group::records::{GroupRecord, OffsetCommitKey, OffsetCommitValue};
-use crate::coordinator::group::requests::RequestedTopic;
+use crate::group::records::{GroupRecord, OffsetCommitKey, OffsetCommitValue};
+use crate::group::requests::RequestedTopic;
+use barnabas_base::{ProducerId, TopicId};
 
 /// Stored offsets by group id, topic name and partition.
 type OffsetsByGroup = BTreeMap<Arc<str>, BTreeMap<Arc<str>, BTreeMap<i32, StoredOffset>>>;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::base::examples::Examples;
-use crate::coordinator::group::requests::Client;
+use crate::group::requests::Client;
+use barnabas_base::examples::Examples;
 
 /// Why a group rebalances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

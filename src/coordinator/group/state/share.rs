@@ -8,17 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::share_partitions::{Activity, StoredPartitions};
-use crate::coordinator::group::modern::assignment::{
-    Assignment, to_assignment, to_topic_partitions,
-};
-use crate::coordinator::group::modern::draft::Replay;
-use crate::coordinator::group::modern::members::{LEAVE_GROUP_EPOCH, decrement, member_key};
-use crate::coordinator::group::records::{
+use crate::group::modern::assignment::{Assignment, to_assignment, to_topic_partitions};
+use crate::group::modern::draft::Replay;
+use crate::group::modern::members::{LEAVE_GROUP_EPOCH, decrement, member_key};
+use crate::group::records::{
     GroupKey, GroupRecord, ShareGroupCurrentMemberAssignmentValue, ShareGroupMemberMetadataValue,
     ShareGroupMetadataValue, ShareGroupTargetAssignmentMemberValue,
     ShareGroupTargetAssignmentMetadataValue, consumer_records, streams_records,
 };
-use crate::coordinator::group::requests::Client;
+use crate::group::requests::Client;
 
 /// The group epoch and the assignment epoch of a new group.
 const FIRST_EPOCH: i32 = 1;

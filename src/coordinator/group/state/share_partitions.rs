@@ -14,13 +14,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::base::TopicId;
-use crate::coordinator::group::modern::assignment::Assignment;
-use crate::coordinator::group::records::{
+use crate::group::modern::assignment::Assignment;
+use crate::group::records::{
     GroupKey, GroupRecord, ShareGroupStatePartitionMetadataValue, TopicInfo, TopicPartitionsInfo,
 };
-use crate::machine::RequestId;
-use crate::protocol::error::Refusal;
+use barnabas_base::TopicId;
+use barnabas_machine::RequestId;
+use barnabas_protocol::error::Refusal;
 
 /// The content of the record `ShareGroupStatePartitionMetadata`.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use super::streams_member::{CurrentAssignment, MemberMetadata, StreamsMember};
 use super::tasks::{ByTask, Tasks};
 use super::topology::{ConfiguredTopology, StoredTopology};
-use crate::coordinator::group::modern::draft::Replay;
-use crate::coordinator::group::modern::members::{LEAVE_GROUP_EPOCH, member_key};
-use crate::coordinator::group::records::{GroupKey, GroupRecord, consumer_records, share_records};
-use crate::coordinator::group::streams_schemas::{
+use crate::group::modern::draft::Replay;
+use crate::group::modern::members::{LEAVE_GROUP_EPOCH, member_key};
+use crate::group::records::{GroupKey, GroupRecord, consumer_records, share_records};
+use crate::group::streams_schemas::{
     StreamsGroupMetadataValue, StreamsGroupTargetAssignmentMetadataValue,
 };
-use crate::protocol::newer::streams::Topology;
+use barnabas_protocol::newer::streams::Topology;
 
 /// The group epoch and the assignment epoch of a new group.
 const FIRST_EPOCH: i32 = 1;

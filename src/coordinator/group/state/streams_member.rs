@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::tasks::{ByTask, TaskSet, Tasks};
-use crate::coordinator::group::modern::members::member_key;
-use crate::coordinator::group::records::GroupRecord;
-use crate::coordinator::group::requests::Client;
-use crate::coordinator::group::streams_schemas::{
+use crate::group::modern::members::member_key;
+use crate::group::records::GroupRecord;
+use crate::group::requests::Client;
+use crate::group::streams_schemas::{
     CurrentTaskIds, StreamsGroupCurrentMemberAssignmentValue, StreamsGroupMemberMetadataValue,
 };
-use crate::protocol::newer::streams::{Endpoint, KeyValue};
+use barnabas_protocol::newer::streams::{Endpoint, KeyValue};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct StreamsMember {

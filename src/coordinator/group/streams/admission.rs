@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use crate::coordinator::group::modern::draft::Draft;
-use crate::coordinator::group::modern::members::{group_is_full, unknown_member};
-use crate::coordinator::group::state::consumer::LEAVE_GROUP_STATIC_EPOCH;
-use crate::coordinator::group::state::streams::StreamsGroup;
-use crate::coordinator::group::state::streams_member::{CurrentAssignment, StreamsMember};
-use crate::coordinator::group::state::tasks::Tasks;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
+use crate::group::modern::draft::Draft;
+use crate::group::modern::members::{group_is_full, unknown_member};
+use crate::group::state::consumer::LEAVE_GROUP_STATIC_EPOCH;
+use crate::group::state::streams::StreamsGroup;
+use crate::group::state::streams_member::{CurrentAssignment, StreamsMember};
+use crate::group::state::tasks::Tasks;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
 
 pub(super) type GroupDraft<'a> = Draft<'a, StreamsGroup>;
 

@@ -13,8 +13,8 @@ use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::coordinator::group::state::tasks::{ByTask, TaskSet, Tasks};
-use crate::coordinator::group::state::topology::ConfiguredSubtopology;
+use crate::group::state::tasks::{ByTask, TaskSet, Tasks};
+use crate::group::state::topology::ConfiguredSubtopology;
 
 pub(super) const NAME: &str = "sticky";
 

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::coordinator::group::modern::members::is_blank;
-use crate::coordinator::group::state::consumer::LEAVE_GROUP_STATIC_EPOCH;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::streams::{Subtopology, Topology};
-use crate::protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
+use crate::group::modern::members::is_blank;
+use crate::group::state::consumer::LEAVE_GROUP_STATIC_EPOCH;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::streams::{Subtopology, Topology};
+use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
 
 /// Refuses a heartbeat that no group accepts.
-pub(crate) fn check_heartbeat(req: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
+pub fn check_heartbeat(req: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
     let mut subtopologies = req.topology.iter().flat_map(|it| &it.subtopologies);
     if subtopologies.any(|it| !it.source_topic_regex.is_empty()) {
         return invalid("Regular expressions for source topics are not supported yet.");

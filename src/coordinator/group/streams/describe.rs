@@ -3,20 +3,20 @@
 use std::sync::Arc;
 
 use super::{assign, heartbeat};
-use crate::coordinator::group::machine::{GroupMachine, MetadataView};
-use crate::coordinator::group::requests::DescribeStreamsGroups;
-use crate::coordinator::group::state::streams::StreamsGroup;
-use crate::coordinator::group::state::streams_member::{StreamsMember, to_pairs};
-use crate::coordinator::group::state::tasks::ByTask;
-use crate::coordinator::group::state::topology::by_id;
-use crate::protocol::error::Refusal;
-use crate::protocol::newer::streams::{TaskOffset, TopicInfo};
-use crate::protocol::newer::streams_describe::{
+use crate::group::machine::{GroupMachine, MetadataView};
+use crate::group::requests::DescribeStreamsGroups;
+use crate::group::state::streams::StreamsGroup;
+use crate::group::state::streams_member::{StreamsMember, to_pairs};
+use crate::group::state::tasks::ByTask;
+use crate::group::state::topology::by_id;
+use barnabas_protocol::error::Refusal;
+use barnabas_protocol::newer::streams::{TaskOffset, TopicInfo};
+use barnabas_protocol::newer::streams_describe::{
     DescribedGroup, DescribedMember, DescribedSubtopology, DescribedTopology,
 };
 
 impl GroupMachine {
-    pub(in crate::coordinator::group) fn describe_streams_groups(
+    pub(in crate::group) fn describe_streams_groups(
         &self,
         req: &DescribeStreamsGroups,
     ) -> Vec<Result<DescribedGroup, Refusal>> {

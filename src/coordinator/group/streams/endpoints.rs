@@ -1,11 +1,11 @@
 //! The input partitions behind the endpoint of each member, with which an application routes its
 //! interactive queries (`EndpointToPartitionsManager`).
 
-use crate::coordinator::group::state::streams::StreamsGroup;
-use crate::coordinator::group::state::streams_member::StreamsMember;
-use crate::coordinator::group::state::tasks::{TaskSet, Tasks};
-use crate::coordinator::group::state::topology::ConfiguredTopology;
-use crate::protocol::newer::streams_heartbeat::{EndpointToPartitions, TopicPartition};
+use crate::group::state::streams::StreamsGroup;
+use crate::group::state::streams_member::StreamsMember;
+use crate::group::state::tasks::{TaskSet, Tasks};
+use crate::group::state::topology::ConfiguredTopology;
+use barnabas_protocol::newer::streams_heartbeat::{EndpointToPartitions, TopicPartition};
 
 /// One entry for each member with an endpoint. `sender` comes last, with the tasks `assigned`.
 pub(super) fn partitions_by_endpoint(

@@ -18,23 +18,23 @@ use super::endpoints::partitions_by_endpoint;
 use super::reconcile::{Target, reconcile};
 use super::settings::StreamsSettings;
 use super::topics;
-use crate::coordinator::group::machine::MetadataView;
-use crate::coordinator::group::modern::topic_hash::topics_hash;
-use crate::coordinator::group::records::GroupRecord;
-use crate::coordinator::group::requests::{StreamsHeartbeat, StreamsHeartbeatResult};
-use crate::coordinator::group::state::rebalance::Reason;
-use crate::coordinator::group::state::share::NEVER_ASSIGNED;
-use crate::coordinator::group::state::streams::{Configured, StreamsGroup, TaskOffsets};
-use crate::coordinator::group::state::streams_member::{
+use crate::group::machine::MetadataView;
+use crate::group::modern::topic_hash::topics_hash;
+use crate::group::records::GroupRecord;
+use crate::group::requests::{StreamsHeartbeat, StreamsHeartbeatResult};
+use crate::group::state::rebalance::Reason;
+use crate::group::state::share::NEVER_ASSIGNED;
+use crate::group::state::streams::{Configured, StreamsGroup, TaskOffsets};
+use crate::group::state::streams_member::{
     MemberMetadata, MemberState, StreamsMember, to_map, to_pairs,
 };
-use crate::coordinator::group::state::tasks::{ByTask, TaskSet, Tasks};
-use crate::coordinator::group::state::topology::{ConfiguredTopology, StoredTopology};
-use crate::coordinator::group::streams_schemas::{NOT_VALIDATED, StreamsGroupMetadataValue};
-use crate::machine::Now;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::streams::{TaskOffset, Topology};
-use crate::protocol::newer::streams_heartbeat::{
+use crate::group::state::tasks::{ByTask, TaskSet, Tasks};
+use crate::group::state::topology::{ConfiguredTopology, StoredTopology};
+use crate::group::streams_schemas::{NOT_VALIDATED, StreamsGroupMetadataValue};
+use barnabas_machine::Now;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::streams::{TaskOffset, Topology};
+use barnabas_protocol::newer::streams_heartbeat::{
     Status, StatusCode, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
 };
 

@@ -5,29 +5,29 @@ use std::sync::Arc;
 use super::admission::{GroupDraft, find_sender};
 use super::heartbeat::{self, DecisionInputs, TransientChanges};
 use super::settings::StreamsSettings;
-use crate::base::logging::info;
-use crate::coordinator::group::machine::{Deadline, EventContext, GroupMachine};
-use crate::coordinator::group::modern::draft::Replay;
-use crate::coordinator::group::rebalance_log::log_static_replacement;
-use crate::coordinator::group::records::GroupRecord;
-use crate::coordinator::group::requests::{StreamsHeartbeat, StreamsHeartbeatResult};
-use crate::coordinator::group::state::consumer::LEAVE_GROUP_STATIC_EPOCH;
-use crate::coordinator::group::state::group::Group;
-use crate::coordinator::group::state::rebalance::{Cause, Reason};
-use crate::coordinator::group::state::share::NEVER_ASSIGNED;
-use crate::coordinator::group::state::streams::StreamsGroup;
-use crate::coordinator::group::state::streams_member::{CurrentAssignment, MemberState};
-use crate::coordinator::group::state::tasks::Tasks;
-use crate::metadata::image::MetadataImage;
-use crate::protocol::error::{ErrorCode, Refusal};
-use crate::protocol::newer::streams_heartbeat::{
+use crate::group::machine::{Deadline, EventContext, GroupMachine};
+use crate::group::modern::draft::Replay;
+use crate::group::rebalance_log::log_static_replacement;
+use crate::group::records::GroupRecord;
+use crate::group::requests::{StreamsHeartbeat, StreamsHeartbeatResult};
+use crate::group::state::consumer::LEAVE_GROUP_STATIC_EPOCH;
+use crate::group::state::group::Group;
+use crate::group::state::rebalance::{Cause, Reason};
+use crate::group::state::share::NEVER_ASSIGNED;
+use crate::group::state::streams::StreamsGroup;
+use crate::group::state::streams_member::{CurrentAssignment, MemberState};
+use crate::group::state::tasks::Tasks;
+use barnabas_base::logging::info;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::streams_heartbeat::{
     StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
 };
 
 const LOGGER: &str = "barnabas::coordinator::group::streams::members";
 
 impl GroupMachine {
-    pub(in crate::coordinator::group) fn streams(&self, id: &str) -> Option<&StreamsGroup> {
+    pub(in crate::group) fn streams(&self, id: &str) -> Option<&StreamsGroup> {
         match self.groups.get(id) {
             Some(Group::Streams(group)) => Some(group),
             Some(Group::Classic(_) | Group::Consumer(_) | Group::Share(_)) | None => None,
@@ -56,7 +56,7 @@ impl GroupMachine {
         StreamsSettings::of(image, &self.settings.options.current().config, group)
     }
 
-    pub(in crate::coordinator::group) fn streams_heartbeat(
+    pub(in crate::group) fn streams_heartbeat(
         &mut self,
         ctx: &mut EventContext,
         request: &StreamsHeartbeat,
@@ -222,7 +222,7 @@ impl GroupMachine {
         })
     }
 
-    pub(in crate::coordinator::group) fn remove_streams_member(
+    pub(in crate::group) fn remove_streams_member(
         &mut self,
         ctx: &mut EventContext,
         id: &Arc<str>,
@@ -264,11 +264,7 @@ impl GroupMachine {
     }
 
     /// Computes the first target assignment, so that each member gets it with its next heartbeat.
-    pub(in crate::coordinator::group) fn end_initial_delay(
-        &self,
-        ctx: &mut EventContext,
-        id: &Arc<str>,
-    ) {
+    pub(in crate::group) fn end_initial_delay(&self, ctx: &mut EventContext, id: &Arc<str>) {
         let group = self.streams(id);
         let Some(group) = group.filter(|it| it.metadata.epoch > it.target.assignment_epoch) else {
             return;
@@ -285,10 +281,7 @@ impl GroupMachine {
     }
 
     /// Starts the timeouts of all loaded members.
-    pub(in crate::coordinator::group) fn finish_loading_streams_groups(
-        &mut self,
-        ctx: &EventContext,
-    ) {
+    pub(in crate::group) fn finish_loading_streams_groups(&mut self, ctx: &EventContext) {
         let (image, mut deadlines) = ((self.settings.view)().image, Vec::new());
         for (id, group) in &self.groups {
             let Group::Streams(group) = group else {
@@ -311,7 +304,7 @@ impl GroupMachine {
 
     /// Applies a record of a streams group and creates the group if it is missing. A compacted log may
     /// have tombstones of a group that is missing or has another type by then; they are ignored.
-    pub(in crate::coordinator::group) fn replay_streams(&mut self, record: &GroupRecord) {
+    pub(in crate::group) fn replay_streams(&mut self, record: &GroupRecord) {
         let id = record.group();
         match self.streams_mut(id) {
             Some(_) if matches!(record, GroupRecord::StreamsGroupMetadata(_, None)) => {

@@ -32,4 +32,4 @@ mod topics;
 #[cfg(test)]
 mod topics_test;
 
-pub(crate) use self::checks::check_heartbeat;
+pub use self::checks::check_heartbeat;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::testkit::{heartbeat, join, owning, partitions, streams_group};
-use crate::coordinator::group::scenario::{GroupScenario, arc};
-use crate::os::random::TestRng;
+use crate::group::scenario::{GroupScenario, arc};
+use barnabas_os::random::TestRng;
 
 const TASKS: i32 = 9;
 

@@ -7,12 +7,10 @@
 //! A member never closes the state of a task that only changes its role: a standby task stays until
 //! it can become active, and an active task becomes a standby task while it is revoked.
 
-use crate::coordinator::group::state::streams::StreamsGroup;
-use crate::coordinator::group::state::streams_member::{
-    CurrentAssignment, MemberState, StreamsMember,
-};
-use crate::coordinator::group::state::tasks::{ByTask, Tasks};
-use crate::protocol::error::{ErrorCode, Refusal};
+use crate::group::state::streams::StreamsGroup;
+use crate::group::state::streams_member::{CurrentAssignment, MemberState, StreamsMember};
+use crate::group::state::tasks::{ByTask, Tasks};
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// The target assignment of a member.
 pub(super) struct Target<'a> {

@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::config::group_limits::{
+use barnabas_config::group_limits::{
     STREAMS_ASSIGNMENT_INTERVAL, STREAMS_HEARTBEAT_INTERVAL, STREAMS_INITIAL_REBALANCE_DELAY,
     STREAMS_SESSION_TIMEOUT, STREAMS_STANDBY_REPLICAS, STREAMS_TASK_OFFSET_INTERVAL,
 };
-use crate::config::{BrokerConfig, OptionValues};
-use crate::metadata::image::MetadataImage;
-use crate::metadata::image::configs::{Resource, ResourceType};
+use barnabas_config::{BrokerConfig, OptionValues};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::configs::{Resource, ResourceType};
 
 #[derive(Clone, Debug)]
 pub(super) struct StreamsSettings {

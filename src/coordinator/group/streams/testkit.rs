@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use super::check_heartbeat;
-use crate::coordinator::group::consumer::testkit::group_with_topic;
-use crate::coordinator::group::requests::{DescribeStreamsGroups, StreamsHeartbeat};
-use crate::coordinator::group::scenario::{GroupScenario, arc, test_client};
-use crate::protocol::error::Refusal;
-use crate::protocol::newer::streams::{Subtopology, TaskIds, TopicInfo, Topology};
-use crate::protocol::newer::streams_describe::DescribedGroup;
-use crate::protocol::newer::streams_heartbeat::{
+use crate::group::consumer::testkit::group_with_topic;
+use crate::group::requests::{DescribeStreamsGroups, StreamsHeartbeat};
+use crate::group::scenario::{GroupScenario, arc, test_client};
+use barnabas_protocol::error::Refusal;
+use barnabas_protocol::newer::streams::{Subtopology, TaskIds, TopicInfo, Topology};
+use barnabas_protocol::newer::streams_describe::DescribedGroup;
+use barnabas_protocol::newer::streams_heartbeat::{
     StreamsGroupHeartbeatRequest as Request, StreamsGroupHeartbeatResponse as Response,
 };
 

@@ -2,9 +2,9 @@
 
 use super::testkit::{streams_group, topic};
 use super::topics::configure;
-use crate::coordinator::group::scenario::arc;
-use crate::coordinator::group::state::topology::StoredTopology;
-use crate::protocol::newer::streams::{CopartitionGroup, Subtopology, Topology};
+use crate::group::scenario::arc;
+use crate::group::state::topology::StoredTopology;
+use barnabas_protocol::newer::streams::{CopartitionGroup, Subtopology, Topology};
 
 /// A subtopology with its sources, the repartition topics that it reads, and those that it writes.
 fn part(sources: &[&str], reads: &[(&str, i32)], writes: &[&str]) -> Subtopology {

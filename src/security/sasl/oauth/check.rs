@@ -5,13 +5,13 @@ use super::jwt::{InvalidToken, Jwt};
 use super::message;
 use super::signed::SignedTokens;
 use super::unsecured::UnsecuredTokens;
-use crate::base::logging::warn;
-use crate::config::ConfigError;
-use crate::config::sasl::SaslOptions;
-use crate::os::clock;
-use crate::os::tasks::Tasks;
-use crate::security::principal::Principal;
-use crate::security::sasl::step::{Identity, Rejection, Step};
+use crate::principal::Principal;
+use crate::sasl::step::{Identity, Rejection, Step};
+use barnabas_base::logging::warn;
+use barnabas_config::ConfigError;
+use barnabas_config::sasl::SaslOptions;
+use barnabas_os::clock;
+use barnabas_os::tasks::Tasks;
 
 const LOGGER: &str = "barnabas::security::sasl::oauth::check";
 

@@ -14,13 +14,13 @@ use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 
-use crate::config::ConfigError;
-use crate::config::sasl::SaslOptions;
-use crate::config::system_properties::{ALLOWED_URLS, TRUST_STORE};
-use crate::config::tls::TlsOptions;
-use crate::os::disk::Disk;
-use crate::os::{clock, net, tasks};
-use crate::security::tls;
+use crate::tls;
+use barnabas_config::ConfigError;
+use barnabas_config::sasl::SaslOptions;
+use barnabas_config::system_properties::{ALLOWED_URLS, TRUST_STORE};
+use barnabas_config::tls::TlsOptions;
+use barnabas_os::disk::Disk;
+use barnabas_os::{clock, net, tasks};
 
 const BODY_BYTES_MAX: usize = 1 << 20;
 
@@ -51,7 +51,7 @@ pub(super) struct Form {
 
 /// Why an endpoint has returned nothing usable.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum HttpError {
+pub enum HttpError {
     #[error("{}", tls::failure::describe_outgoing(.0))]
     Io(#[from] io::Error),
     #[error("the server did not respond in time")]

@@ -9,12 +9,12 @@ use tokio::sync::{Notify, watch};
 
 use super::endpoint::{Endpoint, HttpError};
 use super::keys::KeySet;
-use crate::base::Backoff;
-use crate::base::logging::{info, warn};
-use crate::config::ConfigError;
-use crate::config::sasl::SaslOptions;
-use crate::os::clock;
-use crate::os::disk::Disk;
+use barnabas_base::Backoff;
+use barnabas_base::logging::{info, warn};
+use barnabas_config::ConfigError;
+use barnabas_config::sasl::SaslOptions;
+use barnabas_os::clock;
+use barnabas_os::disk::Disk;
 
 const LOGGER: &str = "barnabas::security::sasl::oauth::key_source";
 

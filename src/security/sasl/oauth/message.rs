@@ -1,7 +1,7 @@
 //! The message that carries a token: `n,,^Aauth=Bearer <token>^A<key>=<value>^A^A`.
 
-use crate::config::OptionValues;
-use crate::security::sasl::header::{self, PLAIN_HEADER};
+use crate::sasl::header::{self, PLAIN_HEADER};
+use barnabas_config::OptionValues;
 
 const SEPARATOR: char = '\u{1}';
 

@@ -8,9 +8,9 @@ use super::endpoint::Endpoint;
 use super::jwt::{Claims, InvalidToken, Jwt};
 use super::key_source::KeySource;
 use super::keys::KeySet;
-use crate::base::logging::warn;
-use crate::config::ConfigError;
-use crate::config::sasl::SaslOptions;
+use barnabas_base::logging::warn;
+use barnabas_config::ConfigError;
+use barnabas_config::sasl::SaslOptions;
 
 const LOGGER: &str = "barnabas::security::sasl::oauth::signed";
 

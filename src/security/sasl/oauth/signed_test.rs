@@ -13,12 +13,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::jwt::{BASE64, Jwt};
 use super::keys::KeySet;
 use super::message;
-use crate::os::tasks::Tasks;
-use crate::os::{clock, net};
-use crate::security::fuzz;
-use crate::security::sasl::listener::ListenerSasl;
-use crate::security::sasl::step::Step;
-use crate::security::sasl::testkit::{OAUTH, Stored, listener, log_in, login, try_listener};
+use crate::fuzz;
+use crate::sasl::listener::ListenerSasl;
+use crate::sasl::step::Step;
+use crate::sasl::testkit::{OAUTH, Stored, listener, log_in, login, try_listener};
+use barnabas_os::tasks::Tasks;
+use barnabas_os::{clock, net};
 
 struct Signer {
     id: &'static str,

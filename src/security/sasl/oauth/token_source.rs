@@ -15,10 +15,10 @@ use super::endpoint::{Endpoint, Form, HttpError};
 use super::jwt::Jwt;
 use super::message;
 use super::unsecured::UnsecuredIssuer;
-use crate::base::logging::warn;
-use crate::config::sasl::SaslOptions;
-use crate::config::{ConfigError, OptionValues};
-use crate::os::clock;
+use barnabas_base::logging::warn;
+use barnabas_config::sasl::SaslOptions;
+use barnabas_config::{ConfigError, OptionValues};
+use barnabas_os::clock;
 
 const LOGGER: &str = "barnabas::security::sasl::oauth::token_source";
 

@@ -5,8 +5,8 @@ use base64::Engine;
 use serde_json::{Map, Value};
 
 use super::jwt::{BASE64, Claims, InvalidToken, Jwt};
-use crate::config::ConfigError;
-use crate::config::sasl::SaslOptions;
+use barnabas_config::ConfigError;
+use barnabas_config::sasl::SaslOptions;
 
 /// The rules of `OAuthBearerUnsecuredValidatorCallbackHandler`.
 pub(super) struct UnsecuredTokens {

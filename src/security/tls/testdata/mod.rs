@@ -9,10 +9,7 @@ use super::store;
 
 /// The content of a file in `chains`.
 pub(super) fn file(name: &str) -> Vec<u8> {
-    let directory = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/src/security/tls/testdata/chains"
-    );
+    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tls/testdata/chains");
     fs::read(format!("{directory}/{name}")).unwrap()
 }
 

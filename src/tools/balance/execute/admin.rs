@@ -17,8 +17,8 @@ use super::super::super::moves::{BROKER, TOPIC, option_changes, reassignment_req
 use super::super::super::names::{string, topic_name};
 use super::super::model::partition_name;
 use super::task::{Key, Seen};
-use crate::client::{ClientError, Cluster, ClusterOptions, Target};
-use crate::protocol::error::ErrorCode;
+use barnabas_client::{ClientError, Cluster, ClusterOptions, Target};
+use barnabas_protocol::error::ErrorCode;
 
 /// The error codes that end with the election of a controller or the start of a broker.
 const PASSING: [ErrorCode; 6] = [

@@ -23,8 +23,8 @@ use self::throttles::Throttles;
 use super::super::sampling::sampler::Access;
 use super::super::units::{counted, time};
 use super::model::{Change, Layout};
-use crate::base::Backoff;
-use crate::os::clock;
+use barnabas_base::Backoff;
+use barnabas_os::clock;
 
 /// What an operator can do after an early end.
 pub(super) const HOW_TO_GO_ON: &str = "Moves that have started go on, throttled. The same command \

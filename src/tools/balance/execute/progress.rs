@@ -8,7 +8,7 @@ use crossterm::terminal::{self, Clear, ClearType};
 
 use super::super::super::output::print_line;
 use super::super::super::units::{counted, number, short_bytes, time};
-use crate::os::clock;
+use barnabas_os::clock;
 
 /// The time between two plain lines.
 const LINE_INTERVAL: Duration = Duration::from_secs(5);

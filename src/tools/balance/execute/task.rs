@@ -201,7 +201,7 @@ impl Task {
 mod tests {
     use super::super::super::testkit::layout;
     use super::*;
-    use crate::os::clock;
+    use barnabas_os::clock;
 
     /// The move of 1,000 bytes from the brokers 1,2 to 3,2, and the partition before it.
     fn moving() -> (Task, Seen, BTreeSet<i32>) {

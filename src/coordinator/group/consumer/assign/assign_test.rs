@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::base::{TopicId, Uuid};
-use crate::coordinator::group::modern::assignment::MemberSpec;
-use crate::os::random::TestRng;
+use crate::group::modern::assignment::MemberSpec;
+use barnabas_base::{TopicId, Uuid};
+use barnabas_os::random::TestRng;
 
 /// The assignments computed by Apache Kafka 4.1.2, see testdata/README.md.
 const KAFKA_ASSIGNMENTS: &str = include_str!("../../testdata/assignors.txt");

@@ -10,9 +10,9 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use crate::base::TopicId;
+use barnabas_base::TopicId;
 
-use crate::coordinator::group::modern::assignment::{Assignment, GroupSpec};
+use crate::group::modern::assignment::{Assignment, GroupSpec};
 
 const MAX_ROUNDS: usize = 16;
 

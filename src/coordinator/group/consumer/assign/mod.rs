@@ -14,7 +14,7 @@ mod uniform;
 
 use std::sync::Arc;
 
-use crate::coordinator::group::modern::assignment::{Assignment, GroupSpec};
+use crate::group::modern::assignment::{Assignment, GroupSpec};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Assignor {

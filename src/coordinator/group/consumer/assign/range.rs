@@ -8,9 +8,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::base::TopicId;
+use barnabas_base::TopicId;
 
-use crate::coordinator::group::modern::assignment::{Assignment, GroupSpec, MemberSpec};
+use crate::group::modern::assignment::{Assignment, GroupSpec, MemberSpec};
 
 /// Assigns a range of each subscribed topic to every member.
 pub(super) fn assign(group: &GroupSpec) -> Vec<Arc<Assignment>> {

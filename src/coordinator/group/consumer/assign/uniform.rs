@@ -8,9 +8,9 @@
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
-use crate::base::TopicId;
+use barnabas_base::TopicId;
 
-use crate::coordinator::group::modern::assignment::{Assignment, GroupSpec};
+use crate::group::modern::assignment::{Assignment, GroupSpec};
 
 /// Assigns the partitions of topics that every member is subscribed to.
 pub(super) fn assign(group: &GroupSpec) -> Vec<Arc<Assignment>> {

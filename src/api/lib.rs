@@ -1,0 +1,69 @@
+//! The handlers of the Kafka APIs on brokers and controllers, and the path of a request to them.
+//!
+//! From a frame to its handler:
+//! - `service`: takes requests from listeners and from the node itself.
+//! - `dispatch`: reads the header of a request and calls its handler.
+//! - `definition`: one row of the table of APIs, which `router` has.
+//! - `frequent`: the handlers that are optimized.
+//!
+//! The handlers, by subject:
+//! - `data`: writes and reads records.
+//! - `groups`: groups and their offsets.
+//! - `transactions`: producer ids and transactions.
+//! - `admin`: topics, options, elections, reassignments and log directories.
+//! - `cluster`: metadata for clients, and the requests of other nodes.
+//! - `security`: SASL, ACLs and quotas.
+//! - `telemetry`: the metrics that clients push.
+//! - `versions`: ApiVersions.
+//! - `forward`: a broker passes a request to the active controller.
+//! - `local_client`: a broker sends such requests on its own behalf.
+//! - `envelope`: the controller executes a forwarded request.
+//!
+//! What all handlers share:
+//! - `serve`: decodes requests and encodes responses.
+//! - `summary`: what a request has cost.
+//! - `stats`: counts requests for metrics.
+//! - `response_errors`: where responses have their error codes.
+//! - `context`: the parts of the broker that handlers use.
+//! - `workers`: references to them for each thread.
+//! - `controller`: the parts of the controller that handlers use.
+//! - `state`: what the broker keeps between requests.
+//! - `access`: what clients may do.
+//! - `throttle`: holds up clients that exceed their quotas.
+//! - `auto_creation`: creates missing topics.
+//! - `refusals`: error responses that several APIs create in the same way.
+//! - `errors`: Kafka's error codes for the faults of logs and partitions.
+//! - `text`: names and error messages in responses.
+
+mod access;
+pub mod admin;
+pub mod auto_creation;
+pub mod cluster;
+pub mod context;
+pub mod controller;
+pub mod data;
+pub mod definition;
+mod dispatch;
+pub mod envelope;
+mod errors;
+pub mod forward;
+pub mod frequent;
+pub mod groups;
+mod local_client;
+mod refusals;
+pub mod response_errors;
+pub mod security;
+pub mod serve;
+mod service;
+pub mod state;
+pub mod stats;
+mod summary;
+pub mod telemetry;
+pub mod text;
+pub mod throttle;
+pub mod transactions;
+pub mod versions;
+mod workers;
+
+pub use self::local_client::LocalClient;
+pub use self::service::{ApiDispatcher, LocalDispatcher};

@@ -1,0 +1,24 @@
+//! Declared resources: topics, users, ACLs and quotas that a file or a variable lists, and the
+//! requests that give them to a cluster. A starting broker and `barnabas apply` share all of it.
+//!
+//! - `resources`: what is declared.
+//! - `yaml`: a YAML document as a tree of texts with their lines.
+//! - `read_ahead`: limits what the parser of YAML holds in memory.
+//! - `file`: reads and checks the file.
+//! - `mistakes`: what is wrong in it.
+//! - `variable`: reads `KAFKA_CREATE_TOPICS`.
+//! - `state`: what a cluster has.
+//! - `plan`: the difference between both.
+//! - `requests`: carries a plan out.
+
+pub mod file;
+mod mistakes;
+pub mod plan;
+#[cfg(test)]
+mod plan_test;
+mod read_ahead;
+pub mod requests;
+pub mod resources;
+pub mod state;
+pub mod variable;
+mod yaml;

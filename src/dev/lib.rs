@@ -1,0 +1,39 @@
+//! `barnabas dev`: a cluster in one process, with an HTTP API through which tests control it. No other
+//! command reaches this layer.
+//!
+//! - `ports`: the ports of the nodes, which stay reserved while a node is down.
+//! - `options`: the options of each node.
+//! - `data_dir`: the directories of the nodes, and the proof that no normal node has used them.
+//! - `node`: one start of a node, on threads of its own.
+//! - `cluster`: starts, stops and resets the nodes.
+//! - `pending`: repeats a check until it succeeds.
+//! - `services`: reaches the controller, leaders and coordinators without a listener.
+//! - `settle`: waits for the replication and the markers that follow a response.
+//! - `expiry`: advances the clock, and runs retention, compaction and expiry.
+//! - `leaders`: moves the leader of a partition.
+//! - `progress`: the conditions that tests wait for.
+//! - `share_progress`: the same for share groups.
+//! - `control`: the HTTP API.
+
+// The proof that a future is `Send` descends from an HTTP handler through the client and its login.
+#![recursion_limit = "256"]
+
+mod cluster;
+mod control;
+mod data_dir;
+mod expiry;
+mod leaders;
+mod node;
+mod options;
+mod pending;
+mod ports;
+mod progress;
+mod services;
+mod settle;
+mod share_progress;
+
+pub use self::cluster::Cluster;
+pub use self::control::{ControlServer, parse_host};
+pub use self::data_dir::DataLocation;
+pub use self::options::{NodeOptions, check_metrics_ports};
+pub use self::ports::Ports;

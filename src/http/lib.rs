@@ -1,0 +1,24 @@
+//! The HTTP server of a node, for metrics and health checks. It runs from before the directories are
+//! opened until the logs are closed.
+//!
+//! - `server`: accepts connections, and limits their number.
+//! - `client_connection`: shows a handler that its client has left.
+//! - `deadline`: limits the time that a client may take.
+//! - `routes`: the paths, and the headers of responses.
+//! - `view`: the parts of the node that handlers read.
+//! - `health`: the health checks.
+//! - `metrics`: metrics for Prometheus.
+
+mod client_connection;
+mod deadline;
+mod health;
+mod metrics;
+mod routes;
+mod server;
+mod view;
+
+pub use self::client_connection::ClientConnection;
+pub use self::health::{ACCEPT_UNAVOIDABLE, Answer, FREE_BYTES_MIN, Question};
+pub use self::metrics::metrics_as_markdown;
+pub use self::server::HttpServer;
+pub use self::view::NodeView;

@@ -1,0 +1,23 @@
+//! The cluster metadata: the records of the metadata log, and the metadata image built from them.
+//!
+//! - `record`: all metadata records and their encoding
+//! - `image`: the state that results from replaying the records
+//! - `names`: valid topic names
+//! - `placement`: the brokers for the replicas of new partitions
+//! - `view`: queries on the image for request handlers
+//! - `version`: the record versions that each metadata.version allows
+//! - `releases`: the releases of Kafka by their metadata.version
+//! - `support`: the levels that this release supports, and why it refuses others
+//! - `bootstrap`: the first records of a new cluster
+
+pub mod bootstrap;
+pub mod image;
+pub mod names;
+pub mod placement;
+pub mod record;
+pub mod releases;
+pub mod support;
+#[cfg(any(test, feature = "sim"))]
+pub mod testkit;
+pub mod version;
+pub mod view;

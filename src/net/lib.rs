@@ -1,0 +1,120 @@
+//! Listeners and connections: request frames in, responses out, in the order of the requests.
+//!
+//! - `listener`: accepts connections.
+//! - `limits`: the most connections, and the highest rate of new ones.
+//! - `address_quotas`: the rate of new connections from each IP address.
+//! - `registry`: all open connections of a node; closes idle ones.
+//! - `stats`: the counters of a listener.
+//! - `connection`: the task that serves one connection.
+//! - `authenticate`: the SASL login of a connection.
+//! - `receive`: reads frames.
+//! - `budget`: the memory and the number of requests that all connections share.
+//! - `buffers`: one read buffer for each thread.
+//! - `transport`: sends and receives with or without TLS.
+//! - `writer`: sends responses, also from files.
+//! - `send`: the part of it that never waits.
+//! - `handshake`: the TLS handshake of a new connection, and why it fails.
+//! - `tls`: encrypts and decrypts the records of a connection.
+//! - `tls_writer`: `writer` with TLS.
+//! - `tls_buffer`: the memory of encrypted records.
+
+mod address_quotas;
+pub mod authenticate;
+pub mod budget;
+mod buffers;
+mod connection;
+mod handshake;
+mod limits;
+pub mod listener;
+mod receive;
+pub mod registry;
+mod send;
+pub mod stats;
+mod tls;
+mod tls_buffer;
+mod tls_writer;
+mod transport;
+mod writer;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use kafka_protocol::protocol::StrBytes;
+
+use barnabas_protocol::chunk::Chunks;
+use barnabas_protocol::error::Refusal;
+use barnabas_security::quota::limits::AddressLimits;
+use barnabas_security::session::Session;
+
+/// Executes the requests that arrive on connections, and returns their responses.
+pub trait Service: Send + Sync + 'static {
+    /// The most bytes that a request frame may have (`socket.request.max.bytes`).
+    fn frame_limit(&self) -> usize;
+
+    /// The current quotas of IP addresses.
+    fn address_limits(&self) -> Arc<AddressLimits> {
+        Arc::default()
+    }
+
+    /// Executes one request. The connection's next request starts only after this future completes.
+    /// While it waits, responses to earlier requests are sent.
+    /// A slow response is returned as [`EncodedReply::Pending`] and may finish later.
+    fn call(
+        &self,
+        session: &Arc<Session>,
+        frame: Bytes,
+    ) -> BoxFuture<'static, Result<EncodedReply, CloseConnection>>;
+
+    /// Executes leading requests where they lie, if that needs no waiting, and passes on their
+    /// replies. Returns the bytes of their frames; `None` if the first request needs [`Self::call`].
+    fn call_immediately(&self, _: &Arc<Session>, _: Received<'_>, _: Replies<'_>) -> Option<usize> {
+        None
+    }
+
+    /// The error response to a request, without executing it; `None` if it has no response.
+    fn refuse(&self, frame: Bytes, refusal: &Refusal) -> Option<Chunks>;
+}
+
+/// The bytes that have arrived on a connection, starting with the size of a frame.
+#[derive(Clone, Copy)]
+pub struct Received<'a> {
+    pub bytes: &'a [u8],
+    /// The most requests that may be executed.
+    pub count_max: usize,
+    /// The largest frame that may be executed.
+    pub size_max: usize,
+}
+
+/// Takes the replies to requests in their order. An error is the last of them.
+pub type Replies<'a> = &'a mut dyn FnMut(Result<EncodedReply, CloseConnection>);
+
+/// The outcome of a request: its encoded response, now or later, or none.
+pub enum EncodedReply {
+    Now(Chunks),
+    /// The response is not ready. The connection's next requests are executed before it only if
+    /// `allows_pipelining` is true.
+    Pending {
+        response: BoxFuture<'static, Result<Chunks, CloseConnection>>,
+        allows_pipelining: bool,
+    },
+    /// The client expects no response (a Produce request with acks=0).
+    NoResponse,
+}
+
+/// The reason to close a connection instead of sending a response.
+#[derive(Debug)]
+pub struct CloseConnection {
+    pub cause: String,
+    pub client_id: Option<StrBytes>,
+}
+
+impl CloseConnection {
+    /// Creates the reason to close a connection whose client id is unknown.
+    pub fn new(cause: impl Into<String>) -> Self {
+        Self {
+            cause: cause.into(),
+            client_id: None,
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! Access to the operating system: clock, disk, network, randomness, tasks, memory, log levels.
+//!
+//! All other code uses these modules instead of the system, so that tests can simulate the system.
+
+pub mod allocator;
+pub mod clock;
+pub mod clock_jumps;
+pub mod container;
+pub mod disk;
+pub mod file_system;
+pub mod job_thread;
+pub mod limits;
+pub mod log_levels;
+pub mod log_limit;
+pub mod net;
+pub mod node_denial;
+pub mod node_threads;
+pub mod page_cache;
+pub mod per_worker;
+pub mod process;
+pub mod random;
+pub mod resolver;
+pub mod signals;
+#[cfg(any(test, feature = "sim"))]
+pub mod sim;
+#[cfg(any(test, feature = "sim"))]
+pub mod sim_disk;
+pub mod socket;
+pub mod stderr;
+mod stop_signal;
+mod stream;
+pub mod tasks;
+#[cfg(any(test, feature = "sim"))]
+pub mod testkit;

@@ -1,0 +1,45 @@
+//! The partitions that have a replica on this node.
+//!
+//! - `partition`: one partition, with its log, its leader and its waiting requests.
+//! - `manager`: owns the log directories and the partitions.
+//! - `metadata_updates`: applies metadata changes to them.
+//! - `replication`: fetches from leaders, and reports changes of the ISR.
+//! - `dirs`: loads logs, moves them between log directories, and handles failed directories.
+//! - `background`: checkpoints, retention, compaction and the expiry of producers.
+//!
+//! What these share:
+//! - `background_work`: the queue in which partitions leave work for `background`.
+//! - `changed_partitions`: the partitions that the next round of periodic work visits.
+//! - `cleaner_stats`: the statistics of compaction.
+//! - `traffic`: counts the writes and reads of partitions.
+//! - `quota`: limits the bytes per second of throttled replication.
+//! - `throttler`: limits the bytes per second of compaction and of moves.
+//! - `fault`: why an operation failed.
+
+mod background;
+mod background_work;
+mod changed_partitions;
+pub mod cleaner_stats;
+pub mod dirs;
+pub mod fault;
+pub mod manager;
+mod metadata_updates;
+pub mod partition;
+pub mod quota;
+pub mod replication;
+mod throttler;
+pub mod traffic;
+
+#[cfg(test)]
+mod metadata_updates_test;
+#[cfg(test)]
+mod reassignment_test;
+#[cfg(test)]
+mod restart_test;
+#[cfg(any(test, feature = "sim"))]
+pub mod testkit;
+
+/// Operations on partitions fail like those on their logs.
+pub use barnabas_log::fault::Fault;
+pub use barnabas_log::producers::TransactionVerification;
+pub use barnabas_log::rejection::{ProducerFault, RejectionReason};

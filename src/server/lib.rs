@@ -1,0 +1,61 @@
+//! Starts and stops a node, and connects its parts.
+//!
+//! - `node`: starts all parts of this process in order, and stops them in reverse.
+//! - `parts`: what both roles share.
+//! - `listeners`: their sockets.
+//! - `authentication`: the SASL settings of listeners and of connections to other nodes.
+//! - `credentials`: the users and delegation tokens of the metadata, for logins.
+//! - `fault`: why a start fails.
+//! - `broker`: starts and stops the broker.
+//! - `broker_services`: creates its coordinators and the other services of its handlers.
+//! - `declared`: applies the declared resources while the broker starts.
+//! - `controller`: runs the active controller while this node leads the quorum.
+//! - `exit_watch`: finds proof that the process of a broker has ended.
+//! - `authorization`: creates the authorizer.
+//! - `option_rules`: decides which options the controller accepts.
+//! - `registration`: registers both roles with the active controller.
+//! - `lifecycle`: heartbeats and controlled shutdown of the broker.
+//! - `publish`: passes each new metadata image to all parts of the node.
+//! - `event_log`: logs the start, changes of the cluster, and states that last.
+//! - `shared_addresses`: warns of brokers that advertise the same address.
+//! - `assignments`: reports to the controller which directory contains each replica.
+//! - `preflight`: compares options and directories before anything is written.
+//! - `rehearsal`: runs the steps of a start that only read, for `barnabas check`.
+//! - `membership`: decides whether the node is alone or a member of a cluster.
+//! - `cluster_levels`: asks the controllers whether this release supports their cluster.
+//! - `dirs`: opens the data directories at the start.
+//! - `unsupported`: warnings about requested features that this release does not support.
+//! - `security_hints`: warnings about options that seem to protect a node, but do not.
+//! - `settings`: derives the settings of the quorum and the controller from the options.
+
+mod assignments;
+mod authentication;
+mod authorization;
+mod broker;
+mod broker_services;
+mod cluster_levels;
+mod controller;
+mod credentials;
+mod declared;
+mod dirs;
+mod event_log;
+mod exit_watch;
+mod fault;
+mod lifecycle;
+mod listeners;
+mod membership;
+pub mod node;
+mod option_rules;
+mod parts;
+mod preflight;
+mod publish;
+mod registration;
+pub mod rehearsal;
+mod security_hints;
+mod settings;
+mod shared_addresses;
+mod unsupported;
+
+pub use self::authentication::load_login;
+pub use self::authorization::STANDARD_AUTHORIZER;
+pub use self::unsupported::is_tiered;

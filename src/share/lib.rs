@@ -1,0 +1,36 @@
+//! The part of share groups (KIP-932) that runs on the leader of a partition: it hands records to
+//! members, takes their acknowledgements, and has the share coordinator store the outcome.
+//!
+//! Every record is delivered until it is acknowledged or reaches its delivery limit, and not again
+//! after its acknowledgement was confirmed. Nothing runs while a broker has no share session.
+//!
+//! - `partition`: the delivery state of one partition for one group, without I/O.
+//! - `loaded`: that state with its waiting requests and its write to the share coordinator.
+//! - `driver`: the task that loads it, ends its locks and writes its dead letters.
+//! - `queue`: the fetches that wait for one share partition.
+//! - `fetch`: acquires records from the share partitions of a request.
+//! - `position`: the batches that a share partition can acquire next.
+//! - `confirmation`: the proof that this broker is still the leader.
+//! - `session`: the partitions that one member fetches from this broker.
+//! - `manager`: all sessions and loaded share partitions of a broker.
+//! - `failure`: why a share partition cannot serve a request.
+//! - `stats`: the counters for metrics.
+
+pub mod confirmation;
+mod driver;
+pub mod failure;
+pub mod fetch;
+pub mod loaded;
+mod manager;
+pub mod partition;
+mod position;
+mod queue;
+pub mod session;
+pub mod stats;
+
+#[cfg(test)]
+mod confirmation_test;
+#[cfg(any(test, feature = "sim"))]
+pub mod testkit;
+
+pub use self::manager::ShareManager;
