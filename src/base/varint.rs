@@ -31,6 +31,7 @@ pub fn put_signed_long(out: &mut impl BufMut, value: i64) {
 }
 
 /// Reads an unsigned 32-bit integer and advances `input`; `None` if truncated or over five bytes.
+#[inline]
 pub fn take_unsigned(input: &mut &[u8]) -> Option<u32> {
     let wide = take_base_128(input, 5)?;
     // Five bytes can encode more than 32 bits, of which Kafka keeps the low 32.
@@ -42,32 +43,38 @@ pub fn take_unsigned(input: &mut &[u8]) -> Option<u32> {
 }
 
 /// Reads a signed 32-bit integer like [`take_unsigned`], with zig-zag encoding.
+#[inline]
 pub fn take_signed(input: &mut &[u8]) -> Option<i32> {
     let raw = take_unsigned(input)?;
     Some((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed())
 }
 
 /// Reads a signed 64-bit integer and advances `input`; `None` if truncated or over ten bytes.
+#[inline]
 pub fn take_signed_long(input: &mut &[u8]) -> Option<i64> {
     let raw = take_base_128(input, 10)?;
     Some((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed())
 }
 
 /// The number of bytes that [`put_signed`] writes for `value`.
+#[inline]
 pub fn signed_len(value: i32) -> usize {
     unsigned_len(((value << 1) ^ (value >> 31)).cast_unsigned())
 }
 
 /// The number of bytes that [`put_unsigned`] writes for `value`.
+#[inline]
 pub fn unsigned_len(value: u32) -> usize {
     let bits = 32 - (value | 1).leading_zeros();
     bits.div_ceil(7) as usize
 }
 
+#[inline]
 fn low_seven_bits(value: u64) -> u8 {
     value.to_le_bytes()[0] & 0x7f
 }
 
+#[inline]
 fn take_base_128(input: &mut &[u8], max_bytes: usize) -> Option<u64> {
     let mut value = 0u64;
     for (index, &byte) in input.iter().take(max_bytes).enumerate() {

@@ -62,11 +62,13 @@ impl Options {
     }
 
     /// The options that the node started with, for options that cannot change at run time.
+    #[inline]
     pub fn startup_config(&self) -> &BrokerConfig {
         &self.startup_config
     }
 
     /// The current options.
+    #[inline]
     pub fn current(&self) -> Arc<EffectiveOptions> {
         self.current.read().clone()
     }

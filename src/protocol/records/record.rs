@@ -168,6 +168,7 @@ fn skip_within(
     source.skip(len, index)
 }
 
+#[inline]
 fn validate_length(value: i32, index: i32) -> Result<u64, BadRecord> {
     u64::try_from(value).map_err(|_| BadRecord::Malformed { index })
 }
@@ -191,14 +192,17 @@ trait RecordSource {
 struct SliceSource<'a>(&'a [u8]);
 
 impl RecordSource for SliceSource<'_> {
+    #[inline]
     fn varint(&mut self, index: i32) -> Result<i32, BadRecord> {
         take_varint(&mut self.0, index)
     }
 
+    #[inline]
     fn varlong(&mut self, index: i32) -> Result<i64, BadRecord> {
         take_varlong(&mut self.0, index)
     }
 
+    #[inline]
     fn skip(&mut self, count: u64, index: i32) -> Result<(), BadRecord> {
         take(&mut self.0, count, index).map(|_| ())
     }
@@ -243,6 +247,7 @@ impl<'a> StreamSource<'a> {
     }
 
     /// Reads until the window contains `count` unread bytes, or the stream ends.
+    #[inline]
     fn fill_window(&mut self, count: usize) -> Result<(), BadRecord> {
         if self.end - self.start >= count || self.ended {
             return Ok(());
@@ -282,14 +287,17 @@ impl<'a> StreamSource<'a> {
 }
 
 impl RecordSource for StreamSource<'_> {
+    #[inline]
     fn varint(&mut self, index: i32) -> Result<i32, BadRecord> {
         self.take_from_window(index, take_varint)
     }
 
+    #[inline]
     fn varlong(&mut self, index: i32) -> Result<i64, BadRecord> {
         self.take_from_window(index, take_varlong)
     }
 
+    #[inline]
     fn skip(&mut self, mut count: u64, index: i32) -> Result<(), BadRecord> {
         loop {
             let seen = (self.end - self.start) as u64;
@@ -321,6 +329,7 @@ impl RecordSource for StreamSource<'_> {
     }
 }
 
+#[inline]
 fn take_varint(input: &mut &[u8], index: i32) -> Result<i32, BadRecord> {
     // Most lengths and deltas have only one byte.
     if let [byte @ 0..0x80, rest @ ..] = input {
@@ -332,6 +341,7 @@ fn take_varint(input: &mut &[u8], index: i32) -> Result<i32, BadRecord> {
     varint::take_signed(input).ok_or_else(|| varint_error(cut, index))
 }
 
+#[inline]
 fn take_varlong(input: &mut &[u8], index: i32) -> Result<i64, BadRecord> {
     let cut = input.len() < VARINT_BYTES_MAX;
     varint::take_signed_long(input).ok_or_else(|| varint_error(cut, index))
@@ -345,6 +355,7 @@ fn varint_error(is_incomplete: bool, index: i32) -> BadRecord {
     }
 }
 
+#[inline]
 fn take<'a>(input: &mut &'a [u8], count: u64, index: i32) -> Result<&'a [u8], BadRecord> {
     let taken = usize::try_from(count)
         .ok()
