@@ -68,7 +68,7 @@ impl Script {
         self.0.strip_prefix("kafka-").unwrap_or(self.0)
     }
 
-    fn tool(self) -> Option<&'static barnabas_tools::Tool> {
+    fn tool(self) -> Option<&'static barnabas_command::tool::Tool> {
         barnabas_tools::TOOLS
             .iter()
             .find(|tool| tool.name == self.command())

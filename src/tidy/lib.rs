@@ -65,7 +65,7 @@ const PURE_MODULES: &[&str] = &[
     "replica/partition/selector.rs",
     "replica/partition/withdrawal.rs",
     "share/partition",
-    "tools/balance/planner",
+    "planner",
 ];
 const IMPURE_WORDS: &[&str] = &["tokio::", ".await"];
 

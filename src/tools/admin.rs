@@ -9,11 +9,11 @@ use std::process::ExitCode;
 use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
 use kafka_protocol::protocol::{Request, StrBytes};
 
-use super::exception::{EXECUTION_EXCEPTION, Exception};
-use super::output::print_error;
-use super::session::{Bootstrap, ClientProperties};
-use super::subcommands::{Argument, Call};
 use barnabas_client::{ClientError, Cluster, Target};
+use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
+use barnabas_command::output::print_error;
+use barnabas_command::session::{Bootstrap, ClientProperties};
+use barnabas_command::subcommands::{Argument, Call};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::newer::unregister_controller::UnregisterControllerRequest;
 

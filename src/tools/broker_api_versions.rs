@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use kafka_protocol::messages::ApiVersionsResponse;
 
-use super::exception::Exception;
-use super::options::{Options, Syntax};
-use super::output::{print_error, print_line};
-use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
-use super::tool::Tool;
 use barnabas_client::Cluster;
+use barnabas_command::exception::Exception;
+use barnabas_command::options::{Options, Syntax};
+use barnabas_command::output::{print_error, print_line};
+use barnabas_command::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
+use barnabas_command::tool::Tool;
 use barnabas_config::release::Release;
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;

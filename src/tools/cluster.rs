@@ -6,12 +6,12 @@ use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 
 use super::admin::{self, request_error};
 use super::broker_api_versions;
-use super::exception::Exception;
-use super::output::{Width, print_line, print_table};
-use super::session::ClientProperties;
-use super::subcommands::{Argument, Call, Command, Parser};
-use super::tool::Tool;
 use barnabas_client::{Cluster, EndpointType};
+use barnabas_command::exception::Exception;
+use barnabas_command::output::{Width, print_line, print_table};
+use barnabas_command::session::ClientProperties;
+use barnabas_command::subcommands::{Argument, Call, Command, Parser};
+use barnabas_command::tool::Tool;
 use barnabas_config::release::Release;
 
 const SERVER: Argument = admin::bootstrap_server("-b");

@@ -12,15 +12,15 @@ use kafka_protocol::messages::delete_records_request::{
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use serde_json::Value;
 
-use super::exception::Exception;
 use super::json_file::Json;
 use super::leaders::{Partition, Results, by_topic, call_leaders};
 use super::lists::join;
-use super::options::{OptionSpec, Options, Syntax};
-use super::output::{print_error, print_line};
-use super::session::{self, BOOTSTRAP_SERVER, COMMAND_CONFIG};
-use super::tool::Tool;
 use barnabas_base::logging::warn;
+use barnabas_command::exception::Exception;
+use barnabas_command::options::{OptionSpec, Options, Syntax};
+use barnabas_command::output::{print_error, print_line};
+use barnabas_command::session::{self, BOOTSTRAP_SERVER, COMMAND_CONFIG};
+use barnabas_command::tool::Tool;
 use barnabas_config::encoding;
 use barnabas_os::disk::Disk;
 

@@ -5,13 +5,13 @@ use std::process::ExitCode;
 
 use regex_lite::Regex;
 
-use super::exception::Exception;
 use super::names::topic_filter;
 use super::offsets::{EARLIEST, LATEST, Partition, list_offsets};
-use super::options::{OptionSpec, Options, Syntax};
-use super::output::{print_error, print_line};
-use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
-use super::tool::Tool;
+use barnabas_command::exception::Exception;
+use barnabas_command::options::{OptionSpec, Options, Syntax};
+use barnabas_command::output::{print_error, print_line};
+use barnabas_command::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
+use barnabas_command::tool::Tool;
 
 pub(crate) const TOOL: Tool = Tool::with_options(
     "get-offsets",

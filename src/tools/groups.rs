@@ -6,11 +6,11 @@ use std::process::ExitCode;
 use kafka_protocol::messages::ListGroupsRequest;
 
 use super::consumer_groups::list_groups_of_all_brokers;
-use super::exception::Exception;
-use super::options::{OptionSpec, Options, Syntax};
-use super::output::{print_error, print_line};
-use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
-use super::tool::Tool;
+use barnabas_command::exception::Exception;
+use barnabas_command::options::{OptionSpec, Options, Syntax};
+use barnabas_command::output::{print_error, print_line};
+use barnabas_command::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
+use barnabas_command::tool::Tool;
 use barnabas_protocol::subscription::PROTOCOL_TYPE;
 
 pub(crate) const TOOL: Tool = Tool::with_options(

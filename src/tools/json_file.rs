@@ -3,10 +3,10 @@
 
 use serde_json::Value;
 
-use super::exception::Exception;
-use super::session::read_text;
 use barnabas_base::TopicPartition;
 use barnabas_base::logging::warn;
+use barnabas_command::exception::Exception;
+use barnabas_command::session::read_text;
 
 const LOGGER: &str = "barnabas::tools::json_file";
 

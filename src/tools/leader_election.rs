@@ -6,15 +6,15 @@ use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 
 use super::admin::{self, ClientFailure, request_error};
-use super::exception::Exception;
 use super::json_file::{self, Json, syntax_error};
 use super::lists::{by_topic, duplicates, join};
 use super::names::topic_name;
-use super::options::{OptionSpec, Options, Syntax};
-use super::output::print_line;
-use super::session::{BOOTSTRAP_SERVER, Bootstrap, COMMAND_CONFIG, ClientProperties};
-use super::tool::Tool;
 use barnabas_base::TopicPartition;
+use barnabas_command::exception::Exception;
+use barnabas_command::options::{OptionSpec, Options, Syntax};
+use barnabas_command::output::print_line;
+use barnabas_command::session::{BOOTSTRAP_SERVER, Bootstrap, COMMAND_CONFIG, ClientProperties};
+use barnabas_command::tool::Tool;
 use barnabas_protocol::error::ErrorCode;
 
 pub(crate) const TOOL: Tool = Tool::with_options(

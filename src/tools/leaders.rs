@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, HashMap};
 use kafka_protocol::messages::{MetadataResponse, TopicName};
 use kafka_protocol::protocol::Request;
 
-use super::exception::Exception;
 use super::names::topic_name;
 use barnabas_client::{Cluster, Target};
+use barnabas_command::exception::Exception;
 use barnabas_protocol::error::ErrorCode;
 
 /// The name of a topic and the index of a partition.

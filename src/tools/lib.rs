@@ -1,26 +1,17 @@
 //! Command-line tools with the options and the output of Kafka's own scripts, as sub-commands of the
 //! broker binary. `barnabas topics` takes the place of `kafka-topics.sh`.
 //!
-//! - `tool`: what each tool provides, and how it is run.
-//! - `options`: parses and describes options.
-//! - `subcommands`: the same for tools with sub-commands, whose parser in Kafka has other rules.
-//! - `session`: connects to the cluster.
 //! - `admin`: requests to the active controller, with the errors of Java's admin client.
 //! - `json_file`: reads files in JSON.
 //! - `plan_file`: Kafka's JSON file with the replicas of partitions.
 //! - `moves`: the requests that move replicas and throttle the moves.
 //! - `lists`: lists in messages and requests.
-//! - `exception`: errors with the names and messages that Kafka's tools print.
-//! - `output`: lines and tables on standard output.
-//! - `console_printer`: prints the records of a console consumer until it ends.
-//! - `record_format`: how a record is printed.
 //! - `names`: names and filters in requests.
 //! - `leaders`: sends requests to the leaders of partitions.
 //! - `offsets`: requests offsets from partition leaders.
 //! - `sampling`: reads the state of a whole cluster, for `top`, `capacity` and `balance`. These
 //!   commands have no counterpart in Kafka.
-//! - `figure`, `units`, `values`: their numbers, and how these are printed and typed.
-//! - `columns`: their names and tables as text.
+//! - `figure`, `values`: their numbers, and how these are typed.
 //! - `signals`: the signals that end them.
 //! - The other modules have one tool each.
 
@@ -31,16 +22,10 @@ pub mod balance;
 mod broker_api_versions;
 pub mod capacity;
 mod cluster;
-mod columns;
 mod configs;
-mod console_consumer;
-mod console_printer;
-mod console_producer;
-mod console_share_consumer;
 mod consumer_groups;
 mod delete_records;
 mod dump_log;
-mod exception;
 pub mod features;
 mod figure;
 mod get_offsets;
@@ -54,28 +39,21 @@ mod metadata_quorum;
 mod moves;
 mod names;
 mod offsets;
-mod options;
-mod output;
 mod plan_file;
 #[cfg(test)]
 mod plan_file_test;
 mod reassign_partitions;
-mod record_format;
 mod sampling;
-mod session;
 mod share_groups;
 mod signals;
-pub mod subcommands;
-mod tool;
 pub mod top;
 mod topics;
 mod transactions;
-mod units;
 mod values;
 
-pub use self::columns::printable;
+use barnabas_command::tool::Tool;
+
 pub use self::sampling::sampler::Access;
-pub use self::tool::{Tool, run_to_end};
 
 /// All tools, in the order of the help text.
 pub const TOOLS: &[Tool] = &[
@@ -87,9 +65,9 @@ pub const TOOLS: &[Tool] = &[
     features::TOOL,
     reassign_partitions::TOOL,
     leader_election::TOOL,
-    console_producer::TOOL,
-    console_consumer::TOOL,
-    console_share_consumer::TOOL,
+    barnabas_console_tools::producer::TOOL,
+    barnabas_console_tools::consumer::TOOL,
+    barnabas_console_tools::share_consumer::TOOL,
     consumer_groups::TOOL,
     share_groups::TOOL,
     groups::TOOL,

@@ -8,12 +8,12 @@ use kafka_protocol::messages::DescribeLogDirsRequest;
 use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use serde::Serialize;
 
-use super::exception::Exception;
-use super::options::{OptionSpec, Options, Syntax};
-use super::output::{print_error, print_line};
-use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
-use super::tool::Tool;
 use barnabas_client::{Cluster, Target};
+use barnabas_command::exception::Exception;
+use barnabas_command::options::{OptionSpec, Options, Syntax};
+use barnabas_command::output::{print_error, print_line};
+use barnabas_command::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
+use barnabas_command::tool::Tool;
 use barnabas_protocol::error::ErrorCode;
 
 pub(crate) const TOOL: Tool = Tool::with_options(

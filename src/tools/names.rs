@@ -4,7 +4,7 @@ use kafka_protocol::messages::TopicName;
 use kafka_protocol::protocol::StrBytes;
 use regex_lite::Regex;
 
-use super::exception::Exception;
+use barnabas_command::exception::Exception;
 
 /// A string for a request.
 pub(super) fn string(text: &str) -> StrBytes {

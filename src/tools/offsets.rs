@@ -3,12 +3,12 @@
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, ListOffsetsResponse};
 
-use super::exception::Exception;
 pub(super) use super::leaders::Partition;
 use super::leaders::{Results, by_topic, call_leaders};
-use super::session;
 use barnabas_client::Cluster;
 pub(super) use barnabas_client::{EARLIEST, LATEST};
+use barnabas_command::exception::Exception;
+use barnabas_command::session;
 use barnabas_protocol::newer::list_offsets as newer;
 
 /// The id that clients send in place of a replica's.

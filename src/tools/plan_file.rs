@@ -5,10 +5,10 @@ use std::fmt;
 
 use serde_json::Value;
 
-use super::exception::Exception;
 use super::json_file::{self, Json};
 use super::lists::{duplicates, join};
 use barnabas_base::TopicPartition;
+use barnabas_command::exception::Exception;
 
 /// The log directory that leaves the choice to the broker.
 const ANY_DIRECTORY: &str = "any";

@@ -26,14 +26,14 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::exception::Exception;
 use super::names::{string, topic_filter, topic_name};
-use super::options::{OptionSpec, Options, Syntax};
-use super::output::{print_error, print_line};
-use super::session::{self, BOOTSTRAP_SERVER, COMMAND_CONFIG};
-use super::tool::Tool;
 use barnabas_base::logging::error;
 use barnabas_client::{Cluster, Target};
+use barnabas_command::exception::Exception;
+use barnabas_command::options::{OptionSpec, Options, Syntax};
+use barnabas_command::output::{print_error, print_line};
+use barnabas_command::session::{self, BOOTSTRAP_SERVER, COMMAND_CONFIG};
+use barnabas_command::tool::Tool;
 use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::tools::topics";

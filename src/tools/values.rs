@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::units;
+use barnabas_command::units;
 
 const DAY: f64 = 86_400.0;
 

@@ -6,7 +6,7 @@ use std::fmt::{self, Display};
 
 use barnabas_base::examples::Examples;
 use barnabas_base::version::RELEASE;
-use barnabas_tools::printable;
+use barnabas_command::columns::printable;
 
 /// The kinds of findings, in the order of the report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

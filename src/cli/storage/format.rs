@@ -7,6 +7,7 @@ use super::commands::RELEASE_VERSION;
 use super::output::print_line;
 use super::scram;
 use barnabas_base::{DirectoryId, Uuid};
+use barnabas_command::subcommands::Call;
 use barnabas_config::BrokerConfig;
 use barnabas_config::origin::unexpanded_part;
 use barnabas_log::layout::MetaProperties;
@@ -17,7 +18,6 @@ use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
 use barnabas_os::disk::Disk;
 use barnabas_os::random;
 use barnabas_protocol::records::control::{Voter, VoterEndpoint};
-use barnabas_tools::subcommands::Call;
 
 /// The directory of the metadata log in the metadata directory.
 const METADATA_LOG_DIR: &str = "__cluster_metadata-0";

@@ -18,12 +18,12 @@ use self::commands::{CONFIG, PARSER, RELEASE_VERSION};
 use self::format::directories;
 use self::output::{fail, print_line, print_list};
 use super::settings;
+use barnabas_command::subcommands::Call;
 use barnabas_config::BrokerConfig;
 use barnabas_log::layout::MetaProperties;
 use barnabas_os::disk::Disk;
 use barnabas_os::random;
 use barnabas_tools::features::releases;
-use barnabas_tools::subcommands::Call;
 
 /// Runs a command and returns its exit code.
 pub(super) fn run(words: &[String]) -> ExitCode {

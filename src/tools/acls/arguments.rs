@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use super::entries::{Entries, Entry, Pattern};
-use crate::exception::Exception;
-use crate::options::{OptionSpec, Options, Syntax};
-use crate::session::{BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG};
+use barnabas_command::exception::Exception;
+use barnabas_command::options::{OptionSpec, Options, Syntax};
+use barnabas_command::session::{BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG};
 use barnabas_security::acl::{
     CLUSTER_NAME, OperationCode, PatternType, Permission, Resource, ResourceType, WILDCARD,
 };

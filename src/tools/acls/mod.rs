@@ -11,10 +11,10 @@ mod requests;
 use std::process::ExitCode;
 
 use self::arguments::Failure;
-use super::options::Options;
-use super::output::print_line;
-use super::session;
-use super::tool::Tool;
+use barnabas_command::options::Options;
+use barnabas_command::output::print_line;
+use barnabas_command::session;
+use barnabas_command::tool::Tool;
 
 pub(crate) const TOOL: Tool =
     Tool::with_options("acls", arguments::SYNTAX, |options| Box::pin(run(options)));

@@ -8,10 +8,10 @@ use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAcl
 use kafka_protocol::protocol::{Request, StrBytes};
 
 use super::entries::{Entries, Entry, Pattern, lines};
-use crate::exception::{EXECUTION_EXCEPTION, Exception};
 use crate::names::string;
-use crate::output::print_line;
 use barnabas_client::{Cluster, Target};
+use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
+use barnabas_command::output::print_line;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_security::acl::{OperationCode, PatternType, Permission, ResourceType};
 

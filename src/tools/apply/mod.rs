@@ -11,10 +11,10 @@ use std::time::Duration;
 use clap::Args;
 use kafka_protocol::protocol::Request;
 
-use super::output::{print_error, print_line};
 use super::sampling::sampler::Access;
-use super::tool::run_to_end;
 use barnabas_client::{Cluster, Target};
+use barnabas_command::output::{print_error, print_line};
+use barnabas_command::tool::run_to_end;
 use barnabas_declared::file;
 use barnabas_declared::plan::{Change, Plan, StoredPassword};
 use barnabas_declared::requests::{self, Failure, Mode, Sender};

@@ -8,8 +8,8 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 
-use crate::columns::printable;
 use barnabas_client::{Cluster, Target};
+use barnabas_command::columns::printable;
 use barnabas_config::describe::ConfigSource;
 use barnabas_declared::requests::{outcome, quota_entity};
 use barnabas_declared::resources::Resources;

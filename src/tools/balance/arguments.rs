@@ -7,7 +7,7 @@ use clap::{Args, value_parser};
 
 use super::super::sampling::sampler::Access;
 use super::super::values;
-use super::model::Goal;
+use barnabas_planner::model::Goal;
 
 /// The time after which a broker counts as unreachable.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,14 +1,14 @@
 //! From a sample to a layout, and plans as text and as files.
 
 use super::super::sampling::testkit::Story;
-use super::checks::check_plan;
 use super::file::{self, PlanFile};
-use super::model::{Change, Goal};
-use super::planner::plan;
 use super::read;
-use super::testkit::{add_partition, drain, factor, layout};
 use super::text::{self, Pace};
 use barnabas_os::random::TestRng;
+use barnabas_planner::checks::check_plan;
+use barnabas_planner::model::{Change, Goal};
+use barnabas_planner::plan;
+use barnabas_planner::testkit::{add_partition, drain, factor, layout};
 
 const PACE: Pace = Pace {
     throttle: 50e6,

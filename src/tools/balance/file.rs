@@ -5,14 +5,14 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::super::columns::printable;
-use super::super::exception::Exception;
 use super::super::json_file::Json;
 use super::super::plan_file::{self, Plan};
-use super::model::{Change, Layout, partition_name};
 use barnabas_base::TopicPartition;
+use barnabas_command::columns::printable;
+use barnabas_command::exception::Exception;
 use barnabas_config::encoding;
 use barnabas_os::disk::Disk;
+use barnabas_planner::model::{Change, Layout, partition_name};
 
 /// The size limit of a file, which suffices for a million partitions.
 const FILE_BYTES_MAX: u64 = 256 << 20;

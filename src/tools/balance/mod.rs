@@ -1,26 +1,17 @@
 //! `barnabas balance`: evens out a cluster, empties brokers, or changes the replication factor.
+//! The crate `planner` makes the plan.
 //!
 //! - `arguments`: the flags.
-//! - `model`: the layout of a cluster, a goal, and the changes of a plan.
 //! - `read`: reads the layout.
-//! - `planner`: makes a plan.
-//! - `checks`: refuses goals and plans.
 //! - `text`, `file`: the two forms of a plan.
 //! - `execute`: carries a plan out.
 
 mod arguments;
 #[cfg(test)]
 mod balance_test;
-mod checks;
 mod execute;
 mod file;
-mod model;
-mod planner;
-#[cfg(test)]
-mod planner_test;
 mod read;
-#[cfg(test)]
-mod testkit;
 mod text;
 
 use std::process::ExitCode;
@@ -28,12 +19,12 @@ use std::process::ExitCode;
 pub use self::arguments::BalanceArgs;
 use self::execute::{Executor, Settings};
 use self::file::PlanFile;
-use self::model::{Change, Layout};
 use self::text::Pace;
-use super::output::{print_error, print_line, print_result};
 use super::sampling::sampler::Sampler;
 use super::signals::stop_signal;
-use super::tool::run_to_end;
+use barnabas_command::output::{print_error, print_line, print_result};
+use barnabas_command::tool::run_to_end;
+use barnabas_planner::model::{Change, Layout};
 
 /// The number of plans after which a drain gives up, because new topics keep getting replicas on
 /// the drained brokers.
@@ -107,13 +98,13 @@ async fn carry_out(args: &BalanceArgs) -> Result<String, String> {
             } else {
                 " of these topics"
             };
-            let ids = model::id_list(drained);
+            let ids = barnabas_planner::model::id_list(drained);
             return Ok(format!(
                 "Done. No replica{which} is left on the drained brokers: {ids}.\n"
             ));
         }
         print_line("\nThe drained brokers have got new replicas meanwhile.");
-        plan = planner::plan(&layout, &args.goal())?;
+        plan = barnabas_planner::plan(&layout, &args.goal())?;
     }
     Err("the drained brokers keep getting replicas of new topics; stop these brokers and drain them again".to_owned())
 }
@@ -124,13 +115,13 @@ async fn make_plan(
 ) -> Result<(Layout, Vec<Change>), String> {
     let Some(path) = &args.plan else {
         let layout = read::read(sampler, &args.topics).await?;
-        let plan = planner::plan(&layout, &args.goal())?;
+        let plan = barnabas_planner::plan(&layout, &args.goal())?;
         return Ok((layout, plan));
     };
     let file = PlanFile::read(path)?;
     let layout = read::read(sampler, &file.topics()).await?;
     let plan = file.changes(&layout)?;
-    checks::check_plan(&layout, &args.goal(), &plan)?;
+    barnabas_planner::checks::check_plan(&layout, &args.goal(), &plan)?;
     Ok((layout, plan))
 }
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::super::columns::printable;
 use super::super::sampling::sample::{self, BrokerState, Sample};
 use super::super::sampling::sampler::Sampler;
-use super::model::{Broker, Layout, Partition, Topic, id_list, partition_name};
+use barnabas_command::columns::printable;
 use barnabas_os::clock;
+use barnabas_planner::model::{Broker, Layout, Partition, Topic, id_list, partition_name};
 
 /// The number of samples within which a new topic or leader must have become known to its brokers.
 const ATTEMPTS: usize = 12;

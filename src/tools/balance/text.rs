@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::columns::{Align, aligned, printable};
-use super::super::units::{counted, number, short_bytes, time};
-use super::model::{Change, Layout, id_list};
+use barnabas_command::columns::{Align, aligned, printable};
+use barnabas_command::units::{counted, number, short_bytes, time};
+use barnabas_planner::model::{Change, Layout, id_list};
 
 /// The number of partitions that are listed.
 const ROWS_MAX: usize = 20;

@@ -5,16 +5,16 @@ use std::io::IsTerminal;
 use std::time::Duration;
 
 use super::super::figure::Figure;
-use super::super::output::print_error;
 use super::super::sampling::batches::BatchSample;
 use super::super::sampling::gaps::Gaps;
 use super::super::sampling::sample::{BrokerState, Sample, Topic};
 use super::super::sampling::sampler::{Access, Sampler};
 use super::super::sampling::traffic::{self, TopicTraffic, Traffic};
-use super::super::units;
 use super::arguments::CapacityArgs;
 use super::model::{self, Load, Needs};
 use super::plan::{self, Input, Measurement, Plan, Retention, SkewedPartition, Source, TopicPlan};
+use barnabas_command::output::print_error;
+use barnabas_command::units;
 use barnabas_os::clock;
 
 const DEFAULT_SAMPLING_TIME: Duration = Duration::from_secs(10);

@@ -19,8 +19,8 @@ use std::process::ExitCode;
 
 pub use self::arguments::CapacityArgs;
 use self::plan::Plan;
-use super::output::print_result;
-use super::tool::run_to_end;
+use barnabas_command::output::print_result;
+use barnabas_command::tool::run_to_end;
 
 /// Runs the command and returns its exit code.
 pub fn run(args: &CapacityArgs) -> ExitCode {

@@ -2,9 +2,9 @@
 
 use super::super::figure::Figure;
 use super::super::sampling::sample::Disk;
-use super::super::units;
 use super::arguments::CapacityArgs;
 use super::model::{self, Backlog, Load, Needs};
+use barnabas_command::units;
 
 const DEFAULT_RETENTION_SECONDS: f64 = 7.0 * 86_400.0;
 const DEFAULT_REPLICAS: f64 = 3.0;

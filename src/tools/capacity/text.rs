@@ -1,9 +1,9 @@
 //! A plan as text.
 
-use super::super::columns::{Align, aligned, printable};
 use super::super::figure::Figure;
-use super::super::units;
 use super::plan::{self, Input, Measurement, Plan, Retention, Source, TopicPlan};
+use barnabas_command::columns::{Align, aligned, printable};
+use barnabas_command::units;
 
 const LABEL_WIDTH: usize = 19;
 

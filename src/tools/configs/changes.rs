@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::failure::Failure;
-use crate::options::Options;
-use crate::session::ClientProperties;
+use barnabas_command::options::Options;
+use barnabas_command::session::ClientProperties;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Changes {

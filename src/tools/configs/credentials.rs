@@ -12,10 +12,10 @@ use kafka_protocol::messages::{
 
 use super::changes::Changes;
 use super::failure::{Failure, request_error};
-use crate::exception::Exception;
 use crate::names::string;
-use crate::output::print_line;
 use barnabas_client::{Cluster, Target};
+use barnabas_command::exception::Exception;
+use barnabas_command::output::print_line;
 use barnabas_config::broker;
 use barnabas_config::key::ConfigKey;
 use barnabas_protocol::error::ErrorCode;

@@ -1,8 +1,8 @@
 //! The resources that the options of the tool name: one, or a user together with a client.
 
 use super::failure::Failure;
-use crate::options::Options;
-use crate::session::{BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER};
+use barnabas_command::options::Options;
+use barnabas_command::session::{BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER};
 use barnabas_os::net;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

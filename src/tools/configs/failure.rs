@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use crate::exception::Exception;
 use barnabas_client::ClientError;
+use barnabas_command::exception::Exception;
 
 /// Why the tool ends without success.
 pub(super) enum Failure {

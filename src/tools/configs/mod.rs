@@ -20,10 +20,10 @@ use std::process::ExitCode;
 use self::changes::Changes;
 use self::entities::Entities;
 use self::failure::Failure;
-use super::options::{OptionSpec, Options, Syntax};
-use super::output::{print_error, print_line};
-use super::session::{self, BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG};
-use super::tool::Tool;
+use barnabas_command::options::{OptionSpec, Options, Syntax};
+use barnabas_command::output::{print_error, print_line};
+use barnabas_command::session::{self, BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG};
+use barnabas_command::tool::Tool;
 
 pub(crate) const TOOL: Tool = Tool::with_options(
     "configs",

@@ -17,10 +17,10 @@ use kafka_protocol::protocol::StrBytes;
 use super::changes::Changes;
 use super::entities::{Entities, EntityType};
 use super::failure::{Failure, request_error};
-use crate::exception::Exception;
 use crate::names::string;
-use crate::output::print_line;
 use barnabas_client::{Cluster, EndpointType, Target};
+use barnabas_command::exception::Exception;
+use barnabas_command::output::print_line;
 use barnabas_metadata::names::validate_topic_name;
 use barnabas_protocol::error::ErrorCode;
 

@@ -2,10 +2,10 @@
 
 use std::process::ExitCode;
 
-use crate::exception::Exception;
-use crate::options::Options;
-use crate::output::print_error;
-use crate::session::BOOTSTRAP_SERVER;
+use barnabas_command::exception::Exception;
+use barnabas_command::options::Options;
+use barnabas_command::output::print_error;
+use barnabas_command::session::BOOTSTRAP_SERVER;
 
 const ACTIONS: [&str; 6] = [
     "list",

@@ -7,17 +7,17 @@ use kafka_protocol::messages::offset_delete_request::{
 };
 use kafka_protocol::messages::{DeleteGroupsRequest, OffsetDeleteRequest};
 
-use super::super::exception::{EXECUTION_EXCEPTION, Exception};
 use super::super::names::topic_name;
 use super::super::offsets::Partition;
-use super::super::options::Options;
-use super::super::output::Width::{Fit, Fixed};
-use super::super::output::{print_line, print_table};
 use super::failure::{Failure, print_failure};
 use super::list::selected_groups;
 use super::partitions::{Selection, partitions_of};
 use super::requests::{call_coordinator, group_id};
 use barnabas_client::Cluster;
+use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
+use barnabas_command::options::Options;
+use barnabas_command::output::Width::{Fit, Fixed};
+use barnabas_command::output::{print_line, print_table};
 use barnabas_protocol::error::ErrorCode;
 
 pub(super) async fn delete_groups(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use super::super::exception::{EXECUTION_EXCEPTION, Exception};
 use super::super::offsets::{LATEST, Partition};
-use super::super::options::Options;
-use super::super::output::Width::{Fit, Fixed};
-use super::super::output::{print_error, print_line, print_table};
 use super::failure::{Failure, print_failure};
 use super::list::selected_groups;
 use super::requests::{Group, Member, committed_offsets, describe_group};
 use super::reset::offsets_at;
 use barnabas_client::{Cluster, NextOffset};
+use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
+use barnabas_command::options::Options;
+use barnabas_command::output::Width::{Fit, Fixed};
+use barnabas_command::output::{print_error, print_line, print_table};
 
 /// What stands in a cell without a value.
 const MISSING: &str = "-";

@@ -1,7 +1,7 @@
 //! Why an action fails, and how that is printed.
 
-use crate::exception::Exception;
-use crate::output::print_line;
+use barnabas_command::exception::Exception;
+use barnabas_command::output::print_line;
 
 /// Why the tool ends.
 #[derive(Debug)]

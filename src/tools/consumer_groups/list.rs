@@ -1,12 +1,12 @@
 //! `--list`: the ids of all groups, or a table with their types and states.
 
-use super::super::exception::{EXECUTION_EXCEPTION, Exception};
-use super::super::options::Options;
-use super::super::output::Width::Fixed;
-use super::super::output::{print_line, print_table};
 use super::failure::Failure;
 use super::requests::{GROUP_TYPES, ListedGroup, STATES, list_groups};
 use barnabas_client::Cluster;
+use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
+use barnabas_command::options::Options;
+use barnabas_command::output::Width::Fixed;
+use barnabas_command::output::{print_line, print_table};
 
 /// The minimum width of the column of group ids, and the space that follows the longest id.
 const ID_WIDTH_MIN: usize = 15;

@@ -30,12 +30,12 @@ use std::process::ExitCode;
 use self::arguments::{check, number};
 use self::failure::{Failure, print_failure};
 pub(super) use self::requests::list_groups_of_all_brokers;
-use super::options::{OptionSpec, Options, Syntax};
-use super::output::{print_error, print_line};
-use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
-use super::tool::Tool;
 use barnabas_base::re2::TopicRegex;
 use barnabas_client::Cluster;
+use barnabas_command::options::{OptionSpec, Options, Syntax};
+use barnabas_command::output::{print_error, print_line};
+use barnabas_command::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
+use barnabas_command::tool::Tool;
 
 pub(crate) const TOOL: Tool = Tool::with_options(
     "consumer-groups",

@@ -1,9 +1,9 @@
 //! The partitions that the option `--topic` selects: whole topics, or partitions as `topic:0,1`.
 
-use super::super::exception::Exception;
 use super::super::offsets::Partition;
 use super::failure::Failure;
 use barnabas_client::Cluster;
+use barnabas_command::exception::Exception;
 
 /// The values of `--topic`.
 #[derive(Debug, Default, PartialEq, Eq)]

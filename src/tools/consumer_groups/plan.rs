@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use super::super::exception::Exception;
 use super::super::offsets::Partition;
+use barnabas_command::exception::Exception;
 use barnabas_os::disk::Disk;
 
 /// Kafka's tool quotes longer values, and those with a character below `UNQUOTED_MIN`.

@@ -16,10 +16,10 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 
-use super::super::exception::Exception;
 use super::super::names::{string, topic_name};
 use super::super::offsets::Partition;
 use barnabas_client::{Cluster, NextOffset, Target};
+use barnabas_command::exception::Exception;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::subscription::{Assignment, PROTOCOL_TYPE};
 

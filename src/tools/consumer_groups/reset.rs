@@ -3,11 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::super::exception::{EXECUTION_EXCEPTION, Exception};
 use super::super::offsets::{EARLIEST, LATEST, Partition, list_offsets};
-use super::super::options::Options;
-use super::super::output::Width::Fixed;
-use super::super::output::{print_line, print_table};
 use super::arguments::{SCENARIOS, number};
 use super::failure::{Failure, print_failure};
 use super::list::selected_groups;
@@ -17,6 +13,10 @@ use super::requests::{commit_offsets, committed_offsets, describe_group};
 use super::time;
 use barnabas_base::logging::warn;
 use barnabas_client::Cluster;
+use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
+use barnabas_command::options::Options;
+use barnabas_command::output::Width::Fixed;
+use barnabas_command::output::{print_line, print_table};
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 

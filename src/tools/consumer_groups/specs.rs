@@ -1,6 +1,6 @@
 //! The options that `consumer-groups` and `share-groups` both have.
 
-use crate::options::OptionSpec;
+use barnabas_command::options::OptionSpec;
 
 pub(crate) const ALL_GROUPS: OptionSpec = OptionSpec::flag("all-groups", "Select all groups.");
 pub(crate) const TOPIC: OptionSpec = OptionSpec::with_value(

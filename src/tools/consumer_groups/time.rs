@@ -3,7 +3,7 @@
 use chrono::NaiveDate;
 use regex_lite::Regex;
 
-use super::super::exception::Exception;
+use barnabas_command::exception::Exception;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 

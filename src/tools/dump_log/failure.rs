@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::io;
 use std::path::Path;
 
-use crate::exception::Exception;
+use barnabas_command::exception::Exception;
 use barnabas_protocol::error::ErrorCode;
 
 /// Why a file is not printed to its end.

@@ -33,9 +33,9 @@ use std::process::ExitCode;
 use self::failure::Failure;
 use self::findings::Findings;
 use self::settings::{FILES, SYNTAX, Settings};
-use super::options::Options;
-use super::output::print_error;
-use super::tool::Tool;
+use barnabas_command::options::Options;
+use barnabas_command::output::print_error;
+use barnabas_command::tool::Tool;
 
 pub(crate) const TOOL: Tool = Tool::with_options("dump-log", SYNTAX, |options| {
     Box::pin(async move { run(&options) })

@@ -9,7 +9,7 @@ use super::failure::Failure;
 use super::file::{base_offset, file_name};
 use super::findings::{Findings, Kind};
 use super::settings::Settings;
-use crate::exception::Exception;
+use barnabas_command::exception::Exception;
 use barnabas_protocol::records::batch::TimestampType;
 use barnabas_protocol::records::compress::Codec;
 use barnabas_protocol::text::decode_lossy;

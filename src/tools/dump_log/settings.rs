@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 use super::decoders::{Decoder, Plain};
-use crate::exception::Exception;
-use crate::options::{OptionSpec, Options, Syntax};
-use crate::output::print_error;
+use barnabas_command::exception::Exception;
+use barnabas_command::options::{OptionSpec, Options, Syntax};
+use barnabas_command::output::print_error;
 
 pub(super) const FILES: &str = "files";
 

@@ -7,12 +7,12 @@ pub mod releases;
 mod update;
 
 use super::admin::{self, request_error};
-use super::exception::Exception;
-use super::output::print_line;
-use super::session::ClientProperties;
-use super::subcommands::{Argument, Call, Command, Parser};
-use super::tool::Tool;
 use barnabas_client::{Target, api_versions_request};
+use barnabas_command::exception::Exception;
+use barnabas_command::output::print_line;
+use barnabas_command::session::ClientProperties;
+use barnabas_command::subcommands::{Argument, Call, Command, Parser};
+use barnabas_command::tool::Tool;
 use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
 
 use self::update::{DRY_RUN, FEATURE, METADATA, RELEASE_VERSION, UNSAFE};

@@ -1,6 +1,6 @@
 //! The levels of features in a release, and their dependencies. `storage` prints them too.
 
-use crate::output::print_line;
+use barnabas_command::output::print_line;
 use barnabas_metadata::releases::FEATURES;
 use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
 

@@ -6,11 +6,11 @@ use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
 use crate::admin::{self, ClientFailure};
-use crate::exception::Exception;
 use crate::names::string;
-use crate::output::print_line;
-use crate::session::ClientProperties;
-use crate::subcommands::{Argument, Call};
+use barnabas_command::exception::Exception;
+use barnabas_command::output::print_line;
+use barnabas_command::session::ClientProperties;
+use barnabas_command::subcommands::{Argument, Call};
 use barnabas_metadata::releases::FEATURES;
 use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
 

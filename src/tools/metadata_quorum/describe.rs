@@ -5,13 +5,13 @@ use kafka_protocol::messages::describe_quorum_response::{Node, PartitionData, Re
 use kafka_protocol::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 
 use crate::admin::{self, request_error};
-use crate::exception::Exception;
 use crate::names::topic_name;
-use crate::output::{print_line, print_tab_table};
-use crate::session::ClientProperties;
-use crate::subcommands::{Argument, Call};
 use barnabas_base::Uuid;
 use barnabas_client::Cluster;
+use barnabas_command::exception::Exception;
+use barnabas_command::output::{print_line, print_tab_table};
+use barnabas_command::session::ClientProperties;
+use barnabas_command::subcommands::{Argument, Call};
 use barnabas_config::listeners::{Endpoint, print_endpoints};
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;

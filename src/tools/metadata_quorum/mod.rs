@@ -10,10 +10,10 @@ mod voters;
 use std::path::Path;
 
 use super::admin;
-use super::exception::Exception;
-use super::session::ClientProperties;
-use super::subcommands::{Argument, Call, Command, Parser};
-use super::tool::Tool;
+use barnabas_command::exception::Exception;
+use barnabas_command::session::ClientProperties;
+use barnabas_command::subcommands::{Argument, Call, Command, Parser};
+use barnabas_command::tool::Tool;
 use barnabas_os::disk::Disk;
 
 const COMMAND_CONFIG: Argument = Argument::with_value(

@@ -7,12 +7,12 @@ use kafka_protocol::messages::add_raft_voter_request::Listener;
 use kafka_protocol::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
 
 use crate::admin::{self, request_error};
-use crate::exception::Exception;
 use crate::names::string;
-use crate::output::print_line;
-use crate::session::ClientProperties;
-use crate::subcommands::{Argument, Call};
 use barnabas_base::Uuid;
+use barnabas_command::exception::Exception;
+use barnabas_command::output::print_line;
+use barnabas_command::session::ClientProperties;
+use barnabas_command::subcommands::{Argument, Call};
 use barnabas_config::listeners::{Endpoint, parse_endpoints, print_endpoints};
 use barnabas_os::disk::Disk;
 use barnabas_protocol::error::ErrorCode;

@@ -7,12 +7,12 @@ use super::directories;
 use super::requests::{self, MissingTopic};
 use super::throttles;
 use crate::admin;
-use crate::exception::Exception;
 use crate::lists::{join, plural};
-use crate::output::{print_line, print_text};
 use crate::plan_file::{self, Assignment, Directories, Plan};
 use barnabas_base::TopicPartition;
 use barnabas_client::Cluster;
+use barnabas_command::exception::Exception;
+use barnabas_command::output::{print_line, print_text};
 
 pub(super) async fn execute(
     cluster: &mut Cluster,

@@ -3,10 +3,10 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use crate::exception::Exception;
 use crate::lists::join;
-use crate::options::{OptionSpec, Options, Syntax};
-use crate::session::{BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG};
+use barnabas_command::exception::Exception;
+use barnabas_command::options::{OptionSpec, Options, Syntax};
+use barnabas_command::session::{BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG};
 
 pub(super) const PLAN_FILE: &str = "reassignment-json-file";
 pub(super) const TOPICS_FILE: &str = "topics-to-move-json-file";

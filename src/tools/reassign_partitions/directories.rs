@@ -11,13 +11,13 @@ use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest};
 
 use crate::admin::{self, request_error};
-use crate::exception::Exception;
 use crate::lists::{by_topic, join, plural};
 use crate::names::{string, topic_name};
-use crate::output::print_line;
 use crate::plan_file::{Directories, Replica};
 use barnabas_base::TopicPartition;
 use barnabas_client::{Cluster, Target};
+use barnabas_command::exception::Exception;
+use barnabas_command::output::print_line;
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 

@@ -7,14 +7,14 @@ use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 
 use super::arguments::{BROKER_LIST, IGNORE_RACKS, TOPICS_FILE};
 use super::requests::{self, MissingTopic};
-use crate::exception::Exception;
 use crate::lists::{by_topic, duplicates, join};
-use crate::options::Options;
-use crate::output::print_line;
 use crate::plan_file::{self, Assignment};
 use crate::{admin, json_file};
 use barnabas_base::{NodeId, TopicPartition};
 use barnabas_client::Cluster;
+use barnabas_command::exception::Exception;
+use barnabas_command::options::Options;
+use barnabas_command::output::print_line;
 use barnabas_metadata::placement::{UsableBroker, place_replicas};
 use barnabas_os::random::random_below;
 

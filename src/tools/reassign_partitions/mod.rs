@@ -20,12 +20,12 @@ use std::process::ExitCode;
 use self::arguments::Action;
 use self::generate::Request;
 use super::admin;
-use super::exception::Exception;
-use super::options::Options;
-use super::output::print_line;
 use super::plan_file::Plan;
-use super::session::{Bootstrap, COMMAND_CONFIG, ClientProperties};
-use super::tool::Tool;
+use barnabas_command::exception::Exception;
+use barnabas_command::options::Options;
+use barnabas_command::output::print_line;
+use barnabas_command::session::{Bootstrap, COMMAND_CONFIG, ClientProperties};
+use barnabas_command::tool::Tool;
 
 pub(crate) const TOOL: Tool =
     Tool::with_options("reassign-partitions", arguments::SYNTAX, |options| {

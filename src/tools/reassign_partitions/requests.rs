@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use kafka_protocol::messages::{BrokerId, ListPartitionReassignmentsRequest};
 
 use crate::admin::{self, request_error};
-use crate::exception::Exception;
 use crate::moves::reassignment_request;
 use crate::plan_file::Assignment;
 use barnabas_base::TopicPartition;
 use barnabas_client::Cluster;
+use barnabas_command::exception::Exception;
 use barnabas_protocol::error::ErrorCode;
 
 /// A reassignment in progress.

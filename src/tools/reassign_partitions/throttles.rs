@@ -7,12 +7,12 @@ use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterC
 
 use super::requests::Reassignments;
 use crate::admin::{self, request_error};
-use crate::exception::Exception;
 use crate::lists::join;
 use crate::moves::{BROKER, LISTS, RATES, TOPIC, option_changes};
 use crate::plan_file::Assignment;
 use barnabas_base::TopicPartition;
 use barnabas_client::{Cluster, EndpointType, Target};
+use barnabas_command::exception::Exception;
 
 const DIRECTORY_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
-use super::super::columns::printable;
 use barnabas_client::{ClientError, ClusterOptions, Connection};
+use barnabas_command::columns::printable;
 use barnabas_os::tasks::Tasks;
 
 /// A host and a port.

@@ -5,8 +5,6 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all, select_ok};
 
-use super::super::columns::printable;
-use super::super::session::ClientProperties;
 use super::batches::{BatchSample, BatchesQuery};
 use super::groups::{Groups, GroupsQuery};
 use super::layout::{LayoutReader, ReassignmentsQuery, add_reassignments};
@@ -14,6 +12,8 @@ use super::link::{Address, Connector, Link};
 use super::logs::{Logs, LogsQuery};
 use super::sample::{BrokerState, Sample};
 use barnabas_client::{ClientError, ClusterOptions, Connection};
+use barnabas_command::columns::printable;
+use barnabas_command::session::ClientProperties;
 
 /// How to reach a cluster.
 pub struct Access<'a> {

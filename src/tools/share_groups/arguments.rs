@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 use crate::consumer_groups::arguments::{check_availability, check_describe, forbid_combinations};
-use crate::exception::Exception;
-use crate::options::Options;
-use crate::session::BOOTSTRAP_SERVER;
+use barnabas_command::exception::Exception;
+use barnabas_command::options::Options;
+use barnabas_command::session::BOOTSTRAP_SERVER;
 
 const ACTIONS: [&str; 5] = [
     "list",

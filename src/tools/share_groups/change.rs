@@ -9,12 +9,12 @@ use crate::consumer_groups::failure::{Failure, print_failure};
 use crate::consumer_groups::partitions::partitions_of;
 use crate::consumer_groups::plan;
 use crate::consumer_groups::reset::{Offsets, Scenario, nested, new_offsets, selected_partitions};
-use crate::exception::Exception;
 use crate::offsets::Partition;
-use crate::options::Options;
-use crate::output::Width::{Fit, Fixed};
-use crate::output::print_line;
 use barnabas_client::Cluster;
+use barnabas_command::exception::Exception;
+use barnabas_command::options::Options;
+use barnabas_command::output::Width::{Fit, Fixed};
+use barnabas_command::output::print_line;
 use barnabas_protocol::error::ErrorCode;
 
 /// DeleteGroups deletes groups of any type, so the list of share groups is checked first.

@@ -9,11 +9,11 @@ use crate::consumer_groups::describe::{assignment_text, cell, coordinator_addres
 use crate::consumer_groups::failure::Failure;
 use crate::consumer_groups::list::parse_filter;
 use crate::consumer_groups::requests::sorted;
-use crate::exception::{EXECUTION_EXCEPTION, Exception};
-use crate::options::Options;
-use crate::output::Width::{self, Fit, Fixed};
-use crate::output::{print_error, print_line, print_table};
 use barnabas_client::Cluster;
+use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
+use barnabas_command::options::Options;
+use barnabas_command::output::Width::{self, Fit, Fixed};
+use barnabas_command::output::{print_error, print_line, print_table};
 
 const STATES: [&str; 3] = ["Stable", "Dead", "Empty"];
 

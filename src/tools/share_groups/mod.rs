@@ -15,10 +15,10 @@ use std::process::ExitCode;
 
 use super::consumer_groups::failure::Failure;
 use super::consumer_groups::{connect, exit_code, specs};
-use super::options::{OptionSpec, Options, Syntax};
-use super::output::print_error;
-use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG};
-use super::tool::Tool;
+use barnabas_command::options::{OptionSpec, Options, Syntax};
+use barnabas_command::output::print_error;
+use barnabas_command::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG};
+use barnabas_command::tool::Tool;
 
 pub(crate) const TOOL: Tool = Tool::with_options(
     "share-groups",

@@ -15,10 +15,10 @@ use kafka_protocol::messages::{
 use crate::consumer_groups::list_groups_of_all_brokers;
 use crate::consumer_groups::requests::{call_coordinator, group_id};
 use crate::consumer_groups::reset::Offsets;
-use crate::exception::Exception;
 use crate::names::{string, topic_name};
 use crate::offsets::Partition;
 use barnabas_client::Cluster;
+use barnabas_command::exception::Exception;
 use barnabas_protocol::newer::share_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
     DescribeShareGroupOffsetsResponsePartition,

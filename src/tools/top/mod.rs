@@ -35,11 +35,11 @@ use self::controls::Controls;
 use self::monitor::Monitor;
 use self::tables::{Selection, Sort};
 use self::terminal::Terminal;
-use super::columns::printable;
-use super::output::print_result;
 use super::sampling::sampler::{Access, Sampler};
-use super::tool::run_to_end;
 use super::values;
+use barnabas_command::columns::printable;
+use barnabas_command::output::print_result;
+use barnabas_command::tool::run_to_end;
 use barnabas_os::clock;
 
 /// The time after which a broker counts as unreachable.

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use super::super::columns::{Align, GAP, pad, width};
 use super::controls::{Controls, Scrolling};
 use super::shorten::{head, short_forms, without_end, without_middle};
 use super::tables::{Column, Line, Overview, Row, Sort, Table, Tone};
+use barnabas_command::columns::{Align, GAP, pad, width};
 
 /// Columns are omitted before names are cut to less than this, or than a third of the terminal.
 const NAME_WIDTH_WANTED: usize = 24;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use unicode_width::UnicodeWidthChar;
 
-use super::super::columns::width;
+use barnabas_command::columns::width;
 
 const ELLIPSIS: &str = "..";
 

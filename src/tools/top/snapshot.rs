@@ -1,8 +1,8 @@
 //! The tables as plain text with whole names, for pipes and files.
 
-use super::super::columns::{Align, GAP, aligned};
 use super::monitor::Monitor;
 use super::tables::{Overview, Selection, Table};
+use barnabas_command::columns::{Align, GAP, aligned};
 
 /// The snapshot with at most `rows` rows in each table.
 pub(super) fn format(monitor: &Monitor, selection: Selection, rows: usize) -> String {

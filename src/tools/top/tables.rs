@@ -4,13 +4,13 @@ use std::cmp::Ordering;
 
 use clap::ValueEnum;
 
-use super::super::columns::{Align, printable};
 use super::super::figure::Figure;
 use super::super::sampling::sample::{BrokerState, Sample, Topic};
-use super::super::units;
 use super::monitor::{GroupLag, Monitor};
 use super::problems::{self, Problem};
 use super::trend::Trend;
+use barnabas_command::columns::{Align, printable};
+use barnabas_command::units;
 
 const BAR_WIDTH: u8 = 10;
 

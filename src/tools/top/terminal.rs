@@ -6,9 +6,9 @@ use crossterm::style::{Attribute, Color, Print, SetAttribute, SetForegroundColor
 use crossterm::terminal::{self, Clear, ClearType};
 use crossterm::{cursor, execute, queue};
 
-use super::super::columns::width;
 use super::screen::Size;
 use super::tables::{Line, Tone};
+use barnabas_command::columns::width;
 
 /// The size of a terminal that reports none, such as a serial line.
 const DEFAULT_SIZE: Size = Size {

@@ -5,8 +5,8 @@ use super::arguments::{connect, partition};
 use super::coordinators::fence;
 use super::partitions::{AbortMarker, describe_producers};
 use super::report::failed;
-use crate::subcommands::Call;
 use barnabas_client::Cluster;
+use barnabas_command::subcommands::Call;
 
 pub(super) async fn abort(call: &Call) -> Result<(), String> {
     let (marker, connected) = match call.number("--start-offset") {

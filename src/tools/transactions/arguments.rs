@@ -2,9 +2,9 @@
 
 use super::report::failed;
 use crate::leaders::Partition;
-use crate::session::ClientProperties;
-use crate::subcommands::{Argument, Call, Command, Parser, VERSION};
 use barnabas_client::Cluster;
+use barnabas_command::session::ClientProperties;
+use barnabas_command::subcommands::{Argument, Call, Command, Parser, VERSION};
 
 pub(super) const PARSER: Parser = Parser {
     program: "kafka-transactions.sh",

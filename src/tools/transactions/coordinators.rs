@@ -7,9 +7,9 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::Request;
 
-use crate::exception::Exception;
 use crate::names::string;
 use barnabas_client::{Cluster, Target};
+use barnabas_command::exception::Exception;
 use barnabas_protocol::error::ErrorCode;
 
 /// The transactions of all brokers, each with its coordinator, sorted by that and by their ids.

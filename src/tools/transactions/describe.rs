@@ -7,8 +7,8 @@ use super::coordinators;
 use super::partitions::describe_producers;
 use super::report::{failed, number_or_none};
 use crate::names::string;
-use crate::output::print_tab_table;
-use crate::subcommands::Call;
+use barnabas_command::output::print_tab_table;
+use barnabas_command::subcommands::Call;
 use barnabas_os::clock;
 
 pub(super) async fn list(call: &Call) -> Result<(), String> {

@@ -9,11 +9,11 @@ use super::arguments::connect;
 use super::coordinators;
 use super::partitions::describe_producers;
 use super::report::failed;
-use crate::exception::Exception;
 use crate::leaders::Partition;
-use crate::output::print_tab_table;
-use crate::subcommands::Call;
 use barnabas_client::Cluster;
+use barnabas_command::exception::Exception;
+use barnabas_command::output::print_tab_table;
+use barnabas_command::subcommands::Call;
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 

@@ -20,9 +20,9 @@ mod report;
 use std::process::ExitCode;
 
 use self::arguments::PARSER;
-use super::output::print_error;
-use super::subcommands::Call;
-use super::tool::Tool;
+use barnabas_command::output::print_error;
+use barnabas_command::subcommands::Call;
+use barnabas_command::tool::Tool;
 
 pub(crate) const TOOL: Tool =
     Tool::with_subcommands("transactions", PARSER, |call| Box::pin(run(call)));

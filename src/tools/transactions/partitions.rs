@@ -14,10 +14,10 @@ use kafka_protocol::messages::{
     WriteTxnMarkersResponse,
 };
 
-use crate::exception::Exception;
 use crate::leaders::{Partition, Results, by_topic, call_leaders};
 use crate::names::topic_name;
 use barnabas_client::{ClientError, Cluster};
+use barnabas_command::exception::Exception;
 use barnabas_protocol::error::ErrorCode;
 
 /// The producers of each partition, sorted by id, from its leader or from `replica`.

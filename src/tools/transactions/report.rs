@@ -1,6 +1,6 @@
 //! The cells of the tables of the tool, and the messages of its failures.
 
-use crate::exception::Exception;
+use barnabas_command::exception::Exception;
 
 /// Returns the function that words an error as the failure of an action.
 pub(super) fn failed(action: &str) -> impl Fn(Exception) -> String {

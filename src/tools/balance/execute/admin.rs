@@ -12,12 +12,12 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::Request;
 
-use super::super::super::columns::printable;
 use super::super::super::moves::{BROKER, TOPIC, option_changes, reassignment_request};
 use super::super::super::names::{string, topic_name};
-use super::super::model::partition_name;
 use super::task::{Key, Seen};
 use barnabas_client::{ClientError, Cluster, ClusterOptions, Target};
+use barnabas_command::columns::printable;
+use barnabas_planner::model::partition_name;
 use barnabas_protocol::error::ErrorCode;
 
 /// The error codes that end with the election of a controller or the start of a broker.

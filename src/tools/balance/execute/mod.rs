@@ -21,10 +21,10 @@ use self::progress::{Progress, Status};
 use self::task::{Key, Seen, Step, Task};
 use self::throttles::Throttles;
 use super::super::sampling::sampler::Access;
-use super::super::units::{counted, time};
-use super::model::{Change, Layout};
 use barnabas_base::Backoff;
+use barnabas_command::units::{counted, time};
 use barnabas_os::clock;
+use barnabas_planner::model::{Change, Layout};
 
 /// What an operator can do after an early end.
 pub(super) const HOW_TO_GO_ON: &str = "Moves that have started go on, throttled. The same command \

@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::super::moves::{LISTS, RATES};
-use super::super::super::units::short_bytes;
 use super::admin::{Admin, Failure, Owner};
 use super::task::{Key, Task};
+use barnabas_command::units::short_bytes;
 
 /// The partitions and brokers that this command has in the two lists of a topic.
 type Lists = [BTreeSet<(i32, i32)>; 2];

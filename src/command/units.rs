@@ -3,7 +3,7 @@
 const PREFIXES: [&str; 9] = ["", "k", "M", "G", "T", "P", "E", "Z", "Y"];
 
 /// A number with separators of thousands and at most `decimals` decimals: `18,144.5`.
-pub(super) fn grouped(value: f64, decimals: usize) -> String {
+pub fn grouped(value: f64, decimals: usize) -> String {
     let text = format!("{value:.decimals$}");
     let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
     let mut out = String::new();
@@ -25,12 +25,12 @@ fn smallest(decimals: usize) -> f64 {
 }
 
 /// A number with up to three decimals: `20,000`.
-pub(super) fn number(value: f64) -> String {
+pub fn number(value: f64) -> String {
     grouped(value, 3)
 }
 
 /// A number with three significant digits, or more before the point: `1,234`, `12.3`.
-pub(super) fn rounded(value: f64) -> String {
+pub fn rounded(value: f64) -> String {
     grouped(
         value,
         usize::from(value < 100.0) + usize::from(value < 10.0),
@@ -38,25 +38,25 @@ pub(super) fn rounded(value: f64) -> String {
 }
 
 /// A count with its noun: `1 topic`, `2,000 topics`.
-pub(super) fn counted(count: usize, noun: &str) -> String {
+pub fn counted(count: usize, noun: &str) -> String {
     let plural = if count == 1 { "" } else { "s" };
     format!("{} {noun}{plural}", number(count as f64))
 }
 
 /// A size with up to three decimals: `18.144 TB`.
-pub(super) fn bytes(value: f64) -> String {
+pub fn bytes(value: f64) -> String {
     let (value, prefix) = scaled(value, 999.9995);
     format!("{} {prefix}B", number(value))
 }
 
 /// A size with three digits: `18.1 TB`.
-pub(super) fn short_bytes(value: f64) -> String {
+pub fn short_bytes(value: f64) -> String {
     let (value, prefix) = scaled(value, 999.5);
     format!("{} {prefix}B", rounded(value))
 }
 
 /// A number with three digits: `20.1k`.
-pub(super) fn short_number(value: f64) -> String {
+pub fn short_number(value: f64) -> String {
     let (value, prefix) = scaled(value, 999.5);
     format!("{}{prefix}", rounded(value))
 }
@@ -72,12 +72,12 @@ fn scaled(mut value: f64, limit: f64) -> (f64, &'static str) {
 }
 
 /// A share of 1 in percent: `70 %`.
-pub(super) fn percent(share: f64) -> String {
+pub fn percent(share: f64) -> String {
     format!("{} %", grouped(share * 100.0, 1))
 }
 
 /// A time in the largest unit that it fills: `7 d`, `1.5 h`.
-pub(super) fn time(seconds: f64) -> String {
+pub fn time(seconds: f64) -> String {
     let units = [(86_400.0, "d"), (3600.0, "h"), (60.0, "min")];
     let unit = units.into_iter().find(|(size, _)| seconds >= *size);
     let (size, unit) = unit.unwrap_or((1.0, "s"));

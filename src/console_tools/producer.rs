@@ -8,20 +8,22 @@ use std::time::Duration;
 
 use tokio::sync::mpsc::{self, Receiver, Sender};
 
-use super::exception::Exception;
-use super::options::{OptionSpec, Options, Syntax, key_values};
-use super::output::print_error;
-use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, invalid_value};
-use super::tool::Tool;
 use barnabas_base::logging::error;
 use barnabas_client::{Cluster, FailedBatch, Headers, NewRecord, Producer, ProducerOptions};
+use barnabas_command::exception::Exception;
+use barnabas_command::options::{OptionSpec, Options, Syntax, key_values};
+use barnabas_command::output::print_error;
+use barnabas_command::session::{
+    BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, invalid_value,
+};
+use barnabas_command::tool::{Running, Tool};
 use barnabas_os::tasks;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::records::compress::{Codec, Compression};
 
 const LOGGER: &str = "barnabas::tools::console_producer";
 
-pub(crate) const TOOL: Tool = Tool::with_options(
+pub const TOOL: Tool = Tool::with_options(
     "console-producer",
     Syntax {
         purpose: "This tool helps to read data from standard input and publish it to Kafka.",
@@ -104,8 +106,14 @@ pub(crate) const TOOL: Tool = Tool::with_options(
             ),
         ],
     },
-    |options| Box::pin(run(options)),
+    start,
 );
+
+/// The crate with the list of tools would compile a closure or an inlined function itself.
+#[inline(never)]
+fn start(options: Options) -> Running {
+    Box::pin(run(options))
+}
 
 const NO_EFFECT: &str = "No effect.";
 const UNLIMITED_RETRIES: &str = "No effect: delivery.timeout.ms limits the repetitions.";

@@ -1,10 +1,10 @@
 //! Layouts for tests, and the effect of a plan on them.
 
-use super::model::{Broker, Change, Goal, Layout, Partition, Topic};
+use crate::model::{Broker, Change, Goal, Layout, Partition, Topic};
 
 /// A layout with the brokers 1, 2 and so on, each with a letter for its rack or `.` for none, and
 /// with partitions by topic, size and replicas.
-pub(super) fn layout(racks: &str, partitions: &[(&str, i64, &[i32])]) -> Layout {
+pub fn layout(racks: &str, partitions: &[(&str, i64, &[i32])]) -> Layout {
     let broker = |rack: char| Broker {
         rack: (rack != '.').then(|| rack.to_string()),
         is_up: true,
@@ -21,7 +21,7 @@ pub(super) fn layout(racks: &str, partitions: &[(&str, i64, &[i32])]) -> Layout 
 }
 
 /// Adds a partition to the last topic, or to a new one.
-pub(super) fn add_partition(layout: &mut Layout, topic: &str, bytes: i64, replicas: Vec<i32>) {
+pub fn add_partition(layout: &mut Layout, topic: &str, bytes: i64, replicas: Vec<i32>) {
     let is_new = layout.topics.last().is_none_or(|it| it.name != topic);
     if is_new {
         layout.topics.push(Topic {
@@ -41,7 +41,7 @@ pub(super) fn add_partition(layout: &mut Layout, topic: &str, bytes: i64, replic
     });
 }
 
-pub(super) fn after(layout: &Layout, plan: &[Change]) -> Layout {
+pub fn after(layout: &Layout, plan: &[Change]) -> Layout {
     let mut layout = layout.clone();
     for change in plan {
         let partition = &mut layout.partitions[change.partition];
@@ -52,14 +52,14 @@ pub(super) fn after(layout: &Layout, plan: &[Change]) -> Layout {
     layout
 }
 
-pub(super) fn drain(ids: &[i32]) -> Goal {
+pub fn drain(ids: &[i32]) -> Goal {
     Goal {
         drain: ids.iter().copied().collect(),
         ..Goal::default()
     }
 }
 
-pub(super) fn factor(replicas: usize) -> Goal {
+pub fn factor(replicas: usize) -> Goal {
     Goal {
         replication_factor: Some(replicas),
         ..Goal::default()

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use super::super::model::{Goal, Layout};
+use crate::model::{Goal, Layout};
 
 pub(super) struct Placement {
     pub(super) brokers: Vec<Load>,

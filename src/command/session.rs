@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::exception::{Exception, NO_SUCH_FILE};
-use super::options::{OptionSpec, Options};
+use crate::exception::{Exception, NO_SUCH_FILE};
+use crate::options::{OptionSpec, Options};
 use barnabas_client::{ClientError, Cluster, ClusterOptions, EndpointType, Security};
 use barnabas_config::listeners::SecurityProtocol;
 use barnabas_config::sasl::SaslOptions;
@@ -17,19 +17,19 @@ use barnabas_security::sasl::java;
 use barnabas_security::sasl::login::Login;
 use barnabas_security::tls;
 
-pub(super) const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::with_value(
+pub const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::with_value(
     "bootstrap-server",
     "String: server to connect to",
     "REQUIRED: host:port of one or more brokers, separated by commas.",
 );
 
-pub(super) const BOOTSTRAP_CONTROLLER: OptionSpec = OptionSpec::with_value(
+pub const BOOTSTRAP_CONTROLLER: OptionSpec = OptionSpec::with_value(
     "bootstrap-controller",
     "String: controller",
     "Instead of --bootstrap-server: host:port of one or more controllers, separated by commas.",
 );
 
-pub(super) const COMMAND_CONFIG: OptionSpec = OptionSpec::with_value(
+pub const COMMAND_CONFIG: OptionSpec = OptionSpec::with_value(
     "command-config",
     "String: properties file",
     "A file with options of the client, such as request.timeout.ms.",
@@ -66,40 +66,40 @@ const INTEGERS: [&str; 15] = [
 ];
 
 /// The time limit in requests to the controller.
-pub(super) const TIMEOUT_MS: i32 = 30_000;
+pub const TIMEOUT_MS: i32 = 30_000;
 
 /// The nodes to which a tool connects first.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Bootstrap<'a> {
+pub struct Bootstrap<'a> {
     endpoint_type: EndpointType,
     addresses: &'a str,
 }
 
 impl<'a> Bootstrap<'a> {
     /// Takes the values of `--bootstrap-server` and `--bootstrap-controller`.
-    pub(super) fn new(brokers: Option<&'a str>, controllers: Option<&'a str>) -> Self {
+    pub fn new(brokers: Option<&'a str>, controllers: Option<&'a str>) -> Self {
         Self {
             endpoint_type: controllers.map_or(EndpointType::Broker, |_| EndpointType::Controller),
             addresses: controllers.or(brokers).unwrap_or_default(),
         }
     }
 
-    pub(super) fn of(options: &'a Options) -> Self {
+    pub fn of(options: &'a Options) -> Self {
         let controllers = options.value(BOOTSTRAP_CONTROLLER.name);
         Self::new(options.value(BOOTSTRAP_SERVER.name), controllers)
     }
 
-    pub(super) fn addresses(self) -> &'a str {
+    pub fn addresses(self) -> &'a str {
         self.addresses
     }
 
-    pub(super) async fn connect(self, options: ClusterOptions) -> Result<Cluster, ClientError> {
+    pub async fn connect(self, options: ClusterOptions) -> Result<Cluster, ClientError> {
         Cluster::connect_to(self.endpoint_type, options).await
     }
 }
 
 /// Reads a file in any of the encodings in which editors save it.
-pub(super) fn read_text(file: &str) -> Result<String, Exception> {
+pub fn read_text(file: &str) -> Result<String, Exception> {
     if !Disk.exists(Path::new(file)) {
         return Err(Exception::new(NO_SUCH_FILE, file));
     }
@@ -113,11 +113,11 @@ fn unreadable(file: &str, why: &dyn std::fmt::Display) -> Exception {
 
 /// The options of Kafka's clients that a tool was given.
 #[derive(Debug, Default)]
-pub(super) struct ClientProperties(HashMap<String, String>);
+pub struct ClientProperties(HashMap<String, String>);
 
 impl ClientProperties {
     /// Reads a properties file, if there is one.
-    pub(super) fn read(file: Option<&str>) -> Result<Self, Exception> {
+    pub fn read(file: Option<&str>) -> Result<Self, Exception> {
         let Some(file) = file else {
             return Ok(Self::default());
         };
@@ -128,35 +128,35 @@ impl ClientProperties {
     }
 
     /// Sets a property, and so replaces the value from the file.
-    pub(super) fn set(&mut self, name: &str, value: &str) {
+    pub fn set(&mut self, name: &str, value: &str) {
         self.0.insert(name.to_owned(), value.to_owned());
     }
 
     /// Sets a property from a command-line option, or to `default` if neither the option nor the
     /// property is given.
-    pub(super) fn merge(&mut self, name: &str, option: Option<&str>, default: &str) {
+    pub fn merge(&mut self, name: &str, option: Option<&str>, default: &str) {
         if let Some(value) = option.or_else(|| self.get(name).is_none().then_some(default)) {
             let value = value.to_owned();
             self.set(name, &value);
         }
     }
 
-    pub(super) fn into_map(self) -> HashMap<String, String> {
+    pub fn into_map(self) -> HashMap<String, String> {
         self.0
     }
 
-    pub(super) fn get(&self, name: &str) -> Option<&str> {
+    pub fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(|value| value.trim())
     }
 
     /// The value of a property as a number, or `default` if it is not set or no number.
-    pub(super) fn number(&self, name: &str, default: u64) -> u64 {
+    pub fn number(&self, name: &str, default: u64) -> u64 {
         let value = self.get(name).and_then(|value| value.parse().ok());
         value.unwrap_or(default)
     }
 
     /// The same for a number that requests have as an `i32`.
-    pub(super) fn integer(&self, name: &str, default: i32) -> i32 {
+    pub fn integer(&self, name: &str, default: i32) -> i32 {
         let value = self.number(name, default.unsigned_abs().into());
         value.try_into().unwrap_or(i32::MAX)
     }
@@ -175,7 +175,7 @@ impl ClientProperties {
     }
 
     /// Connects to the cluster.
-    pub(super) async fn connect(
+    pub async fn connect(
         &self,
         bootstrap_servers: &str,
         client_id: &str,
@@ -185,7 +185,7 @@ impl ClientProperties {
     }
 
     /// Checks the properties, and reads the files that they name.
-    pub(super) fn cluster_options(
+    pub fn cluster_options(
         &self,
         bootstrap_servers: &str,
         client_id: &str,
@@ -249,7 +249,7 @@ impl ClientProperties {
 }
 
 /// The exception for an option of a client with an invalid value.
-pub(super) fn invalid_value(name: &str, value: &str, reason: &str) -> Exception {
+pub fn invalid_value(name: &str, value: &str, reason: &str) -> Exception {
     Exception::new(
         "org.apache.kafka.common.config.ConfigException",
         format!("Invalid value {value} for configuration {name}: {reason}"),
@@ -258,7 +258,7 @@ pub(super) fn invalid_value(name: &str, value: &str, reason: &str) -> Exception 
 
 /// Connects an administration tool with the options `--bootstrap-server` or
 /// `--bootstrap-controller`, and `--command-config`.
-pub(super) async fn connect(options: &Options) -> Result<Cluster, Exception> {
+pub async fn connect(options: &Options) -> Result<Cluster, Exception> {
     let properties = ClientProperties::read(options.value(COMMAND_CONFIG.name))?;
     let bootstrap = Bootstrap::of(options);
     let options = properties.cluster_options(bootstrap.addresses, "adminclient-1")?;

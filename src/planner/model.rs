@@ -4,78 +4,78 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use super::super::columns::printable;
+use barnabas_command::columns::printable;
 
 /// All brokers, and the selected topics.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Layout {
+pub struct Layout {
     /// Each broker that is registered or has a replica.
-    pub(super) brokers: BTreeMap<i32, Broker>,
+    pub brokers: BTreeMap<i32, Broker>,
     /// The topics, sorted by name.
-    pub(super) topics: Vec<Topic>,
+    pub topics: Vec<Topic>,
     /// The partitions, sorted by topic and index.
-    pub(super) partitions: Vec<Partition>,
+    pub partitions: Vec<Partition>,
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Broker {
-    pub(super) rack: Option<String>,
+pub struct Broker {
+    pub rack: Option<String>,
     /// Whether the broker is unfenced and responds.
-    pub(super) is_up: bool,
-    pub(super) free_bytes: Option<f64>,
+    pub is_up: bool,
+    pub free_bytes: Option<f64>,
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Topic {
-    pub(super) name: String,
-    pub(super) id: Uuid,
-    pub(super) min_insync_replicas: usize,
+pub struct Topic {
+    pub name: String,
+    pub id: Uuid,
+    pub min_insync_replicas: usize,
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Partition {
+pub struct Partition {
     /// The position of the topic in the layout.
-    pub(super) topic: usize,
-    pub(super) index: i32,
-    pub(super) leader: i32,
+    pub topic: usize,
+    pub index: i32,
+    pub leader: i32,
     /// The replicas, as they will be after a running reassignment.
-    pub(super) replicas: Vec<i32>,
+    pub replicas: Vec<i32>,
     /// The replicas that a running reassignment adds. They are among `replicas`.
-    pub(super) adding: Vec<i32>,
+    pub adding: Vec<i32>,
     /// The replicas that it removes. They are not among `replicas`.
-    pub(super) removing: Vec<i32>,
-    pub(super) bytes: i64,
+    pub removing: Vec<i32>,
+    pub bytes: i64,
 }
 
 /// What the operator asks for. The default is an even cluster.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Goal {
-    pub(super) drain: BTreeSet<i32>,
-    pub(super) replication_factor: Option<usize>,
-    pub(super) allows_fewer_racks: bool,
+pub struct Goal {
+    pub drain: BTreeSet<i32>,
+    pub replication_factor: Option<usize>,
+    pub allows_fewer_racks: bool,
 }
 
 /// The replicas that a partition is to have, of which the first is to lead. They are the present
 /// ones if only an election or the end of a running reassignment is missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Change {
+pub struct Change {
     /// The position of the partition in the layout.
-    pub(super) partition: usize,
-    pub(super) replicas: Vec<i32>,
+    pub partition: usize,
+    pub replicas: Vec<i32>,
 }
 
 impl Layout {
     /// The printable name of a partition: `orders-3`.
-    pub(super) fn name(&self, partition: &Partition) -> String {
+    pub fn name(&self, partition: &Partition) -> String {
         partition_name(&self.topics[partition.topic].name, partition.index)
     }
 
-    pub(super) fn is_up(&self, broker: i32) -> bool {
+    pub fn is_up(&self, broker: i32) -> bool {
         self.brokers.get(&broker).is_some_and(|it| it.is_up)
     }
 
     /// The brokers that may get replicas.
-    pub(super) fn usable(&self, goal: &Goal) -> impl Iterator<Item = (i32, &Broker)> {
+    pub(crate) fn usable(&self, goal: &Goal) -> impl Iterator<Item = (i32, &Broker)> {
         let brokers = self.brokers.iter().map(|(id, broker)| (*id, broker));
         brokers.filter(|(id, broker)| broker.is_up && !goal.drain.contains(id))
     }
@@ -83,41 +83,41 @@ impl Layout {
 
 impl Partition {
     /// The brokers that had the partition before a running reassignment.
-    pub(super) fn holders(&self) -> impl Iterator<Item = i32> {
+    pub fn holders(&self) -> impl Iterator<Item = i32> {
         let kept = self.replicas.iter().filter(|id| !self.adding.contains(id));
         kept.chain(&self.removing).copied()
     }
 
     /// The brokers among `replicas` that have to copy the partition.
-    pub(super) fn receivers(&self, replicas: &[i32]) -> impl Iterator<Item = i32> {
+    pub fn receivers(&self, replicas: &[i32]) -> impl Iterator<Item = i32> {
         let replicas = replicas.iter().copied();
         replicas.filter(|id| !self.holders().any(|holder| holder == *id))
     }
 
-    pub(super) fn is_moving(&self) -> bool {
+    pub fn is_moving(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
     /// Whether the partition has these replicas for good, and is led by the first.
-    pub(super) fn is_settled_on(&self, replicas: &[i32]) -> bool {
+    pub fn is_settled_on(&self, replicas: &[i32]) -> bool {
         self.replicas == replicas && !self.is_moving() && replicas.first() == Some(&self.leader)
     }
 }
 
 impl Goal {
     /// Whether replicas move that could stay where they are.
-    pub(super) fn moves_any_replica(&self) -> bool {
+    pub(crate) fn moves_any_replica(&self) -> bool {
         self.drain.is_empty() && self.replication_factor.is_none()
     }
 }
 
 /// The printable name of a partition: `orders-3`.
-pub(super) fn partition_name(topic: &str, index: i32) -> String {
+pub fn partition_name(topic: &str, index: i32) -> String {
     format!("{}-{index}", printable(topic))
 }
 
 /// Ids of brokers as they are typed: `4,2,3`.
-pub(super) fn id_list(ids: impl IntoIterator<Item = i32>) -> String {
+pub fn id_list(ids: impl IntoIterator<Item = i32>) -> String {
     let ids: Vec<String> = ids.into_iter().map(|id| id.to_string()).collect();
     ids.join(",")
 }

@@ -3,11 +3,11 @@
 use unicode_width::UnicodeWidthChar;
 
 /// The space between two columns.
-pub(super) const GAP: &str = "  ";
+pub const GAP: &str = "  ";
 
 /// The side of its column at which a cell stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Align {
+pub enum Align {
     Left,
     Right,
 }
@@ -31,12 +31,12 @@ pub fn printable(text: &str) -> String {
 }
 
 /// The number of columns that a printable text takes.
-pub(super) fn width(text: &str) -> usize {
+pub fn width(text: &str) -> usize {
     text.chars().map(|c| c.width().unwrap_or(0)).sum()
 }
 
 /// Fills a text up to `columns` with spaces.
-pub(super) fn pad(text: &str, columns: usize, align: Align) -> String {
+pub fn pad(text: &str, columns: usize, align: Align) -> String {
     let spaces = " ".repeat(columns.saturating_sub(width(text)));
     match align {
         Align::Left => format!("{text}{spaces}"),
@@ -45,7 +45,7 @@ pub(super) fn pad(text: &str, columns: usize, align: Align) -> String {
 }
 
 /// Returns a line for each row, in which each column is as wide as its widest cell.
-pub(super) fn aligned(aligns: &[Align], rows: &[Vec<String>]) -> Vec<String> {
+pub fn aligned(aligns: &[Align], rows: &[Vec<String>]) -> Vec<String> {
     let widest = |at| {
         rows.iter()
             .filter_map(|row| row.get(at))

@@ -6,26 +6,28 @@ use std::time::{Duration, Instant};
 
 use regex_lite::Regex;
 
-use super::console_printer::{
+use crate::printer::{
     FORMATTER, FORMATTER_CONFIG, KEY_DESERIALIZER, MAX_MESSAGES, Printer, ReadError, RecordSource,
     SYSTEST_EVENTS, TIMEOUT, TOPIC, VALUE_DESERIALIZER, fail,
 };
-use super::exception::Exception;
-use super::options::{OptionSpec, Options, Syntax, key_values};
-use super::output::print_error;
-use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, invalid_value};
-use super::tool::Tool;
 use barnabas_base::logging::error;
 use barnabas_client::{
     Cluster, Consumer, ConsumerError, ConsumerOptions, EARLIEST, GroupError, GroupMember,
     GroupOptions, IsolationLevel, LATEST, NextOffset, ReceivedRecord, Subscription,
 };
+use barnabas_command::exception::Exception;
+use barnabas_command::options::{OptionSpec, Options, Syntax, key_values};
+use barnabas_command::output::print_error;
+use barnabas_command::session::{
+    BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, invalid_value,
+};
+use barnabas_command::tool::{Running, Tool};
 use barnabas_os::{clock, random};
 use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::tools::console_consumer";
 
-pub(crate) const TOOL: Tool = Tool::with_options(
+pub const TOOL: Tool = Tool::with_options(
     "console-consumer",
     Syntax {
         purpose: "This tool helps to read data from Kafka topics and outputs it to standard output.",
@@ -94,8 +96,14 @@ pub(crate) const TOOL: Tool = Tool::with_options(
             SYSTEST_EVENTS,
         ],
     },
-    |options| Box::pin(run(options)),
+    start,
 );
+
+/// The crate with the list of tools would compile a closure or an inlined function itself.
+#[inline(never)]
+fn start(options: Options) -> Running {
+    Box::pin(run(options))
+}
 
 /// The defaults of Java's consumer.
 const SESSION_TIMEOUT_MS: i32 = 45_000;

@@ -4,35 +4,35 @@
 use std::fmt::Write as _;
 use std::process::ExitCode;
 
-use super::exception::Exception;
-use super::output::{print_error, print_line};
+use crate::exception::Exception;
+use crate::output::{print_error, print_line};
 
 /// The width of the help text in characters.
 const HELP_WIDTH: usize = 80;
 
 /// The version of Kafka whose tools these are.
-pub(super) const KAFKA_VERSION: &str = "4.1.2";
+pub(crate) const KAFKA_VERSION: &str = "4.1.2";
 
 /// The options of one tool.
-pub(super) struct Syntax {
+pub struct Syntax {
     /// What the tool does: the first line of its help text.
-    pub(super) purpose: &'static str,
-    pub(super) options: &'static [OptionSpec],
+    pub purpose: &'static str,
+    pub options: &'static [OptionSpec],
 }
 
 /// One option.
-pub(super) struct OptionSpec {
+pub struct OptionSpec {
     /// The name without dashes.
-    pub(super) name: &'static str,
+    pub name: &'static str,
     /// What the value is; `None` for an option without value.
-    pub(super) value: Option<&'static str>,
+    pub value: Option<&'static str>,
     /// Whether the option may be given without its value.
-    pub(super) is_value_optional: bool,
-    pub(super) support: Support,
+    pub(crate) is_value_optional: bool,
+    pub support: Support,
 }
 
 /// Whether a tool has an option of Kafka's tool.
-pub(super) enum Support {
+pub enum Support {
     /// The option works as described here.
     Works(&'static str),
     /// Kafka's tool has the option, this one does not.
@@ -41,7 +41,7 @@ pub(super) enum Support {
 
 impl OptionSpec {
     /// An option without value.
-    pub(super) const fn flag(name: &'static str, text: &'static str) -> Self {
+    pub const fn flag(name: &'static str, text: &'static str) -> Self {
         Self {
             name,
             value: None,
@@ -51,11 +51,7 @@ impl OptionSpec {
     }
 
     /// An option with a value, which `value` names in the help text.
-    pub(super) const fn with_value(
-        name: &'static str,
-        value: &'static str,
-        text: &'static str,
-    ) -> Self {
+    pub const fn with_value(name: &'static str, value: &'static str, text: &'static str) -> Self {
         Self {
             name,
             value: Some(value),
@@ -65,7 +61,7 @@ impl OptionSpec {
     }
 
     /// An option whose value may be left out.
-    pub(super) const fn with_optional_value(
+    pub const fn with_optional_value(
         name: &'static str,
         value: &'static str,
         text: &'static str,
@@ -77,7 +73,7 @@ impl OptionSpec {
     }
 
     /// An option that only Kafka's tool has. Using it ends the tool with a message that names it.
-    pub(super) const fn missing(name: &'static str) -> Self {
+    pub const fn missing(name: &'static str) -> Self {
         Self {
             name,
             value: None,
@@ -88,7 +84,7 @@ impl OptionSpec {
 }
 
 /// The options of a command line.
-pub(super) struct Options {
+pub struct Options {
     syntax: &'static Syntax,
     given: Vec<(&'static str, Option<String>)>,
 }
@@ -96,7 +92,7 @@ pub(super) struct Options {
 impl Syntax {
     /// Parses arguments. Prints the help text or an error and returns the exit code if the tool must
     /// not run.
-    pub(super) fn parse(&'static self, arguments: &[String]) -> Result<Options, ExitCode> {
+    pub fn parse(&'static self, arguments: &[String]) -> Result<Options, ExitCode> {
         let mut options = Options {
             syntax: self,
             given: Vec::new(),
@@ -152,7 +148,7 @@ impl Syntax {
     }
 
     /// The table of options.
-    pub(super) fn help(&self) -> String {
+    pub fn help(&self) -> String {
         let mut rows: Vec<(String, &str)> = self
             .options
             .iter()
@@ -207,7 +203,7 @@ fn wrap(text: &str, width: usize) -> Vec<String> {
 }
 
 /// Splits `name=value`. Without an equals sign the value is empty.
-pub(super) fn key_values<'a>(
+pub fn key_values<'a>(
     texts: impl Iterator<Item = &'a str>,
 ) -> impl Iterator<Item = (String, String)> {
     texts.map(|text| {
@@ -218,31 +214,31 @@ pub(super) fn key_values<'a>(
 
 impl Options {
     /// Whether an option was given.
-    pub(super) fn has(&self, name: &str) -> bool {
+    pub fn has(&self, name: &str) -> bool {
         self.given.iter().any(|(given, _)| *given == name)
     }
 
     /// The value of an option, the last one if it was repeated.
-    pub(super) fn value(&self, name: &str) -> Option<&str> {
+    pub fn value(&self, name: &str) -> Option<&str> {
         let given = self.given.iter().rev();
         let mut values = given.filter(|(known, _)| *known == name);
         values.next()?.1.as_deref()
     }
 
     /// The values of an option that can be repeated.
-    pub(super) fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+    pub fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         let given = self.given.iter();
         given.filter_map(move |(known, value)| value.as_deref().filter(|_| *known == name))
     }
 
     /// All options with their values, in the order of the command line.
-    pub(super) fn in_order(&self) -> impl Iterator<Item = (&'static str, Option<&str>)> {
+    pub fn in_order(&self) -> impl Iterator<Item = (&'static str, Option<&str>)> {
         let given = self.given.iter();
         given.map(|(name, value)| (*name, value.as_deref()))
     }
 
     /// The value of an option as a number. Prints an error and returns the exit code if it is none.
-    pub(super) fn number<N: std::str::FromStr>(&self, name: &str) -> Result<Option<N>, ExitCode> {
+    pub fn number<N: std::str::FromStr>(&self, name: &str) -> Result<Option<N>, ExitCode> {
         self.parsed(name).map_err(|error| {
             print_error(error.message());
             ExitCode::FAILURE
@@ -250,19 +246,19 @@ impl Options {
     }
 
     /// The same for a tool that prints its errors in its own way.
-    pub(super) fn parsed<N: std::str::FromStr>(&self, name: &str) -> Result<Option<N>, Exception> {
+    pub fn parsed<N: std::str::FromStr>(&self, name: &str) -> Result<Option<N>, Exception> {
         let parse = |text: &str| text.parse().map_err(|_| Exception::unparsable(name, text));
         self.value(name).map(parse).transpose()
     }
 
     /// Prints a message and the help text on standard error, and returns the exit code.
-    pub(super) fn reject(&self, message: &str) -> ExitCode {
+    pub fn reject(&self, message: &str) -> ExitCode {
         print_error(format_args!("{message}\n{}", self.syntax.help().trim_end()));
         ExitCode::FAILURE
     }
 
     /// Rejects the command line unless `--bootstrap-server` has valid addresses.
-    pub(super) fn require_servers(&self) -> Result<(), ExitCode> {
+    pub fn require_servers(&self) -> Result<(), ExitCode> {
         let servers = self.value("bootstrap-server").unwrap_or_default();
         if servers.trim().is_empty() {
             return Err(self.reject("Error while validating the bootstrap address\n"));
@@ -281,7 +277,7 @@ impl Options {
     }
 
     /// Rejects the command line unless all options were given.
-    pub(super) fn require(&self, names: &[&str]) -> Result<(), ExitCode> {
+    pub fn require(&self, names: &[&str]) -> Result<(), ExitCode> {
         match names.iter().find(|name| !self.has(name)) {
             Some(name) => Err(self.reject(&format!("Missing required argument \"[{name}]\""))),
             None => Ok(()),
@@ -290,7 +286,7 @@ impl Options {
 
     /// Returns the name under which the command line has an option that Kafka 4.2 has renamed
     /// (KIP-1147), and rejects both together. The names are in the order of Kafka's message.
-    pub(super) fn either(
+    pub fn either(
         &self,
         first: &'static str,
         second: &'static str,
@@ -305,7 +301,7 @@ impl Options {
     }
 
     /// Rejects the command line if an option was given together with one of `others`.
-    pub(super) fn forbid(&self, name: &str, others: &[&str]) -> Result<(), ExitCode> {
+    pub fn forbid(&self, name: &str, others: &[&str]) -> Result<(), ExitCode> {
         match others
             .iter()
             .find(|other| self.has(name) && self.has(other))

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::options::{OptionSpec, Options, key_values};
-use super::output::{print_error, print_line};
-use super::record_format::RecordFormat;
-use super::session::ClientProperties;
+use crate::record_format::RecordFormat;
 use barnabas_base::logging::error;
 use barnabas_client::ReceivedRecord;
+use barnabas_command::options::{OptionSpec, Options, key_values};
+use barnabas_command::output::{print_error, print_line};
+use barnabas_command::session::ClientProperties;
 use barnabas_os::clock;
 
 const LOGGER: &str = "barnabas::tools::console_printer";

@@ -2,8 +2,8 @@
 
 use std::cmp::Reverse;
 
-use super::pairs::{Pairs, scattered};
-use super::placement::{Move, Placement};
+use crate::pairs::{Pairs, scattered};
+use crate::placement::{Move, Placement};
 
 /// The number of allowed moves among which a step chooses.
 const CANDIDATES: usize = 24;

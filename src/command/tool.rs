@@ -4,9 +4,9 @@ use std::future::Future;
 use std::pin::Pin;
 use std::process::ExitCode;
 
-use super::options::{Options, Syntax};
-use super::output;
-use super::subcommands::{Call, Parser};
+use crate::options::{Options, Syntax};
+use crate::output;
+use crate::subcommands::{Call, Parser};
 
 /// One of Kafka's tools.
 pub struct Tool {
@@ -21,25 +21,20 @@ enum Entry {
     Subcommands(Parser, Main<Call>),
 }
 
-type Main<A> = fn(A) -> Pin<Box<dyn Future<Output = ExitCode>>>;
+type Main<A> = fn(A) -> Running;
+
+/// The execution of a tool.
+pub type Running = Pin<Box<dyn Future<Output = ExitCode>>>;
 
 impl Tool {
     /// A tool that Kafka parses with joptsimple.
-    pub(super) const fn with_options(
-        name: &'static str,
-        syntax: Syntax,
-        main: Main<Options>,
-    ) -> Self {
+    pub const fn with_options(name: &'static str, syntax: Syntax, main: Main<Options>) -> Self {
         let entry = Entry::Options(syntax, main);
         Self { name, entry }
     }
 
     /// A tool that Kafka parses with argparse4j.
-    pub(super) const fn with_subcommands(
-        name: &'static str,
-        parser: Parser,
-        main: Main<Call>,
-    ) -> Self {
+    pub const fn with_subcommands(name: &'static str, parser: Parser, main: Main<Call>) -> Self {
         let entry = Entry::Subcommands(parser, main);
         Self { name, entry }
     }

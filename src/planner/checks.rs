@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::columns::printable;
-use super::super::units::{counted, short_bytes};
-use super::model::{Change, Goal, Layout, id_list};
+use crate::model::{Change, Goal, Layout, id_list};
+use barnabas_command::columns::printable;
+use barnabas_command::units::{counted, short_bytes};
 
 /// Checks that the brokers suffice for a goal.
-pub(super) fn check_goal(layout: &Layout, goal: &Goal) -> Result<(), String> {
+pub(crate) fn check_goal(layout: &Layout, goal: &Goal) -> Result<(), String> {
     if let Some(id) = goal
         .drain
         .iter()
@@ -54,7 +54,7 @@ pub(super) fn check_goal(layout: &Layout, goal: &Goal) -> Result<(), String> {
 }
 
 /// Checks a plan, whether the planner has made it or a file contains it.
-pub(super) fn check_plan(layout: &Layout, goal: &Goal, plan: &[Change]) -> Result<(), String> {
+pub fn check_plan(layout: &Layout, goal: &Goal, plan: &[Change]) -> Result<(), String> {
     let usable_racks: BTreeSet<_> = layout.usable(goal).map(|(_, it)| &it.rack).collect();
     for change in plan {
         check_replicas(layout, change)?;

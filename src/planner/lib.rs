@@ -1,10 +1,13 @@
-//! Makes a plan, without I/O. The same layout always gives the same plan.
+//! Makes the plan of `barnabas balance`, without I/O.
+//! The same layout always gives the same plan.
 //!
 //! The aims have an order: racks, the spread of each topic, the number of replicas, bytes, leaders.
 //! Each step improves one aim and worsens none before it, so planning ends. It ends when a whole
 //! round finds no step, and whether there is a step does not depend on earlier ones. A second plan
 //! is therefore empty.
 //!
+//! - `model`: the layout of a cluster, a goal, and the changes of a plan.
+//! - `checks`: refuses goals and plans.
 //! - `placement`: where the replicas are while the plan is made, and which moves are allowed.
 //! - `spread`: the replicas of a partition over racks, and those of a topic over brokers.
 //! - `counts`: the number of replicas of each broker.
@@ -13,18 +16,25 @@
 //! - `pairs`: selects the brokers of a step, and the partitions that it looks at.
 
 mod bytes;
+pub mod checks;
 mod counts;
 mod leaders;
+pub mod model;
 mod pairs;
 mod placement;
 mod spread;
 
-use self::placement::Placement;
-use super::checks::{check_goal, check_plan};
-use super::model::{Change, Goal, Layout};
+#[cfg(test)]
+mod planner_test;
+#[cfg(any(test, feature = "sim"))]
+pub mod testkit;
+
+use crate::checks::{check_goal, check_plan};
+use crate::model::{Change, Goal, Layout};
+use crate::placement::Placement;
 
 /// Returns the changes in the order of the partitions, or the reason why there is no plan.
-pub(super) fn plan(layout: &Layout, goal: &Goal) -> Result<Vec<Change>, String> {
+pub fn plan(layout: &Layout, goal: &Goal) -> Result<Vec<Change>, String> {
     check_goal(layout, goal)?;
     let mut placement = Placement::new(layout, goal);
     spread::reach_replication_factors(&mut placement);

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
 
-use super::model::{Change, Goal, Layout, Partition};
-use super::planner::plan;
-use super::testkit::{add_partition, after, drain, factor, layout};
+use crate::model::{Change, Goal, Layout, Partition};
+use crate::plan;
+use crate::testkit::{add_partition, after, drain, factor, layout};
 use barnabas_os::random::TestRng;
 
 const GB: i64 = 1_000_000_000;

@@ -10,19 +10,19 @@ use barnabas_protocol::error::ErrorCode;
 
 /// An error as a Java exception: the name of its class and its message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Exception {
+pub struct Exception {
     class: Cow<'static, str>,
     message: String,
 }
 
 /// The class with which Java reports an error of a concurrent task, such as a request.
-pub(super) const EXECUTION_EXCEPTION: &str = "java.util.concurrent.ExecutionException";
+pub const EXECUTION_EXCEPTION: &str = "java.util.concurrent.ExecutionException";
 
 /// The class of a message that Kafka's tools print without a stack trace.
 const TERSE_EXCEPTION: &str = "org.apache.kafka.tools.TerseException";
 
 /// The class whose message is only the name of the file.
-pub(super) const NO_SUCH_FILE: &str = "java.nio.file.NoSuchFileException";
+pub(crate) const NO_SUCH_FILE: &str = "java.nio.file.NoSuchFileException";
 
 /// The classes in `org.apache.kafka.common.errors` whose names do not follow from the error code.
 const IRREGULAR_CLASSES: &[(ErrorCode, &str)] = &[
@@ -89,7 +89,7 @@ const IRREGULAR_CLASSES: &[(ErrorCode, &str)] = &[
 
 impl Exception {
     /// Creates an exception of a class with its package, such as `java.util.concurrent.X`.
-    pub(super) fn new(class: impl Into<Cow<'static, str>>, message: impl Into<String>) -> Self {
+    pub fn new(class: impl Into<Cow<'static, str>>, message: impl Into<String>) -> Self {
         Self {
             class: class.into(),
             message: message.into(),
@@ -97,36 +97,36 @@ impl Exception {
     }
 
     /// Creates the exception for an invalid argument.
-    pub(super) fn illegal_argument(message: impl Into<String>) -> Self {
+    pub fn illegal_argument(message: impl Into<String>) -> Self {
         Self::new("java.lang.IllegalArgumentException", message)
     }
 
     /// Creates the exception whose message is all that a tool prints.
-    pub(super) fn terse(message: impl Into<String>) -> Self {
+    pub fn terse(message: impl Into<String>) -> Self {
         Self::new(TERSE_EXCEPTION, message)
     }
 
     /// Creates the exception for an operation that the tool itself refuses.
-    pub(super) fn operation_failed(message: impl Into<String>) -> Self {
+    pub fn operation_failed(message: impl Into<String>) -> Self {
         let class = "org.apache.kafka.server.common.AdminOperationException";
         Self::new(class, message)
     }
 
     /// Creates the exception for a text that is no number.
-    pub(super) fn number_format(text: &str) -> Self {
+    pub fn number_format(text: &str) -> Self {
         let message = format!("For input string: \"{text}\"");
         Self::new("java.lang.NumberFormatException", message)
     }
 
     /// Creates the exception for the value of an option that has the wrong type.
-    pub(super) fn unparsable(option: &str, value: &str) -> Self {
+    pub fn unparsable(option: &str, value: &str) -> Self {
         let message = format!("Cannot parse argument '{value}' of option {option}");
         Self::new("joptsimple.OptionArgumentConversionException", message)
     }
 
     /// Creates the exception for an error code. `None` or an empty message stands for Kafka's
     /// default message.
-    pub(super) fn from_code(code: i16, message: Option<&str>) -> Self {
+    pub fn from_code(code: i16, message: Option<&str>) -> Self {
         let code = ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError);
         let irregular = IRREGULAR_CLASSES.iter().find(|(known, _)| *known == code);
         let name = match irregular {
@@ -146,19 +146,19 @@ impl Exception {
     }
 
     /// The exception of Java's producer and consumer for a topic without permission.
-    pub(super) fn unauthorized_topic(topic: &str) -> Self {
+    pub fn unauthorized_topic(topic: &str) -> Self {
         let message = format!("Not authorized to access topics: [{topic}]");
         Self::from_code(ErrorCode::TopicAuthorizationFailed.code(), Some(&message))
     }
 
     /// The exception of Java's consumer for a group without permission.
-    pub(super) fn unauthorized_group(group: &str) -> Self {
+    pub fn unauthorized_group(group: &str) -> Self {
         let message = format!("Not authorized to access group: {group}");
         Self::from_code(ErrorCode::GroupAuthorizationFailed.code(), Some(&message))
     }
 
     /// Returns an error unless `code` stands for success.
-    pub(super) fn check(code: i16, message: Option<&str>) -> Result<(), Self> {
+    pub fn check(code: i16, message: Option<&str>) -> Result<(), Self> {
         match code {
             0 => Ok(()),
             code => Err(Self::from_code(code, message)),
@@ -166,25 +166,25 @@ impl Exception {
     }
 
     /// Creates an exception of another class that has this one as its cause, and so in its message.
-    pub(super) fn wrap(&self, class: &'static str) -> Self {
+    pub fn wrap(&self, class: &'static str) -> Self {
         Self::new(class, self.to_string())
     }
 
-    pub(super) fn message(&self) -> &str {
+    pub fn message(&self) -> &str {
         &self.message
     }
 
-    pub(super) fn class(&self) -> &str {
+    pub fn class(&self) -> &str {
         &self.class
     }
 
     /// Whether a request has failed, and not the setup of the client or the tool itself.
-    pub(super) fn is_of_request(&self) -> bool {
+    pub fn is_of_request(&self) -> bool {
         self.class.starts_with("org.apache.kafka.common.errors.")
     }
 
     /// The message that reaches the `main` of a tool. The error of a request is wrapped on its way.
-    pub(super) fn outer_message(&self) -> String {
+    pub fn outer_message(&self) -> String {
         match self.is_of_request() {
             true => self.to_string(),
             false => self.message.clone(),
@@ -192,19 +192,19 @@ impl Exception {
     }
 
     /// The message, with the class if only Java's stack trace would show what is wrong.
-    pub(super) fn summary(&self) -> String {
+    pub fn summary(&self) -> String {
         match self.class == NO_SUCH_FILE {
             true => self.to_string(),
             false => self.message.clone(),
         }
     }
 
-    pub(super) fn is_terse(&self) -> bool {
+    pub fn is_terse(&self) -> bool {
         self.class == TERSE_EXCEPTION
     }
 
     /// Whether the exception stands for this error code.
-    pub(super) fn is(&self, code: ErrorCode) -> bool {
+    pub fn is(&self, code: ErrorCode) -> bool {
         self.class == Self::from_code(code.code(), None).class
     }
 }

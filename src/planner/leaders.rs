@@ -6,8 +6,8 @@
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 
-use super::pairs::scattered;
-use super::placement::{Placement, TopicCounts};
+use crate::pairs::scattered;
+use crate::placement::{Placement, TopicCounts};
 
 /// The number of partitions among which a step chooses.
 const CANDIDATES: usize = 16;

@@ -6,19 +6,19 @@ use std::process::ExitCode;
 
 /// Prints a line on standard output. Returns false if nobody reads it any more, which tools that
 /// print a few lines ignore, as Java's do.
-pub(super) fn print_line(line: impl fmt::Display) -> bool {
+pub fn print_line(line: impl fmt::Display) -> bool {
     writeln!(std::io::stdout().lock(), "{line}").is_ok()
 }
 
 /// Prints a text on standard output without ending the line.
-pub(super) fn print_text(text: &str) {
+pub fn print_text(text: &str) {
     let mut out = std::io::stdout().lock();
     let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
 }
 
 /// Prints the result of a command or the reason for its failure, and returns its exit code. A
 /// reader that closes the pipe early, such as `head`, is no failure.
-pub(super) fn print_result(result: Result<String, String>) -> ExitCode {
+pub fn print_result(result: Result<String, String>) -> ExitCode {
     let printed = result.and_then(|text| {
         let mut out = std::io::stdout().lock();
         match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
@@ -39,7 +39,7 @@ pub(super) fn print_result(result: Result<String, String>) -> ExitCode {
 
 /// The width of a column in characters.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Width {
+pub enum Width {
     /// Longer cells move the rest of their row.
     Fixed(usize),
     /// The width of the longest cell, but at least this one.
@@ -47,7 +47,7 @@ pub(super) enum Width {
 }
 
 /// Prints rows whose cells are padded to the widths of their columns and separated by a space.
-pub(super) fn print_table(columns: &[Width], rows: Vec<Vec<String>>) {
+pub fn print_table(columns: &[Width], rows: Vec<Vec<String>>) {
     let length = |cell: &String| cell.chars().count();
     let longest = |column: usize| {
         rows.iter()
@@ -71,7 +71,7 @@ pub(super) fn print_table(columns: &[Width], rows: Vec<Vec<String>>) {
 }
 
 /// Prints a table in which each cell is padded to the width of its column and ends with a tab.
-pub(super) fn print_tab_table<const N: usize>(
+pub fn print_tab_table<const N: usize>(
     titles: [&str; N],
     rows: impl IntoIterator<Item = [String; N]>,
 ) {
@@ -94,6 +94,6 @@ pub(super) fn print_tab_table<const N: usize>(
 }
 
 /// Prints a line on standard error.
-pub(super) fn print_error(line: impl fmt::Display) {
+pub fn print_error(line: impl fmt::Display) {
     let _ = writeln!(std::io::stderr().lock(), "{line}");
 }

@@ -4,20 +4,22 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use super::console_printer::{
+use crate::printer::{
     FORMATTER, FORMATTER_CONFIG, KEY_DESERIALIZER, MAX_MESSAGES, Printer, ReadError, RecordSource,
     SYSTEST_EVENTS, TIMEOUT, TOPIC, VALUE_DESERIALIZER, fail,
 };
-use super::exception::Exception;
-use super::options::{OptionSpec, Options, Syntax, key_values};
-use super::output::print_line;
-use super::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, invalid_value};
-use super::tool::Tool;
 use barnabas_base::logging::error;
 use barnabas_client::{
     Acknowledgement, Cluster, ConsumerError, ConsumerOptions, GroupError, ReceivedRecord,
     ShareConsumer, ShareError, ShareOptions,
 };
+use barnabas_command::exception::Exception;
+use barnabas_command::options::{OptionSpec, Options, Syntax, key_values};
+use barnabas_command::output::print_line;
+use barnabas_command::session::{
+    BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, invalid_value,
+};
+use barnabas_command::tool::{Running, Tool};
 use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::tools::console_share_consumer";
@@ -25,7 +27,7 @@ const LOGGER: &str = "barnabas::tools::console_share_consumer";
 /// The name of the tool, and the default of its group and client id.
 const NAME: &str = "console-share-consumer";
 
-pub(crate) const TOOL: Tool = Tool::with_options(
+pub const TOOL: Tool = Tool::with_options(
     NAME,
     Syntax {
         purpose: "This tool helps to read data from Kafka topics using share groups and outputs it \
@@ -82,8 +84,14 @@ pub(crate) const TOOL: Tool = Tool::with_options(
             SYSTEST_EVENTS,
         ],
     },
-    |options| Box::pin(run(options)),
+    start,
 );
+
+/// The crate with the list of tools would compile a closure or an inlined function itself.
+#[inline(never)]
+fn start(options: Options) -> Running {
+    Box::pin(run(options))
+}
 
 /// The default of Java's consumer.
 const MAX_POLL_RECORDS: i32 = 500;

@@ -9,8 +9,8 @@ use std::collections::VecDeque;
 use std::fmt::Write as _;
 use std::process::ExitCode;
 
-use super::options::KAFKA_VERSION;
-use super::output::{print_error, print_line};
+use crate::options::KAFKA_VERSION;
+use crate::output::{print_error, print_line};
 
 /// The arguments and sub-commands of one tool.
 #[derive(Debug)]
@@ -55,7 +55,7 @@ enum Presence {
 }
 
 /// A type of the values of an argument.
-pub(crate) trait Number: TryFrom<i64> {
+pub trait Number: TryFrom<i64> {
     /// The name of its class in Java.
     const CLASS: &'static str;
 }
@@ -75,7 +75,7 @@ impl Number for i64 {
 const HELP: Argument = Argument::flag("--help", "-h", "Print this text.");
 
 /// The argument that prints the version of Kafka and ends the tool.
-pub(crate) const VERSION: Argument = Argument::flag("--version", "-v", "Display Kafka version.");
+pub const VERSION: Argument = Argument::flag("--version", "-v", "Display Kafka version.");
 
 impl Argument {
     /// An argument without value. `short` may be empty.
@@ -104,7 +104,7 @@ impl Argument {
     }
 
     /// Rejects values that are no numbers of this type.
-    pub(crate) const fn number<N: Number>(mut self) -> Self {
+    pub const fn number<N: Number>(mut self) -> Self {
         self.check = check_number::<N>;
         self
     }
@@ -121,7 +121,7 @@ impl Argument {
     }
 
     /// Requires exactly one of the arguments of a list that have this mark.
-    pub(crate) const fn one_of(mut self) -> Self {
+    pub const fn one_of(mut self) -> Self {
         self.presence = Presence::OneOf;
         self
     }
@@ -175,7 +175,7 @@ impl Call {
     }
 
     /// The last value of an argument that was declared as a number of this type.
-    pub(crate) fn number<N: Number>(&self, long: &str) -> Option<N> {
+    pub fn number<N: Number>(&self, long: &str) -> Option<N> {
         N::try_from(self.value(long)?.parse().ok()?).ok()
     }
 
