@@ -193,6 +193,32 @@ fn no_logger_takes_its_name_from_its_file() {
     }));
 }
 
+fn read_from_root(file: &str) -> String {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    fs::read_to_string(root.join(file)).unwrap()
+}
+
+/// `cargo test` succeeds if its filter selects no test.
+#[test]
+fn the_scripts_for_seeds_select_tests_in_each_of_their_crates() {
+    for script in ["cluster-seeds", "crash-seeds", "fuzz"] {
+        let text = read_from_root(&format!("scripts/{script}"));
+        let (_, command) = text.split_once("exec cargo test --profile seeds").unwrap();
+        let words = command.split_whitespace();
+        let words = words.filter(|word| word.starts_with(char::is_alphabetic));
+        let (packages, filters): (Vec<_>, Vec<_>) =
+            words.partition(|it| it.starts_with("barnabas-"));
+        let filter = filters[0].rsplit("::").next().unwrap();
+        for package in packages {
+            let directory = package.trim_start_matches("barnabas-");
+            let files = FILES.iter().filter(|(file, _)| is_in(file, &[directory]));
+            let mut tests = files.flat_map(|(_, text)| text.split("#[test]\n").skip(1));
+            let is_selected = |test: &str| test.lines().next().unwrap().contains(filter);
+            assert!(tests.any(is_selected), "{script} runs nothing of {package}");
+        }
+    }
+}
+
 /// Returns each text between `start` and the next double quote.
 fn quoted_after<'a>(text: &'a str, start: &'a str) -> impl Iterator<Item = &'a str> {
     text.split(start)
