@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, SaslAuthenticateRequest, SaslHandshakeRequest,
 };
@@ -60,7 +61,19 @@ pub struct Connection {
 impl Connection {
     /// Connects to `host:port`, asks the broker for its API versions, and logs in if there are
     /// credentials. `timeout_after` limits the connection attempt and each later request.
-    pub async fn open(
+    ///
+    /// The future is boxed, or each crate that connects would compile TLS and all logins again.
+    #[inline(never)]
+    pub fn open<'a>(
+        address: (&'a str, u16),
+        security: &'a Security,
+        client_id: &'a str,
+        timeout_after: Duration,
+    ) -> BoxFuture<'a, Result<Self, ClientError>> {
+        Box::pin(Self::establish(address, security, client_id, timeout_after))
+    }
+
+    async fn establish(
         (host, port): (&str, u16),
         security: &Security,
         client_id: &str,
@@ -90,7 +103,7 @@ impl Connection {
         };
         connection.negotiate_versions().await?;
         if let Some(login) = &security.login {
-            Box::pin(connection.log_in(login.clone())).await?;
+            connection.log_in(login.clone()).await?;
         }
         Ok(connection)
     }
@@ -198,7 +211,13 @@ impl Connection {
         Ok(())
     }
 
-    async fn log_in(&mut self, login: Arc<Login>) -> Result<(), ClientError> {
+    /// Any request may renew the login, so its future is boxed like that of [`Self::open`].
+    #[inline(never)]
+    fn log_in(&mut self, login: Arc<Login>) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(self.exchange_sasl_messages(login))
+    }
+
+    async fn exchange_sasl_messages(&mut self, login: Arc<Login>) -> Result<(), ClientError> {
         let failed = |this: &Self, code, message| ClientError::LoginFailed {
             address: this.address.clone(),
             code,
@@ -261,7 +280,7 @@ impl Connection {
     async fn send<R: Request>(&mut self, request: &R, version: i16) -> Result<(), ClientError> {
         if let Some(renewal) = self.renewal.take_if(|it| it.due <= clock::now()) {
             // On a new connection, a login may succeed that has failed here, and reports why not.
-            let renewed = Box::pin(self.log_in(renewal.login)).await;
+            let renewed = self.log_in(renewal.login).await;
             renewed.map_err(|error| self.disconnected(io::Error::other(error)))?;
         }
         self.write_request(request, version).await

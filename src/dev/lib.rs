@@ -15,9 +15,6 @@
 //! - `share_progress`: the same for share groups.
 //! - `control`: the HTTP API.
 
-// The proof that a future is `Send` descends from an HTTP handler through the client and its login.
-#![recursion_limit = "256"]
-
 mod cluster;
 mod control;
 mod data_dir;

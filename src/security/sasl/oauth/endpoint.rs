@@ -6,6 +6,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, USER_AGENT};
 use hyper::{Request, StatusCode, Uri};
@@ -120,7 +121,7 @@ impl Endpoint {
                 let read = tasks::spawn_blocking(move || Disk.read(&path)).await;
                 Ok(read.map_err(io::Error::other)??.into())
             }
-            Self::Http(endpoint) => Box::pin(endpoint.call(form)).await,
+            Self::Http(endpoint) => endpoint.call(form).await,
         }
     }
 }
@@ -140,7 +141,13 @@ impl fmt::Display for Endpoint {
 }
 
 impl HttpEndpoint {
-    async fn call(&self, form: Option<&Form>) -> Result<Bytes, HttpError> {
+    /// The future is boxed, so that only this crate compiles the HTTP client.
+    #[inline(never)]
+    fn call<'a>(&'a self, form: Option<&'a Form>) -> BoxFuture<'a, Result<Bytes, HttpError>> {
+        Box::pin(self.connect_and_exchange(form))
+    }
+
+    async fn connect_and_exchange(&self, form: Option<&Form>) -> Result<Bytes, HttpError> {
         let connected = async { Ok(net::connect(&self.host, self.port).await?) };
         let stream = within(self.connect_timeout, connected).await?;
         let response = async {
