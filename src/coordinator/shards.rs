@@ -353,6 +353,9 @@ impl<M: Hosted> Shards<M> {
         Ok(shard)
     }
 
+    // Other crates then call the optimized copy of this crate. A copy of their own would bring
+    // its own driver, which runs every later request of the partition.
+    #[inline(never)]
     fn start_shard(
         &self,
         partition: Arc<Partition>,
