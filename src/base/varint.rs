@@ -76,6 +76,11 @@ fn low_seven_bits(value: u64) -> u8 {
 
 #[inline]
 fn take_base_128(input: &mut &[u8], max_bytes: usize) -> Option<u64> {
+    // Most fields of a small record have one byte.
+    if let [byte @ ..0x80, rest @ ..] = *input {
+        *input = rest;
+        return Some((*byte).into());
+    }
     let mut value = 0u64;
     for (index, &byte) in input.iter().take(max_bytes).enumerate() {
         value |= u64::from(byte & 0x7f) << (7 * index);

@@ -107,6 +107,7 @@ fn validate_source(
     }
 }
 
+#[inline(always)]
 fn validate_record(source: &mut impl RecordSource, index: i32) -> Result<RecordSummary, BadRecord> {
     let size = validate_length(source.varint(index)?, index)?;
     let limit = source.record_bytes_max();
@@ -143,6 +144,7 @@ fn validate_record(source: &mut impl RecordSource, index: i32) -> Result<RecordS
     })
 }
 
+#[inline(always)]
 fn skip_nullable(
     source: &mut impl RecordSource,
     end: u64,
@@ -156,6 +158,7 @@ fn skip_nullable(
     }
 }
 
+#[inline(always)]
 fn skip_within(
     source: &mut impl RecordSource,
     len: u64,
@@ -192,7 +195,7 @@ trait RecordSource {
 struct SliceSource<'a>(&'a [u8]);
 
 impl RecordSource for SliceSource<'_> {
-    #[inline]
+    #[inline(always)]
     fn varint(&mut self, index: i32) -> Result<i32, BadRecord> {
         take_varint(&mut self.0, index)
     }
