@@ -244,3 +244,23 @@ fn every_alias_and_every_logger_of_kafka_leads_to_a_logger_or_a_layer() {
         assert_none(missing.map(|name| format!("{file} names the missing logger {name}")));
     }
 }
+
+#[test]
+fn dist_optimizes_what_release_does_not() {
+    let manifest = read_from_root("Cargo.toml");
+    let levels = |profile: &str| {
+        let heading = format!("[profile.{profile}.package]");
+        let table = manifest.split_once(&heading).unwrap().1.lines();
+        let rows = table.take_while(|line| !line.starts_with('['));
+        Vec::from_iter(rows.filter_map(|line| line.split_once(".opt-level = ")))
+    };
+    let (mut lower, dist) = (levels("release"), levels("dist"));
+    lower.retain(|(_, level)| *level != "3");
+    assert!(!lower.is_empty());
+    lower.retain(|(package, _)| dist.iter().all(|(name, _)| name != package));
+    assert_none(
+        lower
+            .iter()
+            .map(|(package, _)| format!("dist inherits the level of {package}")),
+    );
+}
