@@ -307,11 +307,11 @@ const PRODUCE: Baseline = baseline("a Produce of 1 KiB", 6_280.0, 6.4);
 const SMALL_RECORDS: Baseline = baseline("a Produce of 200 small records", 67_700.0, 6.4);
 const PLAIN_FETCH: Baseline = baseline("a Fetch of 64 KiB", 10_270.0, 6.4);
 const SESSION_FETCH: Baseline = baseline("a Fetch of 64 KiB in a session", 22_040.0, 21.0);
-const COMMIT: Baseline = baseline("an OffsetCommit", 28_400.0, 100.0);
-const TLS_PRODUCE: Baseline = baseline("a Produce of 1 KiB over TLS", 12_570.0, 100.0);
-const TLS_FETCH: Baseline = baseline("a Fetch of 16 KiB over TLS", 92_800.0, 100.0);
-const LEADER: Baseline = baseline("the leader of a replicated Produce", 56_600.0, 200.0);
-const FOLLOWER: Baseline = baseline("the follower of a replicated Produce", 22_760.0, 200.0);
+const COMMIT: Baseline = baseline("an OffsetCommit", 28_400.0, 38.0);
+const TLS_PRODUCE: Baseline = baseline("a Produce of 1 KiB over TLS", 12_570.0, 6.4);
+const TLS_FETCH: Baseline = baseline("a Fetch of 16 KiB over TLS", 92_800.0, 9.2);
+const LEADER: Baseline = baseline("the leader of a replicated Produce", 56_600.0, 43.2);
+const FOLLOWER: Baseline = baseline("the follower of a replicated Produce", 22_760.0, 19.1);
 
 fn produce_meets(baseline: &Baseline, broker: &mut Broker, load: &ProduceLoad) -> bool {
     start_under_callgrind(broker);
