@@ -128,8 +128,7 @@ fn three_instances_count_exactly_once_under_kills() {
 fn a_running_streams_group_goes_to_apache_kafka_and_back() {
     skip_unless_barnabas!();
     KafkaRelease::V4_4.select();
-    let long_session = [];
-    let mut broker = Broker::prepare(&[SETTINGS, &long_session].concat());
+    let mut broker = Broker::prepare(SETTINGS);
     broker.use_kafka_settings();
     broker.restart();
     let mut client = Connection::open(&broker);
