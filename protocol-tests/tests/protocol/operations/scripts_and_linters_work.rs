@@ -24,6 +24,7 @@ case $* in
   *--no-run*) cat artifacts ;;
   build*--release*) echo '{"executable":"release/barnabas"}' ;;
   build*) echo '{"executable":"debug/barnabas"}' ;;
+  *--show-output) echo 'a program of this test has panicked: a'; echo 'test result: ok. 1 passed' ;;
   test*) echo 'test result: ok. 3 passed; 0 failed' ;;
 esac
 "#;
@@ -178,6 +179,8 @@ fn scripts_accept_their_documented_options() {
         ("test protocol a -- --nocapture", 0, "--test protocol a --"),
         ("test a -- --nocapture", 0, "barnabas --test protocol a --"),
         ("test protocol a -- --ignored b", 0, "protocol a -- b"),
+        ("test a -- --show-output", 1, "\n1 passed, 1 failed"),
+        ("test --bin barnabas", 0, "fast --lib --bin barnabas"),
         ("test --list", 0, "passes\nsecond protocol::b::exits\n"),
         ("test --repeat a", 2, "needs a number"),
         ("test release new-seeds", 0, "\n4 passed, 0 failed"),
