@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use crate::bench::measure;
 use crate::effect::{Endpoint, RunningNodes, wait_for_kafka_broker};
-use crate::failure::set_up;
+use crate::failure::{set_up, set_up_unless};
 use crate::log_dirs::utf8;
 pub use crate::ports::free_port;
 use crate::process::{RunningProgram, last_lines};
@@ -93,6 +93,9 @@ pub struct Broker {
     /// A program that runs the broker binary, such as valgrind, with its options.
     runner: Vec<String>,
     process: Option<RunningProgram>,
+    /// Whether the last start was one of Barnabas on existing data, which may hang because of that data.
+    pub(crate) is_recovering: bool,
+    launches: usize,
     earlier_output: Vec<String>,
     /// All nodes of a cluster share this list.
     pub(crate) running_nodes: RunningNodes,
@@ -151,6 +154,8 @@ impl Broker {
             client_variables: Vec::new(),
             runner: Vec::new(),
             process: None,
+            is_recovering: false,
+            launches: 0,
             earlier_output: Vec::new(),
             running_nodes: RunningNodes::default(),
         }
@@ -273,6 +278,9 @@ impl Broker {
     /// Starts the broker and does not wait until it is ready.
     pub fn launch(&mut self) {
         assert!(self.process.is_none(), "it runs already");
+        self.is_recovering =
+            self.kind == BrokerKind::Barnabas && (self.launches > 0 || self.log_dir().exists());
+        self.launches += 1;
         let config = self.write_properties();
         let mut command = match self.kind {
             BrokerKind::Barnabas => {
@@ -300,7 +308,9 @@ impl Broker {
     /// Waits until a launched broker serves clients.
     #[track_caller]
     pub fn wait_until_ready(&self) {
-        set_up(|| self.wait_for_log("Kafka Server started"));
+        set_up_unless(self.is_recovering, || {
+            self.wait_for_log("Kafka Server started")
+        });
         let endpoint = self.endpoint();
         // A measurement, which has its own options for Java, must not include these requests.
         if self.kind == BrokerKind::ApacheKafka && self.java_options.is_none() {

@@ -21,7 +21,7 @@ use uuid::Uuid;
 
 use crate::broker::{CLUSTER_ID, binary, free_port};
 use crate::effect::{RunningNodes, wait_for_kafka_controller};
-use crate::failure::{set_up, wait_ran_out};
+use crate::failure::{set_up, set_up_unless, wait_ran_out};
 use crate::link::Link;
 use crate::log_dirs::paths_in;
 use crate::process::run;
@@ -273,8 +273,9 @@ impl Cluster {
         self.start_nodes(&stopped);
         let request = MetadataRequest::default().with_topics(Some(Vec::new()));
         let brokers = self.running_brokers();
+        let is_recovering = stopped.iter().any(|id| self.node(*id).is_recovering);
         for id in &brokers {
-            set_up(|| {
+            set_up_unless(is_recovering, || {
                 self.wait_until("each broker lists all brokers", || {
                     let response = self.try_call(*id, 12, &request);
                     response.is_some_and(|response| response.brokers.len() >= brokers.len())

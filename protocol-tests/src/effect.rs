@@ -61,7 +61,9 @@ impl Connection {
         let nodes = cluster.lock().clone();
         for node in nodes.values() {
             if node.kind == BrokerKind::ApacheKafka || node.address != *own_address {
-                wait_at(&node.address, effect, |client| is_shown(client, node));
+                wait_at(node.kind, &node.address, effect, |client| {
+                    is_shown(client, node)
+                });
             }
         }
     }
@@ -83,7 +85,7 @@ impl Connection {
 #[track_caller]
 pub(crate) fn wait_for_kafka_broker(node: &Endpoint) {
     let all_topics = MetadataRequest::default().with_topics(None);
-    wait_at(&node.address, "its partitions", |client| {
+    wait_at(node.kind, &node.address, "its partitions", |client| {
         let metadata = client.try_call(12, &all_topics)?;
         for topic in &metadata.topics {
             if !serves_its_partitions(client, node.id, topic)? {
@@ -97,12 +99,17 @@ pub(crate) fn wait_for_kafka_broker(node: &Endpoint) {
 /// A controller of Apache Kafka publishes its levels only after it has logged its start.
 #[track_caller]
 pub(crate) fn wait_for_kafka_controller(address: &str) {
-    wait_at(address, "the levels of features", |client| {
-        Ok(client
-            .try_call(4, &api_versions())?
-            .finalized_features_epoch
-            >= 0)
-    });
+    wait_at(
+        BrokerKind::ApacheKafka,
+        address,
+        "the levels of features",
+        |client| {
+            Ok(client
+                .try_call(4, &api_versions())?
+                .finalized_features_epoch
+                >= 0)
+        },
+    );
 }
 
 fn serves_its_partitions(
@@ -121,12 +128,22 @@ fn serves_its_partitions(
 }
 
 #[track_caller]
-fn wait_at(address: &str, effect: &str, is_shown: impl Fn(&mut Connection) -> io::Result<bool>) {
+fn wait_at(
+    kind: BrokerKind,
+    address: &str,
+    effect: &str,
+    is_shown: impl Fn(&mut Connection) -> io::Result<bool>,
+) {
     let outcome = Connection::try_open(address, LIMIT).and_then(|mut client| {
         let shown = poll(LIMIT, || match is_shown(&mut client) {
             Ok(false) => None,
             other => Some(other),
         });
+        // A node that keeps responding without an acknowledged change has lost it.
+        assert!(
+            shown.is_some() || kind == BrokerKind::ApacheKafka,
+            "the node at {address} lacks {effect}"
+        );
         shown.unwrap_or_else(|| Err(ErrorKind::TimedOut.into()))
     });
     if outcome.is_err_and(|it| matches!(it.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)) {

@@ -43,6 +43,11 @@ pub fn set_up<T>(steps: impl FnOnce() -> T) -> T {
     steps()
 }
 
+/// Like [`set_up`], for steps that are the subject of some tests.
+pub(crate) fn set_up_unless<T>(is_subject: bool, steps: impl FnOnce() -> T) -> T {
+    if is_subject { steps() } else { set_up(steps) }
+}
+
 /// Fails the test because a wait has run out, which is final except in [`set_up`].
 #[track_caller]
 pub fn wait_ran_out(message: impl Display) -> ! {

@@ -217,10 +217,12 @@ pub(crate) fn last_lines(lines: &[String]) -> String {
 impl Drop for RunningProgram {
     fn drop(&mut self) {
         self.signal(Signal::SIGKILL);
-        // The kind of a failure depends on a panic in the last lines.
-        let is_read = |state: &ProgramState| state.open_streams == 0 || !thread::panicking();
-        let ended = |state: &ProgramState| state.exit.filter(|_| is_read(state));
-        let _ = self.state.wait(Duration::from_secs(10), ended);
+        let _ = self.state.wait(Duration::from_secs(10), |state| state.exit);
+        // The last lines may have a panic. A child of the program may keep the streams open.
+        let limit = Duration::from_secs(if thread::panicking() { 10 } else { 1 });
+        let _ = self
+            .state
+            .wait(limit, |state| (state.open_streams == 0).then_some(()));
     }
 }
 
