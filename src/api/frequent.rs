@@ -13,10 +13,13 @@ use super::definition::{BrokerHandler, broker_handler};
 use super::{cluster, data, groups, transactions};
 use barnabas_coordinator::share_state::WriteState;
 use barnabas_protocol::newer::list_offsets::ListOffsetsRequest;
-use barnabas_protocol::newer::offsets::{OffsetCommitRequest, TxnOffsetCommitRequest};
+use barnabas_protocol::newer::offsets::{
+    OffsetCommitRequest, OffsetFetchRequest, TxnOffsetCommitRequest,
+};
 use barnabas_protocol::newer::share_acknowledge::ShareAcknowledgeRequest;
 use barnabas_protocol::newer::share_fetch::ShareFetchRequest;
 use barnabas_protocol::newer::share_state::WriteShareGroupStateRequest;
+use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
 use barnabas_protocol::newer::txn_markers::WriteTxnMarkersRequest;
 
 macro_rules! compiled {
@@ -31,6 +34,7 @@ compiled! {
     LIST_OFFSETS: ListOffsetsRequest => data::list_offsets::list_offsets;
     METADATA: MetadataRequest => cluster::metadata::metadata;
     OFFSET_COMMIT: OffsetCommitRequest => groups::offsets::commit;
+    OFFSET_FETCH: OffsetFetchRequest => groups::offset_fetch::fetch;
     HEARTBEAT: HeartbeatRequest => groups::classic::heartbeat;
     ADD_PARTITIONS_TO_TXN: AddPartitionsToTxnRequest => transactions::lifecycle::add_partitions;
     ADD_OFFSETS_TO_TXN: AddOffsetsToTxnRequest => transactions::lifecycle::add_offsets;
@@ -39,6 +43,7 @@ compiled! {
     TXN_OFFSET_COMMIT: TxnOffsetCommitRequest => transactions::offsets::commit;
     CONSUMER_GROUP_HEARTBEAT: ConsumerGroupHeartbeatRequest => groups::consumer::heartbeat;
     SHARE_GROUP_HEARTBEAT: ShareGroupHeartbeatRequest => groups::share::heartbeat;
+    STREAMS_GROUP_HEARTBEAT: StreamsGroupHeartbeatRequest => groups::streams::heartbeat;
     SHARE_FETCH: ShareFetchRequest => data::share::fetch::share_fetch;
     SHARE_ACKNOWLEDGE: ShareAcknowledgeRequest => data::share::acknowledge::share_acknowledge;
     WRITE_SHARE_GROUP_STATE: WriteShareGroupStateRequest => groups::share_state::serve::<WriteState>;

@@ -221,7 +221,7 @@ apis! {
     ListOffsetsRequest                   2 [1..=11]                Frequent; frequent::LIST_OFFSETS;
     MetadataRequest                      3 [0..=13]                Frequent; frequent::METADATA;
     OffsetCommitRequest                  8 [2..=10]                Frequent; frequent::OFFSET_COMMIT;
-    OffsetFetchRequest                   9 [1..=10]                Broker; groups::offset_fetch::fetch;
+    OffsetFetchRequest                   9 [1..=10]                Frequent; frequent::OFFSET_FETCH;
     FindCoordinatorRequest              10 [0..=6]                 Broker; groups::find_coordinator::find;
     JoinGroupRequest                    11 [0..=9]                 Broker; groups::classic::join;
     HeartbeatRequest                    12 [0..=4]                 Frequent; frequent::HEARTBEAT;
@@ -296,7 +296,7 @@ apis! {
     WriteShareGroupStateRequest         85 [0..=1]                 Frequent; frequent::WRITE_SHARE_GROUP_STATE;
     DeleteShareGroupStateRequest        86 [0..=0]                 Broker; groups::share_state::serve::<DeleteState>;
     ReadShareGroupStateSummaryRequest   87 [0..=1]                 Broker; groups::share_state::serve::<ReadSummary>;
-    StreamsGroupHeartbeatRequest        88 [0..=1]                 Broker; groups::streams::heartbeat;
+    StreamsGroupHeartbeatRequest        88 [0..=1]                 Frequent; frequent::STREAMS_GROUP_HEARTBEAT;
     StreamsGroupDescribeRequest         89 [0..=1]                 Broker; groups::streams::describe;
     DescribeShareGroupOffsetsRequest    90 [0..=1]                 Broker; groups::share_offsets::describe;
     AlterShareGroupOffsetsRequest       91 [0..=0]                 Broker; groups::share_offsets::alter;

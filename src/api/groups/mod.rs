@@ -17,7 +17,7 @@ pub mod classic;
 pub mod consumer;
 mod described;
 pub mod find_coordinator;
-pub mod offset_fetch;
+pub(crate) mod offset_fetch;
 pub mod offsets;
 pub mod share;
 pub mod share_offsets;

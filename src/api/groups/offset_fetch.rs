@@ -59,7 +59,7 @@ impl Refuse for OffsetFetchRequest {
     }
 }
 
-pub async fn fetch(
+pub(crate) async fn fetch(
     ctx: RequestContext,
     request: Arc<OffsetFetchRequest>,
 ) -> Result<Reply<OffsetFetchResponse>, Refusal> {

@@ -46,7 +46,7 @@ impl Refuse for StreamsGroupHeartbeatRequest {
 }
 
 /// Handles the heartbeat of a member, which also joins and leaves the group this way.
-pub async fn heartbeat(
+pub(crate) async fn heartbeat(
     ctx: RequestContext,
     request: Arc<StreamsGroupHeartbeatRequest>,
 ) -> Result<Reply<StreamsGroupHeartbeatResponse>, Refusal> {
