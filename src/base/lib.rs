@@ -2,7 +2,7 @@
 //! integers, a hash, regular expressions of RE2 and Java, macros and short lists for the log, a
 //! map that is cheap to clone, and the version.
 //!
-//! This module does no I/O, reads no clock and uses no random numbers, except to seed hash maps.
+//! This crate does no I/O, reads no clock and uses no random numbers, except to seed hash maps.
 
 mod backoff;
 pub mod examples;

@@ -38,7 +38,7 @@
 //! - [`order`]: the order in which Kafka lists options
 //! - [`markdown`]: the reference of all options as Markdown
 //!
-//! This module does no I/O: callers pass in the contents of files and variables.
+//! This crate does no I/O: callers pass in the contents of files and variables.
 
 pub mod alter;
 #[cfg(test)]
