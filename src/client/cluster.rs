@@ -18,6 +18,7 @@ use super::error::ClientError;
 use super::security::Security;
 use barnabas_base::Backoff;
 use barnabas_base::logging::warn;
+use barnabas_base::order::CollectTree;
 use barnabas_os::{clock, net};
 use barnabas_protocol::error::ErrorCode;
 
@@ -204,7 +205,7 @@ impl Cluster {
             let address = BrokerAddress::new(&node.host, node.port, node.rack.as_deref());
             (node.broker_id.0, address)
         });
-        self.brokers = listed.collect();
+        self.brokers = listed.collect_tree();
         self.controller_id = response.controller_id.0;
         Ok(self.brokers.contains_key(&self.controller_id))
     }
@@ -409,7 +410,7 @@ impl Cluster {
             let address = BrokerAddress::new(&broker.host, broker.port, broker.rack.as_deref());
             (broker.node_id.0, address)
         });
-        self.brokers = listed.collect();
+        self.brokers = listed.collect_tree();
         self.controller_id = response.controller_id.0;
         Ok(response)
     }

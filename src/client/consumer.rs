@@ -17,6 +17,7 @@ use super::cluster::{Cluster, Target};
 use super::connection::Connection;
 use super::error::ClientError;
 use barnabas_base::logging::{info, warn};
+use barnabas_base::order::CollectTree;
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::records::any_batch::{AnyBatch, AnyBatches};
@@ -194,7 +195,7 @@ impl Consumer {
         let partitions = partitions.into_iter();
         self.partitions = partitions
             .map(|(key, next)| (key, position(next)))
-            .collect();
+            .collect_tree();
     }
 
     /// The position after the last record that [`Self::next_record`] has returned, for each partition
@@ -207,7 +208,7 @@ impl Consumer {
             };
             Some((key.clone(), next))
         });
-        let mut offsets: BTreeMap<PartitionKey, NextOffset> = known.collect();
+        let mut offsets: BTreeMap<PartitionKey, NextOffset> = known.collect_tree();
         for record in self.records.iter().rev() {
             let key = (record.topic.clone(), record.partition);
             if let Some(next) = offsets.get_mut(&key) {
@@ -310,7 +311,11 @@ impl Consumer {
     }
 
     async fn find_leaders(&mut self, cluster: &mut Cluster) -> Result<(), ConsumerError> {
-        let topics: BTreeSet<&str> = self.partitions.keys().map(|(topic, _)| &**topic).collect();
+        let topics: BTreeSet<&str> = self
+            .partitions
+            .keys()
+            .map(|(topic, _)| &**topic)
+            .collect_tree();
         let topics: Vec<&str> = topics.into_iter().collect();
         let metadata = cluster.metadata(Some(&topics)).await?;
         for topic in &metadata.topics {
@@ -439,7 +444,7 @@ impl Consumer {
         let aborted = aborted.map(|one| (one.first_offset, one.producer_id.0));
         let transactions = AbortedTransactions {
             pending: match committed_only {
-                true => aborted.collect(),
+                true => aborted.collect_tree(),
                 false => BTreeSet::new(),
             },
             open: BTreeSet::new(),

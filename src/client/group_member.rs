@@ -25,6 +25,7 @@ use regex_lite::Regex;
 use super::cluster::Cluster;
 use super::consumer::{NextOffset, PartitionKey};
 use super::group_coordinator::{GroupCoordinator, GroupError};
+use barnabas_base::order::{CollectTree, OrderBy};
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::subscription::{
@@ -227,8 +228,10 @@ impl GroupMember {
                     .unwrap_or_default(),
             });
         }
-        let topics: BTreeSet<Arc<str>> =
-            members.iter().flat_map(|one| one.topics.clone()).collect();
+        let topics: BTreeSet<Arc<str>> = members
+            .iter()
+            .flat_map(|one| one.topics.clone())
+            .collect_tree();
         let names: Vec<&str> = topics.iter().map(|name| &**name).collect();
         let metadata = cluster.metadata(Some(&names)).await?;
         let counts = partition_counts(&metadata);
@@ -251,8 +254,10 @@ impl GroupMember {
         cluster: &mut Cluster,
         partitions: &[PartitionKey],
     ) -> Result<BTreeMap<PartitionKey, Option<NextOffset>>, GroupError> {
-        let mut offsets: BTreeMap<PartitionKey, Option<NextOffset>> =
-            partitions.iter().map(|key| (key.clone(), None)).collect();
+        let mut offsets: BTreeMap<PartitionKey, Option<NextOffset>> = partitions
+            .iter()
+            .map(|key| (key.clone(), None))
+            .collect_tree();
         let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
         for (topic, index) in partitions {
             topics.entry(topic).or_default().push(*index);
@@ -424,7 +429,7 @@ fn partition_counts(metadata: &kafka_protocol::messages::MetadataResponse) -> Pa
         let count = i32::try_from(topic.partitions.len()).ok()?;
         Some((topic.name.as_ref()?.to_string(), count))
     });
-    counts.collect()
+    counts.collect_tree()
 }
 
 /// A member of a group as its leader sees it.
@@ -441,7 +446,7 @@ fn assign_ranges(
     counts: &PartitionCounts,
 ) -> HashMap<StrBytes, Vec<NamedPartitions>> {
     let mut sorted: Vec<&Member> = members.iter().collect();
-    sorted.sort_by(|one, other| one.order.cmp(&other.order));
+    sorted.order_by(|one, other| one.order.cmp(&other.order));
     let mut assigned: HashMap<StrBytes, Vec<NamedPartitions>> = members
         .iter()
         .map(|member| (member.id.clone(), Vec::new()))

@@ -10,6 +10,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::cluster::Cluster;
 use super::group_coordinator::{GroupCoordinator, GroupError};
 use barnabas_base::TopicId;
+use barnabas_base::order::CollectTree;
 use barnabas_os::{clock, random};
 use barnabas_protocol::error::ErrorCode;
 
@@ -82,7 +83,7 @@ impl ShareMember {
                 let id = TopicId(topic.topic_id.into());
                 topic.partitions.into_iter().map(move |index| (id, index))
             });
-            self.assignment = partitions.collect();
+            self.assignment = partitions.collect_tree();
         }
         let interval = Duration::from_millis(response.heartbeat_interval_ms.unsigned_abs().into());
         if !self.assignment.is_empty() || interval < UNASSIGNED_INTERVAL {

@@ -14,6 +14,7 @@ use super::release::{ChangedDefault, Release};
 use super::topic::TOPIC_KEYS;
 use super::value::ConfigType;
 use super::{OptionValues, lists, order};
+use barnabas_base::order::OrderBy;
 
 /// The source of a value, with its number in DescribeConfigs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -254,7 +255,7 @@ pub fn describe_node(
         .filter(|key| !key.is_internal())
         .map(|key| key.name);
     let mut names: Vec<&str> = table.chain(merged.keys().map(String::as_str)).collect();
-    names.sort_unstable();
+    names.order_by(Ord::cmp);
     names.dedup();
     sorted_like_kafka(names.into_iter().map(|name| {
         let value = match key::find(BROKER_KEYS, name) {
@@ -381,7 +382,7 @@ pub fn describe_created_topic(
     };
     let keys = shown_keys(TOPIC_KEYS, own, layers, release);
     let mut entries: Vec<ConfigEntry> = keys.map(describe).collect();
-    entries.sort_by(|entry, other| entry.name.cmp(&other.name));
+    entries.order_by(|entry, other| entry.name.cmp(&other.name));
     entries
 }
 

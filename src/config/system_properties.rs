@@ -1,6 +1,7 @@
 //! The system properties of Java that the variable `KAFKA_OPTS` sets with `-Dname=value`.
 
 use super::raw_options::RawOptions;
+use barnabas_base::order::CollectTree;
 
 /// The variable with options for the Java virtual machine of Kafka's scripts.
 pub const VARIABLE: &str = "KAFKA_OPTS";
@@ -23,7 +24,7 @@ pub const TRUST_STORE: [(&str, &str); 3] = [
 
 /// The properties in the value of the variable, which Kafka's scripts split at white space.
 pub fn parse(value: &str) -> RawOptions {
-    RawOptions(value.split_whitespace().filter_map(property).collect())
+    RawOptions(value.split_whitespace().filter_map(property).collect_tree())
 }
 
 /// Whether the value of the variable has other words than the properties above.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use barnabas_base::NodeId;
 use barnabas_base::logging::{info, warn};
+use barnabas_base::order::OrderBy;
 use barnabas_machine::Now;
 use barnabas_metadata::image::topics::{LeaderRecovery, Partition, Topic};
 use barnabas_metadata::record::{NO_LEADER_CHANGE, PartitionChangeRecord, Record};
@@ -261,7 +262,7 @@ fn is_election_not_needed(elected: &Result<(), Refusal>) -> bool {
 /// Whether a new ISR contains only replicas of the partition, no duplicates, and the leader.
 fn is_valid_isr(partition: &Partition, new: &NewIsr) -> bool {
     let mut ids: Vec<_> = new.isr.iter().map(|(id, _)| *id).collect();
-    ids.sort_unstable();
+    ids.order_by(Ord::cmp);
     let distinct = ids.windows(2).all(|pair| pair[0] != pair[1]);
     distinct
         && ids.iter().all(|id| partition.replicas.contains(id))

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use barnabas_base::order::{CollectTree, OrderBy};
 use barnabas_base::{LeaderEpoch, NodeId, PartitionEpoch, TopicId};
 use barnabas_config::release::Release;
 use barnabas_machine::Now;
@@ -247,7 +248,7 @@ impl ControllerState {
             return Err(invalid_assignment(message));
         }
         let mut sorted = replicas.to_vec();
-        sorted.sort_unstable();
+        sorted.order_by(Ord::cmp);
         let mut before = None;
         for id in &sorted {
             let Some(broker) = self.image.brokers.registration(*id) else {
@@ -475,7 +476,7 @@ fn creation_configs(topic: &NewTopic) -> Result<DynamicOptions, Refusal> {
 
 pub(super) fn duplicate_names<'a>(names: impl Iterator<Item = &'a str>) -> BTreeSet<&'a str> {
     let mut seen = BTreeSet::new();
-    names.filter(|name| !seen.insert(*name)).collect()
+    names.filter(|name| !seen.insert(*name)).collect_tree()
 }
 
 /// Returns each distinct entry with its number of occurrences, in order of appearance.

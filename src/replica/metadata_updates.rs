@@ -12,6 +12,7 @@ use super::partition::config::{self, PartitionConfig};
 use super::partition::isr::LeaderAndIsr;
 use super::partition::{Partition, Removal};
 use barnabas_base::logging::{debug, error, info};
+use barnabas_base::order::CollectTree;
 use barnabas_base::{DirectoryId, NodeId, TopicId, TopicPartition};
 use barnabas_log::dirs::CreateLogError;
 use barnabas_log::dirs::log_dir::NewLog;
@@ -50,7 +51,8 @@ impl ReplicaManager {
         });
         let (here, elsewhere): (Vec<_>, Vec<_>) =
             changed.partition(|(_, _, it)| it.replicas.contains(&self.node));
-        let mut with_removals: BTreeSet<_> = changes.removed_topics.values().cloned().collect();
+        let mut with_removals: BTreeSet<_> =
+            changes.removed_topics.values().cloned().collect_tree();
         for (topic, index, _) in elsewhere {
             if self.leave(topic, index) {
                 with_removals.insert(topic.name.clone());

@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
 use kafka_protocol::protocol::{Request, StrBytes};
 
+use barnabas_base::order::OrderBy;
 use barnabas_client::{ClientError, Cluster, Target};
 use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_command::output::print_error;
@@ -129,7 +130,7 @@ pub(super) async fn describe_cluster(
     let response = cluster.call(Target::Any, &request).await;
     let mut response = response.map_err(request_error)?;
     check(response.error_code, response.error_message.as_ref())?;
-    response.brokers.sort_by_key(|node| node.broker_id);
+    response.brokers.order_by_key(|node| node.broker_id);
     Ok(response)
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use kafka_protocol::messages::ApiVersionsResponse;
 
+use barnabas_base::order::CollectTree;
 use barnabas_client::Cluster;
 use barnabas_command::exception::Exception;
 use barnabas_command::options::{Options, Syntax};
@@ -230,7 +231,7 @@ fn describe_apis(response: &ApiVersionsResponse, release: Release) -> String {
     let unsupported = of_clients
         .clone()
         .map(|(key, name, ..)| (*key, format!("{name}({key}): UNSUPPORTED")));
-    let mut apis: BTreeMap<i16, String> = unsupported.collect();
+    let mut apis: BTreeMap<i16, String> = unsupported.collect_tree();
     for api in &response.api_keys {
         let (key, min, max) = (api.api_key, api.min_version, api.max_version);
         let known = of_clients

@@ -16,6 +16,7 @@ use super::json_file::Json;
 use super::leaders::{Partition, Results, by_topic, call_leaders};
 use super::lists::join;
 use barnabas_base::logging::warn;
+use barnabas_base::order::CollectTree;
 use barnabas_command::exception::Exception;
 use barnabas_command::options::{OptionSpec, Options, Syntax};
 use barnabas_command::output::{print_error, print_line};
@@ -82,7 +83,7 @@ async fn execute(options: &Options, offsets: &Offsets) -> Result<(), String> {
     };
     let results = results.unwrap_or_else(|error| {
         let failed = partitions.into_iter().map(|it| (it, Err(error.clone())));
-        failed.collect()
+        failed.collect_tree()
     });
     print_line("Records delete operation completed:");
     for ((topic, index), result) in results {

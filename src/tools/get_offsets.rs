@@ -7,6 +7,7 @@ use regex_lite::Regex;
 
 use super::names::topic_filter;
 use super::offsets::{EARLIEST, LATEST, Partition, list_offsets};
+use barnabas_base::order::OrderBy;
 use barnabas_command::exception::Exception;
 use barnabas_command::options::{OptionSpec, Options, Syntax};
 use barnabas_command::output::{print_error, print_line};
@@ -107,7 +108,7 @@ async fn execute(options: &Options) -> Result<(), Exception> {
     }
 
     // As in Kafka, partition 10 comes before partition 2.
-    partitions.sort_by_key(|(topic, index)| format!("{topic}-{index}"));
+    partitions.order_by_key(|(topic, index)| format!("{topic}-{index}"));
     let mut offsets = list_offsets(&mut cluster, &partitions, timestamp).await?;
     for partition in partitions {
         let (topic, index) = &partition;

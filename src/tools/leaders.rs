@@ -6,6 +6,7 @@ use kafka_protocol::messages::{MetadataResponse, TopicName};
 use kafka_protocol::protocol::Request;
 
 use super::names::topic_name;
+use barnabas_base::order::CollectTree;
 use barnabas_client::{Cluster, Target};
 use barnabas_command::exception::Exception;
 use barnabas_protocol::error::ErrorCode;
@@ -54,7 +55,7 @@ pub(super) async fn call_leaders<R: Request, T>(
                 Err(error) if error.is_unreachable() => {
                     let error = Exception::from(error);
                     let failed = partitions.iter().map(|it| (it.clone(), Err(error.clone())));
-                    failed.collect()
+                    failed.collect_tree()
                 }
                 Err(error) => return Err(error.into()),
             };

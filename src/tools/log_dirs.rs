@@ -8,6 +8,7 @@ use kafka_protocol::messages::DescribeLogDirsRequest;
 use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use serde::Serialize;
 
+use barnabas_base::order::{CollectTree, OrderBy};
 use barnabas_client::{Cluster, Target};
 use barnabas_command::exception::Exception;
 use barnabas_command::options::{OptionSpec, Options, Syntax};
@@ -94,7 +95,7 @@ async fn execute(options: &Options) -> Result<(), Exception> {
     };
     let properties = ClientProperties::read(options.value(COMMAND_CONFIG.name))?;
     let chosen: Result<_, _> = list("broker-list").map(parse_id).collect();
-    let (chosen, topics) = (chosen?, list("topic-list").collect());
+    let (chosen, topics) = (chosen?, list("topic-list").collect_tree());
     let servers = options.value(BOOTSTRAP_SERVER.name).unwrap_or_default();
     let mut cluster = properties.connect(servers, "log-dirs-tool").await?;
     let ids = select_brokers(chosen, cluster.brokers().keys().copied().collect())?;
@@ -154,7 +155,7 @@ async fn describe_broker(
     }
     let directories = response.results.iter();
     let mut log_dirs: Vec<_> = directories.map(|it| directory(it, topics)).collect();
-    log_dirs.sort_by(|a, b| a.log_dir.cmp(&b.log_dir));
+    log_dirs.order_by(|a, b| a.log_dir.cmp(&b.log_dir));
     Ok(Broker {
         broker: id,
         log_dirs,
@@ -168,7 +169,7 @@ fn directory(result: &DescribeLogDirsResult, topics: &BTreeSet<&str>) -> Directo
     let mut replicas: Vec<_> = listed
         .flat_map(|topic| topic.partitions.iter().map(|it| (topic.name.as_str(), it)))
         .collect();
-    replicas.sort_by_key(|(topic, replica)| (*topic, replica.partition_index));
+    replicas.order_by_key(|(topic, replica)| (*topic, replica.partition_index));
     let replicas = replicas.into_iter().map(|(topic, replica)| Replica {
         partition: format!("{topic}-{}", replica.partition_index),
         size: replica.partition_size,

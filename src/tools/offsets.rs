@@ -5,6 +5,7 @@ use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, ListOffsetsResponse
 
 pub(super) use super::leaders::Partition;
 use super::leaders::{Results, by_topic, call_leaders};
+use barnabas_base::order::CollectTree;
 use barnabas_client::Cluster;
 pub(super) use barnabas_client::{EARLIEST, LATEST};
 use barnabas_command::exception::Exception;
@@ -52,5 +53,5 @@ fn results(response: ListOffsetsResponse) -> Results<i64> {
             ((name.clone(), partition.partition_index), offset)
         })
     });
-    results.collect()
+    results.collect_tree()
 }

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::json_file::{self, Json};
 use super::lists::{duplicates, join};
 use barnabas_base::TopicPartition;
+use barnabas_base::order::CollectTree;
 use barnabas_command::exception::Exception;
 
 /// The log directory that leaves the choice to the broker.
@@ -108,7 +109,7 @@ impl Plan {
     }
 
     pub(super) fn topics(&self) -> BTreeSet<&str> {
-        self.partitions.keys().map(|it| &*it.topic).collect()
+        self.partitions.keys().map(|it| &*it.topic).collect_tree()
     }
 }
 

@@ -28,6 +28,7 @@ use uuid::Uuid;
 
 use super::names::{string, topic_filter, topic_name};
 use barnabas_base::logging::error;
+use barnabas_base::order::OrderBy;
 use barnabas_client::{Cluster, Target};
 use barnabas_command::exception::Exception;
 use barnabas_command::options::{OptionSpec, Options, Syntax};
@@ -559,7 +560,7 @@ async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Except
         };
         topic
             .partitions
-            .sort_by_key(|partition| partition.partition_index);
+            .order_by_key(|partition| partition.partition_index);
         if id.is_some() {
             // Kafka's tool finds a topic by its id with a request that does not return these replicas.
             for partition in &mut topic.partitions {

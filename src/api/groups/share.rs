@@ -19,6 +19,7 @@ use super::described::{authorize_assigned_topics, describe_groups};
 use crate::context::RequestContext;
 use crate::serve::{Refuse, Reply};
 use crate::text::{specific_error_message, to_arc_str, to_str_bytes, topic_name};
+use barnabas_base::order::CollectTree;
 use barnabas_coordinator::group::requests::{
     DescribeShareGroups, DescribedShareGroup, DescribedShareMember, ShareHeartbeat,
 };
@@ -57,7 +58,7 @@ pub(crate) async fn heartbeat(
         member: to_arc_str(&request.member_id),
         epoch: request.member_epoch,
         rack: request.rack_id.as_ref().map(to_arc_str),
-        topics: topics.map(|names| names.iter().map(|name| to_arc_str(name)).collect()),
+        topics: topics.map(|names| names.iter().map(|name| to_arc_str(name)).collect_tree()),
         client: ctx.client(),
         may_wait: true,
         is_repeated: false,

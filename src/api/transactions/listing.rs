@@ -15,6 +15,7 @@ use kafka_protocol::protocol::StrBytes;
 use crate::context::RequestContext;
 use crate::serve::{Refuse, Reply};
 use crate::text::{to_arc_str, to_str_bytes, topic_name};
+use barnabas_base::order::CollectTree;
 use barnabas_base::re2::TopicRegex;
 use barnabas_coordinator::txn::records::TxnState;
 use barnabas_coordinator::txn::requests::{DescribeTransaction, ListedTransaction};
@@ -115,8 +116,16 @@ fn filtered(
         .map(TopicRegex::compile)
         .transpose()
         .map_err(|_| ErrorCode::InvalidRegularExpression)?;
-    let states: BTreeSet<&str> = request.state_filters.iter().map(StrBytes::as_str).collect();
-    let producers: BTreeSet<i64> = request.producer_id_filters.iter().map(|id| id.0).collect();
+    let states: BTreeSet<&str> = request
+        .state_filters
+        .iter()
+        .map(StrBytes::as_str)
+        .collect_tree();
+    let producers: BTreeSet<i64> = request
+        .producer_id_filters
+        .iter()
+        .map(|id| id.0)
+        .collect_tree();
     let now_ms = clock::wall_ms();
     let age_ms = |ms| {
         now_ms

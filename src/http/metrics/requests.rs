@@ -9,6 +9,7 @@ use super::exposition::{Exposition, LabelValue, Sample};
 use super::recent::Readings;
 use super::table::Metric;
 use barnabas_api::stats::RequestStats;
+use barnabas_base::order::OrderBy;
 use barnabas_net::stats::ListenerStats;
 use barnabas_os::tasks::WorkerPool;
 use barnabas_protocol::error::ErrorCode;
@@ -55,7 +56,7 @@ pub(super) fn collect_clients(
     (now, cap): (Instant, usize),
 ) {
     let mut clients = stats.clients.all();
-    clients.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+    clients.order_by(|a, b| a.name.cmp(&b.name));
     out.omit("clients", clients.len().saturating_sub(cap));
     let listed = ranking.choose(now, cap, clients, |client| Candidate {
         key: client.name.clone(),

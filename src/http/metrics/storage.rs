@@ -5,6 +5,7 @@ use std::path::Path;
 
 use super::exposition::{Exposition, Sample};
 use super::table::Metric;
+use barnabas_base::order::CollectTree;
 use barnabas_log::dirs::LogDirs;
 use barnabas_os::disk::Disk;
 use barnabas_replica::cleaner_stats::CleanerStats;
@@ -13,7 +14,7 @@ use barnabas_replica::cleaner_stats::CleanerStats;
 pub(super) fn collect_space(out: &mut Exposition, metadata_dir: &Path, dirs: Option<&LogDirs>) {
     let dirs = dirs.map(LogDirs::dirs).unwrap_or_default();
     let paths = dirs.iter().map(|dir| dir.path()).chain([metadata_dir]);
-    for path in paths.collect::<BTreeSet<_>>() {
+    for path in paths.collect_tree::<BTreeSet<_>>() {
         if let Ok(space) = Disk.space(path) {
             let samples = [
                 (Metric::DirectoryFree, space.usable.value()),

@@ -18,6 +18,7 @@ use crate::file_cache::{FileCache, FileLimits};
 use crate::log::Log;
 use crate::recovery::RecoveryProgress;
 use barnabas_base::logging::warn;
+use barnabas_base::order::OrderBy;
 use barnabas_base::{DirectoryId, TopicId, TopicPartition};
 use barnabas_os::disk::Disk;
 use barnabas_os::tasks;
@@ -380,7 +381,7 @@ impl LogDirs {
             return dirs;
         }
         dirs.retain(|dir| !dir.is_cordoned());
-        dirs.sort_by_key(|dir| logs.count_in(dir) + futures.count_in(dir));
+        dirs.order_by_key(|dir| logs.count_in(dir) + futures.count_in(dir));
         dirs
     }
 

@@ -2,6 +2,7 @@
 
 use crate::record::{AccessControlEntryRecord, Record};
 use barnabas_base::Uuid;
+use barnabas_base::order::OrderBy;
 use barnabas_security::acl::{Acl, AclIndex, OperationCode, PatternType, Permission, ResourceType};
 
 /// The record that creates an ACL.
@@ -37,6 +38,6 @@ pub(super) fn add_acl(acls: &mut AclIndex, record: &AccessControlEntryRecord) {
 
 pub(super) fn append_records(acls: &AclIndex, out: &mut Vec<Record>) {
     let mut all: Vec<_> = acls.iter().collect();
-    all.sort_unstable_by_key(|(id, _)| *id);
+    all.order_by_key(|(id, _)| *id);
     out.extend(all.into_iter().map(|(id, acl)| acl_record(id, acl.clone())));
 }

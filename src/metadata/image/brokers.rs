@@ -7,6 +7,7 @@ use crate::record::{
     BrokerRegistrationChangeRecord, Endpoint, FeatureRange, Record, RegisterBrokerRecord,
     RegisterControllerRecord,
 };
+use barnabas_base::order::{CollectTree, OrderBy};
 use barnabas_base::{DirectoryId, NodeId, Uuid};
 
 use super::changed_keys::changed_keys;
@@ -123,7 +124,7 @@ impl Brokers {
     /// All registrations, sorted by id.
     pub fn sorted(&self) -> Vec<&Arc<BrokerRegistration>> {
         let mut brokers: Vec<_> = self.0.values().collect();
-        brokers.sort_by_key(|broker| broker.id);
+        brokers.order_by_key(|broker| broker.id);
         brokers
     }
 
@@ -235,7 +236,7 @@ impl Controllers {
     /// All registrations, sorted by id.
     pub fn sorted(&self) -> Vec<&Arc<ControllerRegistration>> {
         let mut controllers: Vec<_> = self.0.values().collect();
-        controllers.sort_by_key(|controller| controller.id);
+        controllers.order_by_key(|controller| controller.id);
         controllers
     }
 
@@ -270,7 +271,7 @@ impl Controllers {
 
 fn sorted_ids(directories: &[DirectoryId]) -> Vec<DirectoryId> {
     let mut sorted = directories.to_vec();
-    sorted.sort_unstable();
+    sorted.order_by(Ord::cmp);
     sorted
 }
 
@@ -279,7 +280,7 @@ fn supported_levels(features: &[FeatureRange]) -> BTreeMap<String, SupportedLeve
         let (min, max) = (feature.min_supported_version, feature.max_supported_version);
         (feature.name.clone(), SupportedLevels { min, max })
     };
-    features.iter().map(levels).collect()
+    features.iter().map(levels).collect_tree()
 }
 
 fn feature_ranges(features: &BTreeMap<String, SupportedLevels>) -> Vec<FeatureRange> {

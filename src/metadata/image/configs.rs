@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::record::{ConfigRecord, Record};
 use barnabas_base::SharedMap;
+use barnabas_base::order::OrderBy;
 
 use super::error::ReplayError;
 
@@ -109,7 +110,7 @@ impl Configs {
     /// All resources that have dynamic options, sorted.
     pub fn sorted(&self) -> Vec<(&Resource, &Arc<DynamicOptions>)> {
         let mut all: Vec<_> = self.0.iter().collect();
-        all.sort_by_key(|(resource, _)| *resource);
+        all.order_by_key(|(resource, _)| *resource);
         all
     }
 

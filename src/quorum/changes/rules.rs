@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::storage::members::{LISTENERS_MAX, Member, Members, TEXT_BYTES_MAX, are_within_limits};
+use barnabas_base::order::CollectTree;
 use barnabas_base::{NodeId, Uuid};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::records::control::VoterEndpoint;
@@ -159,7 +160,10 @@ pub(super) fn change_in_progress() -> Refusal {
 }
 
 pub(super) fn by_id(voters: &Members) -> BTreeMap<i32, Member> {
-    voters.nodes().map(|(id, it)| (*id, it.clone())).collect()
+    voters
+        .nodes()
+        .map(|(id, it)| (*id, it.clone()))
+        .collect_tree()
 }
 
 fn keys(voters: &Members) -> String {

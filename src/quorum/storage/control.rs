@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use super::members::{Member, Members};
 use barnabas_base::Uuid;
+use barnabas_base::order::CollectTree;
 use barnabas_metadata::record::{NoOpRecord, Record};
 use barnabas_metadata::version::MetadataVersion;
 use barnabas_protocol::codec::{self, RawTaggedFields, message};
@@ -200,7 +201,7 @@ pub(crate) fn membership_from_voters(voters: &[Voter]) -> Members {
             Member::new(voter.directory, voter.endpoints.clone()),
         )
     };
-    let nodes: BTreeMap<_, _> = voters.iter().map(node).collect();
+    let nodes: BTreeMap<_, _> = voters.iter().map(node).collect_tree();
     Members::new(vec![ids], nodes)
 }
 
@@ -252,7 +253,7 @@ impl From<ExactMembership> for Members {
         let configs = exact.configs.into_iter();
         let configs = configs.map(|config| config.voters.into_iter().collect());
         let node = |node: MemberNode| (node.id, Member::new(node.directory, node.endpoints));
-        let nodes: BTreeMap<_, _> = exact.nodes.into_iter().map(node).collect();
+        let nodes: BTreeMap<_, _> = exact.nodes.into_iter().map(node).collect_tree();
         Self::new(configs.collect(), nodes)
     }
 }

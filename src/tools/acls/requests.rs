@@ -9,6 +9,7 @@ use kafka_protocol::protocol::{Request, StrBytes};
 
 use super::entries::{Entries, Entry, Pattern, lines};
 use crate::names::string;
+use barnabas_base::order::CollectTree;
 use barnabas_client::{Cluster, Target};
 use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_command::output::print_line;
@@ -160,9 +161,9 @@ async fn describe(
             operation: OperationCode(acl.operation),
             permission: Permission(acl.permission_type),
         });
-        (pattern, entries.collect())
+        (pattern, entries.collect_tree())
     });
-    Ok(resources.collect())
+    Ok(resources.collect_tree())
 }
 
 async fn call<R: Request>(cluster: &mut Cluster, request: &R) -> Result<R::Response, Exception> {

@@ -8,6 +8,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 
+use barnabas_base::order::CollectTree;
 use barnabas_client::{Cluster, Target};
 use barnabas_command::columns::printable;
 use barnabas_config::describe::ConfigSource;
@@ -84,7 +85,7 @@ async fn read_options(cluster: &mut Cluster, state: &mut ClusterState) -> Result
             )
         });
         if let Some(topic) = state.topics.get_mut(name) {
-            topic.options = own.collect();
+            topic.options = own.collect_tree();
         }
     }
     Ok(())
@@ -151,7 +152,9 @@ async fn read_quotas(cluster: &mut Cluster, state: &mut ClusterState) -> Result<
             .iter()
             .map(|it| (&it.entity_type, &it.entity_name));
         let values = entry.values.iter().map(|it| (it.key.to_string(), it.value));
-        state.quotas.insert(quota_entity(parts), values.collect());
+        state
+            .quotas
+            .insert(quota_entity(parts), values.collect_tree());
     }
     Ok(())
 }

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::super::json_file::Json;
 use super::super::plan_file::{self, Plan};
 use barnabas_base::TopicPartition;
+use barnabas_base::order::{CollectTree, OrderBy};
 use barnabas_command::columns::printable;
 use barnabas_command::exception::Exception;
 use barnabas_config::encoding;
@@ -32,7 +33,7 @@ pub(super) fn format(layout: &Layout, plan: &[Change]) -> String {
             )
         })
     });
-    plan_file::to_json(&entries.collect()) + "\n"
+    plan_file::to_json(&entries.collect_tree()) + "\n"
 }
 
 impl PlanFile {
@@ -72,7 +73,7 @@ impl PlanFile {
     pub(super) fn changes(&self, layout: &Layout) -> Result<Vec<Change>, String> {
         let partitions = layout.partitions.iter();
         let keys = partitions.map(|it| (&*layout.topics[it.topic].name, it.index));
-        let positions: BTreeMap<_, usize> = keys.zip(0..).collect();
+        let positions: BTreeMap<_, usize> = keys.zip(0..).collect_tree();
         let mut changes = Vec::new();
         for (entry, replicas) in &self.0.partitions {
             let Some(&partition) = positions.get(&(&*entry.topic, entry.partition)) else {
@@ -87,7 +88,7 @@ impl PlanFile {
                 });
             }
         }
-        changes.sort_by_key(|it| it.partition);
+        changes.order_by_key(|it| it.partition);
         Ok(changes)
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::super::sampling::sample::{self, BrokerState, Sample};
 use super::super::sampling::sampler::Sampler;
+use barnabas_base::order::CollectTree;
 use barnabas_command::columns::printable;
 use barnabas_os::clock;
 use barnabas_planner::model::{Broker, Layout, Partition, Topic, id_list, partition_name};
@@ -63,10 +64,10 @@ pub(super) fn layout(sample: &Sample, topics: &[String]) -> Result<Layout, Strin
     }
     let brokers = sample.brokers.keys().map(|id| (*id, broker(sample, *id)));
     let mut layout = Layout {
-        brokers: brokers.collect(),
+        brokers: brokers.collect_tree(),
         ..Layout::default()
     };
-    let selected: BTreeSet<&String> = topics.iter().collect();
+    let selected: BTreeSet<&String> = topics.iter().collect_tree();
     let is_selected = |name| selected.is_empty() || selected.contains(name);
     for (name, topic) in sample.topics.iter().filter(|(name, _)| is_selected(*name)) {
         let Some(config) = topic.config else {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use barnabas_base::order::{CollectTree, OrderBy};
 use barnabas_command::columns::{Align, aligned, printable};
 use barnabas_command::units::{counted, number, short_bytes, time};
 use barnabas_planner::model::{Change, Layout, id_list};
@@ -52,7 +53,7 @@ fn broker_rows(layout: &Layout, plan: &[Change]) -> BTreeMap<i32, BrokerRow> {
         .brokers
         .keys()
         .map(|id| (*id, BrokerRow::default()))
-        .collect();
+        .collect_tree();
     let mut changes = plan.iter().peekable();
     for (at, partition) in layout.partitions.iter().enumerate() {
         let change = changes.next_if(|it| it.partition == at);
@@ -130,7 +131,7 @@ fn partition_table(layout: &Layout, plan: &[Change]) -> Vec<String> {
         partition.receivers(&change.replicas).count() as f64 * partition.bytes as f64
     };
     let mut changes: Vec<(f64, &Change)> = plan.iter().map(|it| (copied(it), it)).collect();
-    changes.sort_by(|a, b| b.0.total_cmp(&a.0));
+    changes.order_by(|a, b| b.0.total_cmp(&a.0));
     let mut rows = vec![
         ["PARTITION", "REPLICAS", "LEADER", "COPIES", ""]
             .map(str::to_owned)
@@ -226,7 +227,7 @@ pub(super) fn warnings(layout: &Layout, plan: &[Change]) -> Vec<String> {
             printable(&layout.topics[topic].name)
         )
     };
-    let topics: BTreeSet<usize> = short.collect();
+    let topics: BTreeSet<usize> = short.collect_tree();
     topics.into_iter().take(ROWS_MAX).map(warning).collect()
 }
 

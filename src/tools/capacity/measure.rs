@@ -13,6 +13,7 @@ use super::super::sampling::traffic::{self, TopicTraffic, Traffic};
 use super::arguments::CapacityArgs;
 use super::model::{self, Load, Needs};
 use super::plan::{self, Input, Measurement, Plan, Retention, SkewedPartition, Source, TopicPlan};
+use barnabas_base::order::{CollectTree, OrderBy};
 use barnabas_command::output::print_error;
 use barnabas_command::units;
 use barnabas_os::clock;
@@ -65,7 +66,7 @@ fn selected_topics(args: &CapacityArgs, sample: &Sample) -> Result<BTreeSet<Stri
             .as_ref()
             .map_or(!topic.is_internal, |it| it.is_match(name))
     });
-    let names: BTreeSet<String> = topics.map(|(name, _)| name.clone()).collect();
+    let names: BTreeSet<String> = topics.map(|(name, _)| name.clone()).collect_tree();
     if !names.is_empty() {
         return Ok(names);
     }
@@ -92,7 +93,7 @@ impl Observation {
             plan_topic(args, name, topic, &traffic[name], load)
         });
         let mut topics: Vec<TopicPlan> = topics.collect();
-        topics.sort_by(|a, b| a.needs.all_copies.descending(b.needs.all_copies));
+        topics.order_by(|a, b| a.needs.all_copies.descending(b.needs.all_copies));
         self.add_notes(&topics, &mut notes);
 
         let needs = Needs::total(&topics.iter().map(|it| it.needs).collect::<Vec<_>>());
@@ -184,7 +185,7 @@ impl Observation {
         let backlogs = self.later.groups.iter().filter_map(|(name, group)| {
             let is_read = |topic| rates.contains_key(topic) && self.is_reading(name, topic);
             let lags = || self.later.backlogs(group).filter(|it| is_read(it.0));
-            let read: BTreeSet<&str> = lags().map(|it| it.0).collect();
+            let read: BTreeSet<&str> = lags().map(|it| it.0).collect_tree();
             let behind: Figure = lags().map(|it| it.2).sum();
             let arriving: Figure = read.iter().map(|topic| rates[topic]).sum();
             (!read.is_empty()).then(|| (Some(name.clone()), behind, arriving))

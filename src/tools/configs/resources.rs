@@ -18,6 +18,7 @@ use super::changes::Changes;
 use super::entities::{Entities, EntityType};
 use super::failure::{Failure, request_error};
 use crate::names::string;
+use barnabas_base::order::OrderBy;
 use barnabas_client::{Cluster, EndpointType, Target};
 use barnabas_command::exception::Exception;
 use barnabas_command::output::print_line;
@@ -213,7 +214,7 @@ async fn configs_of(
     if let Some(own_source) = own_source.filter(|_| !with_defaults) {
         configs.retain(|config| source_name(config.config_source) == own_source);
     }
-    configs.sort_by(|a, b| a.name.cmp(&b.name));
+    configs.order_by(|a, b| a.name.cmp(&b.name));
     Ok(configs)
 }
 

@@ -7,6 +7,7 @@ use super::failure::{Failure, print_failure};
 use super::list::selected_groups;
 use super::requests::{Group, Member, committed_offsets, describe_group};
 use super::reset::offsets_at;
+use barnabas_base::order::OrderBy;
 use barnabas_client::{Cluster, NextOffset};
 use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_command::options::Options;
@@ -86,7 +87,7 @@ async fn offset_rows(cluster: &mut Cluster, group: &Group) -> Result<Vec<Vec<Str
     partitions.dedup();
     let ends = offsets_at(cluster, &partitions, LATEST).await?;
     let mut members: Vec<&Member> = group.members.iter().collect();
-    members.sort_by_key(|member| std::cmp::Reverse(member.assignment.len()));
+    members.order_by_key(|member| std::cmp::Reverse(member.assignment.len()));
     let mut rows = Vec::new();
     for member in members {
         let reader = [&member.id, &member.host, &member.client_id].map(String::as_str);

@@ -12,6 +12,7 @@ use super::plan::{self, PlannedOffset};
 use super::requests::{commit_offsets, committed_offsets, describe_group};
 use super::time;
 use barnabas_base::logging::warn;
+use barnabas_base::order::CollectTree;
 use barnabas_client::Cluster;
 use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_command::options::Options;
@@ -172,7 +173,9 @@ pub(crate) async fn new_offsets(
 ) -> Result<Offsets, Failure> {
     let with_offset = |offset: i64| partitions.iter().map(move |one| (one.clone(), offset));
     match scenario {
-        Scenario::Offset(offset) => Ok(within_log(cluster, with_offset(*offset).collect()).await?),
+        Scenario::Offset(offset) => {
+            Ok(within_log(cluster, with_offset(*offset).collect_tree()).await?)
+        }
         Scenario::Earliest => Ok(offsets_at(cluster, partitions, EARLIEST).await?),
         Scenario::Latest => Ok(offsets_at(cluster, partitions, LATEST).await?),
         Scenario::Timestamp(timestamp) => {
@@ -218,7 +221,7 @@ pub(crate) async fn new_offsets(
             let planned = plan.iter().filter(|planned| planned.group == id);
             let planned: Offsets = planned
                 .map(|planned| (planned.partition.clone(), planned.offset))
-                .collect();
+                .collect_tree();
             if planned.is_empty() {
                 print_failure(format_args!("No reset plan for group {id} found"));
             }
@@ -262,7 +265,7 @@ async fn within_log(cluster: &mut Cluster, offsets: Offsets) -> Result<Offsets, 
         );
         (partition, limit)
     });
-    Ok(limited.collect())
+    Ok(limited.collect_tree())
 }
 
 fn print_resets(resets: &[(String, Offsets)]) {

@@ -7,6 +7,7 @@ pub mod releases;
 mod update;
 
 use super::admin::{self, request_error};
+use barnabas_base::order::OrderBy;
 use barnabas_client::{Target, api_versions_request};
 use barnabas_command::exception::Exception;
 use barnabas_command::output::print_line;
@@ -121,7 +122,7 @@ async fn describe(call: &Call, properties: &ClientProperties) -> Result<(), Exce
         epoch => epoch.to_string(),
     };
     let supported = &mut response.supported_features;
-    supported.sort_by(|a, b| a.name.cmp(&b.name));
+    supported.order_by(|a, b| a.name.cmp(&b.name));
     for feature in supported {
         let name = feature.name.as_str();
         let mut finalized = response.finalized_features.iter();

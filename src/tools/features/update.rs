@@ -7,6 +7,7 @@ use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
 use crate::admin::{self, ClientFailure};
 use crate::names::string;
+use barnabas_base::order::CollectTree;
 use barnabas_command::exception::Exception;
 use barnabas_command::output::print_line;
 use barnabas_command::session::ClientProperties;
@@ -128,7 +129,7 @@ fn wanted_levels(call: &Call) -> Result<Levels<'_>, String> {
         let levels = FEATURES.iter();
         let levels = levels.map(|feature| (feature.name, feature.default_level(version)));
         let levels = levels.filter(|(_, level)| verb != "upgrade" || *level > 0);
-        return Ok(levels.chain([(METADATA_VERSION, version.0)]).collect());
+        return Ok(levels.chain([(METADATA_VERSION, version.0)]).collect_tree());
     }
     let mut levels = Levels::new();
     if let Some(release) = call.value(METADATA.long) {

@@ -10,6 +10,7 @@ use crate::admin;
 use crate::lists::{join, plural};
 use crate::plan_file::{self, Assignment, Directories, Plan};
 use barnabas_base::TopicPartition;
+use barnabas_base::order::CollectTree;
 use barnabas_client::Cluster;
 use barnabas_command::exception::Exception;
 use barnabas_command::output::{print_line, print_text};
@@ -165,7 +166,7 @@ pub(super) async fn cancel(
     let places = directories::find(cluster, &plan.directories).await?;
     let moving = places.into_iter().filter(|(_, it)| it.future.is_some());
     let back = moving.filter_map(|(replica, place)| Some((replica, place.current?)));
-    let back: Directories = back.collect();
+    let back: Directories = back.collect_tree();
     if back.is_empty() {
         // Kafka's tool ends no line here.
         print_text("None of the specified partition moves are active.");

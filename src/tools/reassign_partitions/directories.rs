@@ -15,6 +15,7 @@ use crate::lists::{by_topic, join, plural};
 use crate::names::{string, topic_name};
 use crate::plan_file::{Directories, Replica};
 use barnabas_base::TopicPartition;
+use barnabas_base::order::CollectTree;
 use barnabas_client::{Cluster, Target};
 use barnabas_command::exception::Exception;
 use barnabas_command::output::print_line;
@@ -75,7 +76,7 @@ pub(super) async fn find(
     moves: &Directories,
 ) -> Result<BTreeMap<Replica, Place>, Exception> {
     let places = moves.keys().map(|it| (it.clone(), Place::default()));
-    let mut places: BTreeMap<Replica, Place> = places.collect();
+    let mut places: BTreeMap<Replica, Place> = places.collect_tree();
     for (broker, directories) in by_broker(moves) {
         let topics = by_topic(directories.into_values().flatten()).into_iter();
         let topics = topics.map(|(topic, indexes)| {

@@ -10,6 +10,7 @@ use super::requests::{self, MissingTopic};
 use crate::lists::{by_topic, duplicates, join};
 use crate::plan_file::{self, Assignment};
 use crate::{admin, json_file};
+use barnabas_base::order::CollectTree;
 use barnabas_base::{NodeId, TopicPartition};
 use barnabas_client::Cluster;
 use barnabas_command::exception::Exception;
@@ -81,7 +82,7 @@ fn refuse_duplicates<T: Ord + std::fmt::Display>(list: &str, items: &[T]) -> Res
 }
 
 pub(super) async fn run(cluster: &mut Cluster, request: &Request) -> Result<(), Exception> {
-    let topics: BTreeSet<&str> = request.topics.iter().map(String::as_str).collect();
+    let topics: BTreeSet<&str> = request.topics.iter().map(String::as_str).collect_tree();
     let current = requests::replicas(cluster, &topics, MissingTopic::Fails).await?;
     let nodes = admin::describe_cluster(cluster, false).await?.brokers;
     let proposed = propose(&current, &request.usable(&nodes)?)?;

@@ -11,6 +11,7 @@ use crate::lists::join;
 use crate::moves::{BROKER, LISTS, RATES, TOPIC, option_changes};
 use crate::plan_file::Assignment;
 use barnabas_base::TopicPartition;
+use barnabas_base::order::CollectTree;
 use barnabas_client::{Cluster, EndpointType, Target};
 use barnabas_command::exception::Exception;
 
@@ -63,7 +64,7 @@ fn replica_lists(moves: &Moves) -> BTreeMap<&str, [String; 2]> {
     }
     let topics = topics.into_iter();
     let topics = topics.map(|(topic, lists)| (topic, lists.map(|list| join(list, ","))));
-    topics.collect()
+    topics.collect_tree()
 }
 
 /// Limits what each broker sends and receives for these moves to a rate in bytes per second.

@@ -11,6 +11,7 @@ use super::super::names::topic_name;
 use super::gaps::{Gaps, Subject};
 use super::link::Query;
 use super::sample::Sample;
+use barnabas_base::order::OrderBy;
 use barnabas_client::{ClientError, Connection};
 use barnabas_protocol::records::batch::{Batch, Batches};
 use barnabas_protocol::records::record::Records;
@@ -77,10 +78,10 @@ impl BatchesQuery {
                 (range.from < to.end).then_some((partition.leader?, range))
             });
             let mut ranges: Vec<(i32, Range)> = ranges.collect();
-            ranges.sort_by_key(|(_, range)| Reverse(range.records));
+            ranges.order_by_key(|(_, range)| Reverse(range.records));
             ranked.extend(ranges.into_iter().take(PARTITIONS_OF_TOPIC_MAX).enumerate());
         }
-        ranked.sort_by_key(|(rank, (_, range))| (*rank, Reverse(range.records)));
+        ranked.order_by_key(|(rank, (_, range))| (*rank, Reverse(range.records)));
         let mut queries: HashMap<i32, Self> = HashMap::new();
         for (_, (leader, range)) in ranked {
             let query = queries.entry(leader).or_default();

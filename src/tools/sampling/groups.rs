@@ -9,6 +9,7 @@ use kafka_protocol::messages::{ListGroupsRequest, ListGroupsResponse, OffsetFetc
 use super::gaps::Subject;
 use super::link::Query;
 use super::sample::{Group, Sample};
+use barnabas_base::order::CollectTree;
 use barnabas_client::{ClientError, Connection};
 use barnabas_os::clock;
 use barnabas_protocol::subscription::PROTOCOL_TYPE;
@@ -85,7 +86,7 @@ impl Groups {
                     let offsets = offsets.map(|it| (it.partition_index, it.committed_offset));
                     (topic.name.to_string(), offsets.collect())
                 });
-                group.committed = Some(topics.collect());
+                group.committed = Some(topics.collect_tree());
             }
         }
     }

@@ -17,6 +17,7 @@ use super::super::names::string;
 use super::gaps::Subject;
 use super::link::{Address, Query};
 use super::sample::{BrokerState, Partition, Sample, Topic, TopicConfig};
+use barnabas_base::order::CollectTree;
 use barnabas_client::{ClientError, Connection};
 use barnabas_os::clock;
 
@@ -71,7 +72,7 @@ impl LayoutReader {
                 config: None,
                 partitions: partitions
                     .map(|it| (it.partition_index, partition(it)))
-                    .collect(),
+                    .collect_tree(),
             };
             sample.topics.insert(name, topic);
         }
@@ -84,13 +85,13 @@ impl LayoutReader {
         let live = metadata.brokers.iter().map(|it| (it.node_id, &it.rack));
         let racks = live.chain(registered.iter().map(|it| (it.broker_id, &it.rack)));
         let racks = racks.filter_map(|(id, rack)| Some((id.0, rack.as_ref()?.to_string())));
-        sample.racks = racks.collect();
+        sample.racks = racks.collect_tree();
         self.add_configs(connection, &mut sample).await?;
         let addresses = metadata.brokers.iter().map(|broker| {
             let port = u16::try_from(broker.port).unwrap_or_default();
             (broker.node_id.0, (broker.host.to_string(), port))
         });
-        Ok((sample, addresses.collect()))
+        Ok((sample, addresses.collect_tree()))
     }
 
     async fn add_configs(

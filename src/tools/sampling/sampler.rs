@@ -11,6 +11,7 @@ use super::layout::{LayoutReader, ReassignmentsQuery, add_reassignments};
 use super::link::{Address, Connector, Link};
 use super::logs::{Logs, LogsQuery};
 use super::sample::{BrokerState, Sample};
+use barnabas_base::order::CollectTree;
 use barnabas_client::{ClientError, ClusterOptions, Connection};
 use barnabas_command::columns::printable;
 use barnabas_command::session::ClientProperties;
@@ -143,7 +144,7 @@ impl Sampler {
             .values()
             .map(|it| it.logs.address())
             .chain(&self.bootstrap);
-        let mut untried: BTreeSet<Address> = known.cloned().collect();
+        let mut untried: BTreeSet<Address> = known.cloned().collect_tree();
         self.source
             .take_if(|(_, connection)| connection.is_closed());
         loop {

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use super::super::figure::Figure;
 use super::sample::{Partition, Sample};
+use barnabas_base::order::CollectTree;
 
 /// A hot partition gets this many times the records of the average other partition.
 const HOT_FACTOR: f64 = 2.0;
@@ -56,9 +57,9 @@ pub(crate) fn between(earlier: &Sample, later: &Sample, before: &Traffic) -> Tra
             let traffic = old.and_then(|old| written(old, new, last, is_compacted));
             (*index, traffic.unwrap_or_default())
         });
-        (name.clone(), TopicTraffic(partitions.collect()))
+        (name.clone(), TopicTraffic(partitions.collect_tree()))
     });
-    topics.collect()
+    topics.collect_tree()
 }
 
 fn written(

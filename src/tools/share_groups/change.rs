@@ -10,6 +10,7 @@ use crate::consumer_groups::partitions::partitions_of;
 use crate::consumer_groups::plan;
 use crate::consumer_groups::reset::{Offsets, Scenario, nested, new_offsets, selected_partitions};
 use crate::offsets::Partition;
+use barnabas_base::order::CollectTree;
 use barnabas_client::Cluster;
 use barnabas_command::exception::Exception;
 use barnabas_command::options::Options;
@@ -21,8 +22,8 @@ use barnabas_protocol::error::ErrorCode;
 pub(super) async fn delete_groups(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
     let states = list_groups(cluster, &[]).await?;
     let ids: BTreeSet<&str> = match options.has("all-groups") {
-        true => states.keys().map(String::as_str).collect(),
-        false => options.values("group").collect(),
+        true => states.keys().map(String::as_str).collect_tree(),
+        false => options.values("group").collect_tree(),
     };
     let refusal = |code: ErrorCode, words: String| Exception::check(code.code(), Some(&words));
     let mut results = Vec::new();
@@ -115,7 +116,7 @@ pub(super) async fn reset_offsets(
         return Err(Exception::new("java.lang.IllegalStateException", message).into());
     }
     let current = stored.into_iter().map(|(at, it)| (at, it.start_offset));
-    let current: Offsets = current.collect();
+    let current: Offsets = current.collect_tree();
     let offsets = new_offsets(cluster, id, &partitions, &current, &scenario).await?;
     if options.has("execute") && !offsets.is_empty() {
         alter_offsets(cluster, id, &offsets).await?;

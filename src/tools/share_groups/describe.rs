@@ -9,6 +9,7 @@ use crate::consumer_groups::describe::{assignment_text, cell, coordinator_addres
 use crate::consumer_groups::failure::Failure;
 use crate::consumer_groups::list::parse_filter;
 use crate::consumer_groups::requests::sorted;
+use barnabas_base::order::CollectTree;
 use barnabas_client::Cluster;
 use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_command::options::Options;
@@ -35,8 +36,8 @@ pub(super) async fn list(cluster: &mut Cluster, options: &Options) -> Result<(),
 
 pub(super) async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
     let ids: BTreeSet<String> = match options.has("all-groups") {
-        true => list_groups(cluster, &[]).await?.into_keys().collect(),
-        false => options.values("group").map(str::to_owned).collect(),
+        true => list_groups(cluster, &[]).await?.into_keys().collect_tree(),
+        false => options.values("group").map(str::to_owned).collect_tree(),
     };
     let mut groups = BTreeMap::new();
     for id in &ids {

@@ -17,6 +17,7 @@ use crate::consumer_groups::requests::{call_coordinator, group_id};
 use crate::consumer_groups::reset::Offsets;
 use crate::names::{string, topic_name};
 use crate::offsets::Partition;
+use barnabas_base::order::CollectTree;
 use barnabas_client::Cluster;
 use barnabas_command::exception::Exception;
 use barnabas_protocol::newer::share_offsets::{
@@ -35,7 +36,7 @@ pub(super) async fn list_groups(
     let responses = list_groups_of_all_brokers(cluster, request).await?;
     let groups = responses.iter().flat_map(|it| &it.groups);
     let groups = groups.map(|it| (it.group_id.to_string(), it.group_state.to_string()));
-    Ok(groups.collect())
+    Ok(groups.collect_tree())
 }
 
 pub(super) async fn describe_group(
@@ -132,5 +133,5 @@ pub(super) async fn delete_offsets(
         let result = Exception::check(it.error_code, it.error_message.as_deref());
         (it.topic_name.to_string(), result)
     });
-    Ok(results.collect())
+    Ok(results.collect_tree())
 }

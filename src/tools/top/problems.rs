@@ -2,6 +2,7 @@
 
 use super::super::figure::Figure;
 use super::super::sampling::sample::{BrokerState, Partition, Sample, Topic};
+use barnabas_base::order::OrderBy;
 
 /// The kinds of problems. Those of brokers come first as the likely cause, then the gravest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -71,7 +72,7 @@ pub(super) fn find(sample: &Sample) -> Vec<Problem> {
             })
     });
     let mut problems: Vec<Problem> = brokers.chain(partitions).collect();
-    problems.sort_by_key(|problem| problem.kind);
+    problems.order_by_key(|problem| problem.kind);
     problems
 }
 

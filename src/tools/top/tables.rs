@@ -9,6 +9,7 @@ use super::super::sampling::sample::{BrokerState, Sample, Topic};
 use super::monitor::{GroupLag, Monitor};
 use super::problems::{self, Problem};
 use super::trend::Trend;
+use barnabas_base::order::OrderBy;
 use barnabas_command::columns::{Align, printable};
 use barnabas_command::units;
 
@@ -268,7 +269,7 @@ fn partition_table(monitor: &Monitor, topics: &[(&String, &Topic)], sort: Sort) 
             partitions.push((figures, name, *index, partition.leader, hot == Some(*index)));
         }
     }
-    partitions.sort_by(|a, b| a.0.order(b.0, sort));
+    partitions.order_by(|a, b| a.0.order(b.0, sort));
     let values = partitions
         .iter()
         .filter_map(|it| it.0.leading(sort).value());
@@ -317,7 +318,7 @@ fn topic_table(monitor: &Monitor, topics: &[(&String, &Topic)], sort: Sort) -> T
         (figures, Row { name, cells, tone })
     });
     let mut rows: Vec<(Figures, Row)> = rows.collect();
-    rows.sort_by(|a, b| a.0.order(b.0, sort));
+    rows.order_by(|a, b| a.0.order(b.0, sort));
     Table {
         title: "TOPICS",
         columns: TOPIC_COLUMNS,
@@ -330,7 +331,7 @@ fn group_table(monitor: &Monitor, sample: &Sample, sort: Sort) -> Table {
     let mut groups: Vec<(&String, &GroupLag)> = monitor.lags.iter().collect();
     if sort != Sort::Name {
         let total = |lag: &GroupLag| lag.total.unwrap_or_else(|| Figure::exact(0.0));
-        groups.sort_by(|a, b| total(a.1).descending(total(b.1)));
+        groups.order_by(|a, b| total(a.1).descending(total(b.1)));
     }
     let rows = groups.into_iter().map(|(name, lag)| {
         let state = match sample.groups[name].state.as_str() {

@@ -8,6 +8,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::Request;
 
 use crate::names::string;
+use barnabas_base::order::OrderBy;
 use barnabas_client::{Cluster, Target};
 use barnabas_command::exception::Exception;
 use barnabas_protocol::error::ErrorCode;
@@ -31,7 +32,7 @@ pub(super) async fn list(
         );
         Exception::check(response.error_code, Some(&message))?;
         let transactions = &mut response.transaction_states;
-        transactions.sort_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
+        transactions.order_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
         listed.extend(transactions.drain(..).map(|it| (*broker, it)));
     }
     Ok(listed)

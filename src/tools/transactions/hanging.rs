@@ -10,6 +10,7 @@ use super::coordinators;
 use super::partitions::describe_producers;
 use super::report::failed;
 use crate::leaders::Partition;
+use barnabas_base::order::CollectTree;
 use barnabas_client::Cluster;
 use barnabas_command::exception::Exception;
 use barnabas_command::output::print_tab_table;
@@ -61,7 +62,7 @@ pub(super) async fn find(call: &Call) -> Result<(), String> {
     }
     if !open.is_empty() {
         let producers = open.iter().map(|(_, producer)| producer.producer_id);
-        let coordinated = coordinated_partitions(&mut cluster, producers.collect()).await?;
+        let coordinated = coordinated_partitions(&mut cluster, producers.collect_tree()).await?;
         open.retain(|(partition, it)| !coordinated.contains(&(it.producer_id, partition.clone())));
     }
     print(open);

@@ -16,6 +16,7 @@ use kafka_protocol::messages::{
 
 use crate::leaders::{Partition, Results, by_topic, call_leaders};
 use crate::names::topic_name;
+use barnabas_base::order::OrderBy;
 use barnabas_client::{ClientError, Cluster};
 use barnabas_command::exception::Exception;
 use barnabas_protocol::error::ErrorCode;
@@ -64,7 +65,7 @@ fn producers(
             let message = format!(
                 "Failed to describe active producers for partition {name}-{index} {reason}"
             );
-            partition.active_producers.sort_by_key(|it| it.producer_id);
+            partition.active_producers.order_by_key(|it| it.producer_id);
             let result = Exception::check(code, Some(&message));
             results.insert(
                 (name.to_owned(), index),

@@ -27,6 +27,7 @@ use crate::group::state::group::Group;
 use crate::group::state::rebalance::{Cause, Reason};
 use crate::group::state::share::NEVER_ASSIGNED;
 use barnabas_base::logging::{info, warn};
+use barnabas_base::order::OrderBy;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
 const LOGGER: &str = "barnabas::coordinator::group::consumer::members";
@@ -251,7 +252,7 @@ impl GroupMachine {
             patterns.extend(group.members[member].subscribed_regex().cloned());
             draft.remove(member);
         }
-        patterns.sort_unstable();
+        patterns.order_by(Ord::cmp);
         patterns.dedup();
         for pattern in &patterns {
             if draft.group.regex_subscriber_count(pattern) == 0 {

@@ -27,6 +27,7 @@ use crate::share_settings::ShareSettings;
 use crate::share_state::requests::NO_START_OFFSET;
 use crate::share_state::{InitializeState, SharePartitionKey};
 use barnabas_base::TopicId;
+use barnabas_base::order::CollectTree;
 use barnabas_machine::Now;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_protocol::error::{ErrorCode, Refusal};
@@ -237,14 +238,14 @@ pub(super) fn uninitialized(group: &ShareGroup, image: &MetadataImage) -> Assign
         let missing = all.filter(|index| !known.is_some_and(|it| it.contains(index)));
         (topic.id, missing.collect::<BTreeSet<_>>())
     });
-    missing.filter(|(_, it)| !it.is_empty()).collect()
+    missing.filter(|(_, it)| !it.is_empty()).collect_tree()
 }
 
 /// The initialized partitions of topics.
 fn assignable(group: &ShareGroup, topics: impl Iterator<Item = TopicId>) -> Assignment {
     let initialized = &group.partitions.initialized;
     let topics = topics.filter_map(|id| Some((id, initialized.get(&id)?.clone())));
-    topics.collect()
+    topics.collect_tree()
 }
 
 /// Whether the target assignment lacks a partition that is subscribed and initialized.
@@ -272,7 +273,8 @@ fn assign_targets(draft: &mut GroupDraft<'_>, inputs: &DecisionInputs<'_>) {
     let mut subscriptions = BTreeMap::new();
     let members = group.members.values().map(|member| {
         let topics = subscriptions.entry(&member.topics);
-        let topics = topics.or_insert_with(|| Arc::new(topic_ids(&member.topics, image).collect()));
+        let topics =
+            topics.or_insert_with(|| Arc::new(topic_ids(&member.topics, image).collect_tree()));
         MemberSpec {
             id: member.id.clone(),
             instance_id: None,
@@ -334,7 +336,7 @@ fn reconcile(
         (next.previous_epoch, next.epoch) = (member.epoch, group.target_epoch);
         next.assigned = Assignment::clone(&group.target(&member.id));
     }
-    let subscribed: BTreeSet<_> = topic_ids(&member.topics, image).collect();
+    let subscribed: BTreeSet<_> = topic_ids(&member.topics, image).collect_tree();
     next.assigned.retain(|topic, _| subscribed.contains(topic));
     if is_delayed && next.assigned.is_empty() {
         // Kafka leaves the member idle for a heartbeat interval. Any partition can be shared.

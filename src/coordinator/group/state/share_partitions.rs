@@ -19,6 +19,7 @@ use crate::group::records::{
     GroupKey, GroupRecord, ShareGroupStatePartitionMetadataValue, TopicInfo, TopicPartitionsInfo,
 };
 use barnabas_base::TopicId;
+use barnabas_base::order::CollectTree;
 use barnabas_machine::RequestId;
 use barnabas_protocol::error::Refusal;
 
@@ -55,7 +56,7 @@ impl StoredPartitions {
         Self {
             initializing,
             initialized,
-            deleting: deleting.map(|it| it.topic_id).collect(),
+            deleting: deleting.map(|it| it.topic_id).collect_tree(),
             names,
         }
     }

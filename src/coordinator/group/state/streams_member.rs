@@ -10,6 +10,7 @@ use crate::group::requests::Client;
 use crate::group::streams_schemas::{
     CurrentTaskIds, StreamsGroupCurrentMemberAssignmentValue, StreamsGroupMemberMetadataValue,
 };
+use barnabas_base::order::CollectTree;
 use barnabas_protocol::newer::streams::{Endpoint, KeyValue};
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -177,7 +178,7 @@ impl CurrentAssignment {
 
 pub(crate) fn to_map(pairs: &[KeyValue]) -> BTreeMap<Arc<str>, Arc<str>> {
     let pairs = pairs.iter().map(|it| (it.key.clone(), it.value.clone()));
-    pairs.collect()
+    pairs.collect_tree()
 }
 
 pub(crate) fn to_pairs(map: &BTreeMap<Arc<str>, Arc<str>>) -> Vec<KeyValue> {

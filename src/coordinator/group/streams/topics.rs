@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::group::state::topology::{ConfiguredSubtopology, ConfiguredTopology, StoredTopology};
+use barnabas_base::order::CollectTree;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::newer::streams::{Subtopology, TopicInfo};
@@ -60,7 +61,9 @@ fn try_configure(
     let decided = BTreeMap::new();
     let mut counts = Counts { image, decided };
     let sources = all.iter().flat_map(|it| &it.source_topics);
-    let missing: BTreeSet<_> = sources.filter(|it| counts.existing(it).is_none()).collect();
+    let missing: BTreeSet<_> = sources
+        .filter(|it| counts.existing(it).is_none())
+        .collect_tree();
     if !missing.is_empty() {
         let words = format!(
             "Source topics {} are missing.",
@@ -86,7 +89,9 @@ fn try_configure(
         configured.missing_topics = missing.into();
     }
     let required = topology.required_topics.iter();
-    configured.partition_counts = required.map(|it| (it.clone(), counts.of(it))).collect();
+    configured.partition_counts = required
+        .map(|it| (it.clone(), counts.of(it)))
+        .collect_tree();
     Ok(configured)
 }
 
@@ -114,7 +119,7 @@ impl<'a> Counts<'a> {
                 }
             }
         }
-        let mut queue: BTreeSet<_> = (0..all.len()).map(|index| (0_usize, index)).collect();
+        let mut queue: BTreeSet<_> = (0..all.len()).map(|index| (0_usize, index)).collect_tree();
         let mut is_decided = vec![false; all.len()];
         while let Some((pass, index)) = queue.pop_first() {
             if is_decided[index] {
@@ -227,7 +232,7 @@ impl<'a> Counts<'a> {
     /// The internal topics that do not exist, by name. Fails if one exists with another number.
     fn missing_topics(&self, all: &[Subtopology]) -> Result<Vec<TopicInfo>, Failure> {
         let internal = all.iter().flat_map(Subtopology::internal_topics);
-        let internal: BTreeMap<_, _> = internal.map(|it| (&*it.name, it)).collect();
+        let internal: BTreeMap<_, _> = internal.map(|it| (&*it.name, it)).collect_tree();
         let mut missing = Vec::new();
         for (name, topic) in internal {
             let partitions = match topic.partitions {

@@ -22,6 +22,7 @@ use self::task::{Key, Seen, Step, Task};
 use self::throttles::Throttles;
 use super::super::sampling::sampler::Access;
 use barnabas_base::Backoff;
+use barnabas_base::order::CollectTree;
 use barnabas_command::units::{counted, time};
 use barnabas_os::clock;
 use barnabas_planner::model::{Change, Layout};
@@ -229,7 +230,7 @@ impl Executor {
                     .receivers
                     .iter()
                     .chain([&partition.leader])
-                    .collect::<BTreeSet<_>>()
+                    .collect_tree::<BTreeSet<_>>()
                 {
                     questions.entry(*id).or_default().push(&task.key);
                 }

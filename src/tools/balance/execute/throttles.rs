@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::super::super::moves::{LISTS, RATES};
 use super::admin::{Admin, Failure, Owner};
 use super::task::{Key, Task};
+use barnabas_base::order::CollectTree;
 use barnabas_command::units::short_bytes;
 
 /// The partitions and brokers that this command has in the two lists of a topic.
@@ -40,13 +41,13 @@ impl Throttles {
         let lists = options.into_iter().map(|(topic, values)| {
             (
                 topic,
-                values.map(|it| entries(it.as_deref()).filter_map(own_entry).collect()),
+                values.map(|it| entries(it.as_deref()).filter_map(own_entry).collect_tree()),
             )
         });
         Ok(Self {
             lists: lists
                 .filter(|(_, lists)| *lists != Lists::default())
-                .collect(),
+                .collect_tree(),
             wildcards,
             ..Self::default()
         })
@@ -148,7 +149,9 @@ impl Throttles {
             let values = [0, 1].map(|at| (LISTS[at], merge(values[at].as_deref(), &own[at])));
             Some((topic, values.to_vec()))
         });
-        admin.set_options(Owner::Topics, &changes.collect()).await?;
+        admin
+            .set_options(Owner::Topics, &changes.collect_tree())
+            .await?;
         self.uncertain.clear();
         self.lists.retain(|_, lists| *lists != Lists::default());
         Ok(())

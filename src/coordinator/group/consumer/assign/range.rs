@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use barnabas_base::TopicId;
+use barnabas_base::order::{CollectTree, OrderBy};
 
 use crate::group::modern::assignment::{Assignment, GroupSpec, MemberSpec};
 
@@ -16,7 +17,7 @@ use crate::group::modern::assignment::{Assignment, GroupSpec, MemberSpec};
 pub(super) fn assign(group: &GroupSpec) -> Vec<Arc<Assignment>> {
     let mut topics = topic_ranges(group);
     let mut order: Vec<usize> = (0..group.members.len()).collect();
-    order.sort_by_key(|index| member_order(&group.members[*index]));
+    order.order_by_key(|index| member_order(&group.members[*index]));
     let mut assignments = vec![Arc::default(); group.members.len()];
     for index in order {
         let member = &group.members[index];
@@ -24,7 +25,7 @@ pub(super) fn assign(group: &GroupSpec) -> Vec<Arc<Assignment>> {
             let range = topics.get_mut(topic)?.next_range();
             (!range.is_empty()).then(|| (*topic, range.collect()))
         });
-        assignments[index] = Arc::new(ranges.collect());
+        assignments[index] = Arc::new(ranges.collect_tree());
     }
     assignments
 }
@@ -69,5 +70,5 @@ fn topic_ranges(group: &GroupSpec) -> BTreeMap<TopicId, TopicRanges> {
         };
         (topic, cut)
     };
-    subscribers.into_iter().map(cut).collect()
+    subscribers.into_iter().map(cut).collect_tree()
 }
