@@ -5,7 +5,7 @@ use std::ops::Deref;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -116,7 +116,7 @@ where
             api_name::<R>()
         )),
     };
-    execution.finish::<R, T>(reply)
+    execution.finish(reply)
 }
 
 fn refuse<R: Refuse>(request: &R, version: i16, refusal: &Refusal) -> Reply<R::Response> {
@@ -131,6 +131,7 @@ fn refuse<R: Refuse>(request: &R, version: i16, refusal: &Refusal) -> Reply<R::R
 
 /// A request from its header to its end.
 pub struct Execution {
+    api_name: &'static str,
     allows_pipelining: bool,
     version: i16,
     correlation_id: i32,
@@ -153,6 +154,7 @@ impl Execution {
                 )),
                 Some(_) | None => None,
             },
+            api_name: context.api_name,
             allows_pipelining: call.allows_pipelining,
             version: context.version,
             correlation_id: call.correlation_id,
@@ -170,7 +172,7 @@ impl Execution {
     }
 
     /// Encodes the result of the handler, now or once it is ready.
-    pub fn finish<R: ?Sized, T>(mut self, reply: Reply<T>) -> Result<EncodedReply, CloseConnection>
+    pub fn finish<T>(mut self, reply: Reply<T>) -> Result<EncodedReply, CloseConnection>
     where
         T: EncodeResponse + ThrottledResponse + ResponseErrors,
     {
@@ -179,30 +181,32 @@ impl Execution {
         }
         let (mut response, allows_pipelining) = match reply {
             Reply::Now(response) => {
-                return self.end::<R, T>(Some(response)).map(EncodedReply::Now);
+                return self.end(Some(&mut Some(response))).map(EncodedReply::Now);
             }
             Reply::Pending(response) => (response, self.allows_pipelining),
             Reply::PendingInOrder(response) => (response, false),
             Reply::NoResponse => {
-                return self.end::<R, T>(None).map(|_| EncodedReply::NoResponse);
+                return self.end(None).map(|_| EncodedReply::NoResponse);
             }
-            Reply::CloseConnection(cause) => {
-                let client_id = self.client_id.clone();
-                if let Some(meter) = &mut self.meter {
-                    meter.closes_connection();
-                }
-                self.end::<R, T>(None)?;
-                return Err(CloseConnection { cause, client_id });
-            }
+            Reply::CloseConnection(cause) => return self.close(cause),
         };
         self.waits();
         Ok(EncodedReply::Pending {
             response: Box::pin(async move {
                 let response = poll_fn(|cx| self.poll(response.as_mut(), cx)).await;
-                self.end::<R, T>(Some(response))
+                self.end(Some(&mut Some(response)))
             }),
             allows_pipelining,
         })
+    }
+
+    fn close(mut self, cause: String) -> Result<EncodedReply, CloseConnection> {
+        let client_id = self.client_id.clone();
+        if let Some(meter) = &mut self.meter {
+            meter.closes_connection();
+        }
+        self.end(None)?;
+        Err(CloseConnection { cause, client_id })
     }
 
     /// Executes `work` as a part of the request.
@@ -230,29 +234,37 @@ impl Execution {
 
     /// Executes a part of the request that does not wait, and adds its time to the summary.
     fn measure<O>(&mut self, part: impl FnOnce() -> O) -> O {
-        let is_timed = self.throttle.as_ref().is_some_and(|it| it.is_timed());
-        let began = is_timed.then(clock::now);
+        let began = self.begin_part();
         let output = part();
-        if let Some(began) = began {
-            self.summary.busy += clock::now() - began;
-        }
+        self.end_part(began);
         output
     }
 
+    fn begin_part(&self) -> Option<Instant> {
+        let is_timed = self.throttle.as_ref().is_some_and(|it| it.is_timed());
+        is_timed.then(clock::now)
+    }
+
+    fn end_part(&mut self, began: Option<Instant>) {
+        if let Some(began) = began {
+            self.summary.busy += clock::now() - began;
+        }
+    }
+
     /// Ends the request, whatever its outcome. Returns the frame of its response, if it has one.
-    fn end<R: ?Sized, T>(mut self, mut response: Option<T>) -> Result<Chunks, CloseConnection>
-    where
-        T: EncodeResponse + ThrottledResponse + ResponseErrors,
-    {
+    fn end(
+        mut self,
+        mut response: Option<&mut dyn AnyResponse>,
+    ) -> Result<Chunks, CloseConnection> {
         if let Some(throttle) = &self.throttle {
-            let field = response.as_mut().and_then(T::throttle_time_ms);
+            let field = response.as_mut().and_then(|it| it.throttle_field());
             self.summary.throttle_ms = throttle.response_ready(&self.summary, field);
         }
         if let (Some(meter), Some(response)) = (&mut self.meter, &response) {
-            response.visit_errors(&mut |code| meter.error(code));
+            response.error_codes(&mut |code| meter.error(code));
         }
         let (correlation_id, version) = (self.correlation_id, self.version);
-        let encode = |response: T| response.encode_frame(correlation_id, version);
+        let encode = |it: &mut dyn AnyResponse| it.take_frame(correlation_id, version);
         let encoded = self.measure(|| response.map_or(Ok(Chunks::new()), encode));
         if let (Ok(chunks), true) = (&encoded, self.throttle.is_some() || self.meter.is_some()) {
             for chunk in chunks {
@@ -266,13 +278,41 @@ impl Execution {
             meter.end(&self.summary);
         }
         encoded.map_err(|error| {
-            let api = api_name::<R>();
+            let api = self.api_name;
             error!(api, version, %error, "a response cannot be encoded; this is a bug in the broker");
             CloseConnection {
                 cause: "the response cannot be encoded".into(),
                 client_id: self.client_id,
             }
         })
+    }
+}
+
+/// The response of any API, until it is encoded. With it, the end of a request is compiled once.
+trait AnyResponse {
+    fn throttle_field(&mut self) -> Option<&mut i32>;
+
+    fn error_codes(&self, visit: &mut dyn FnMut(i16));
+
+    fn take_frame(&mut self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks>;
+}
+
+impl<T: EncodeResponse + ThrottledResponse + ResponseErrors> AnyResponse for Option<T> {
+    fn throttle_field(&mut self) -> Option<&mut i32> {
+        self.as_mut()?.throttle_time_ms()
+    }
+
+    fn error_codes(&self, visit: &mut dyn FnMut(i16)) {
+        if let Some(response) = self {
+            response.visit_errors(visit);
+        }
+    }
+
+    fn take_frame(&mut self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
+        match self.take() {
+            Some(response) => response.encode_frame(correlation_id, version),
+            None => Ok(Chunks::new()),
+        }
     }
 }
 

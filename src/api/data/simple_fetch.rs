@@ -4,8 +4,6 @@
 //! such as a wait, the disk, aborted transactions or an error, is left to `fetch`. Until that is
 //! decided, nothing is changed, counted or logged.
 
-use kafka_protocol::messages::FetchRequest;
-
 use super::simple_requests::find_permitted_partition;
 use super::traffic;
 use crate::context::RequestContext;
@@ -56,7 +54,7 @@ pub(crate) fn fetch_immediately(
             len: slice.len,
         },
     };
-    replies(Execution::begin(ctx, facts).finish::<FetchRequest, _>(response.into()));
+    replies(Execution::begin(ctx, facts).finish(response.into()));
     Some(SIZE_LEN + request.size)
 }
 

@@ -4,7 +4,6 @@
 //! for one partition share the checks and one write. A request that needs anything else, such as a
 //! quota, another thread or an explanation of an invalid batch, is left to `produce`.
 
-use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::messages::produce_response::TopicProduceResponse;
 
 use super::produce;
@@ -17,7 +16,6 @@ use barnabas_log::validator;
 use barnabas_net::Replies;
 use barnabas_os::clock;
 use barnabas_protocol::frame::SIZE_LEN;
-use barnabas_protocol::produce::ProduceResponseFrame;
 use barnabas_protocol::simple_fields::RequestedTopic;
 use barnabas_protocol::simple_produce::{PRODUCE_KEY, ProduceTarget, SimpleProduce};
 use barnabas_security::acl::{Operation, Resource};
@@ -74,7 +72,7 @@ pub(crate) fn produce_immediately<'a>(
         outcomes.begin_topic(topic_response(target.topic), 1);
         outcomes.add(ctx, Ok(topic), target.partition, outcome);
         let reply = outcomes.into_reply(ctx, clock::now, target.timeout_ms);
-        let reply = execution.finish::<ProduceRequest, ProduceResponseFrame>(reply);
+        let reply = execution.finish(reply);
         let closes = reply.is_err();
         replies(reply);
         executed += SIZE_LEN + request.size;

@@ -63,8 +63,7 @@ pub(crate) fn intercept(
     Box::pin(async move {
         let run = interception.run(request).boxed();
         let reply = execution.run(run).await;
-        execution
-            .finish::<dyn AnyRequest, AnyResponse>(reply.unwrap_or_else(Reply::CloseConnection))
+        execution.finish(reply.unwrap_or_else(Reply::CloseConnection))
     })
 }
 
