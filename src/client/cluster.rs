@@ -11,8 +11,9 @@ use kafka_protocol::messages::{
     DescribeClusterRequest, DescribeClusterResponse, FindCoordinatorRequest, MetadataRequest,
     MetadataResponse, TopicName,
 };
-use kafka_protocol::protocol::{Request, StrBytes};
+use kafka_protocol::protocol::StrBytes;
 
+use super::call::{AnyCall, Call, Callable, Exchange};
 use super::connection::Connection;
 use super::error::ClientError;
 use super::security::Security;
@@ -217,27 +218,36 @@ impl Cluster {
 
     /// Sends a request and returns its response. Repeats it until `api_timeout` has passed if the
     /// connection failed, with another broker unless the target is a certain one.
-    pub async fn call<R: Request>(
+    pub async fn call<R: Callable>(
         &mut self,
         target: Target,
         request: &R,
     ) -> Result<R::Response, ClientError> {
-        let mut retries = self.retries();
-        loop {
-            match self.call_once(target, request, i16::MAX).await {
-                Err(error) if error.is_retriable() && retries.wait().await => {
-                    if self.endpoint_type == EndpointType::Controller {
-                        Box::pin(self.find_active_controller(&mut retries)).await?;
+        let mut call = Call::new(request);
+        self.exchange(target, &mut call).await?;
+        Ok(call.into_response())
+    }
+
+    #[inline(never)]
+    fn exchange<'a>(&'a mut self, target: Target, call: &'a mut dyn AnyCall) -> Exchange<'a> {
+        Box::pin(async move {
+            let mut retries = self.retries();
+            loop {
+                match self.exchange_once(target, call, i16::MAX).await {
+                    Err(error) if error.is_retriable() && retries.wait().await => {
+                        if self.endpoint_type == EndpointType::Controller {
+                            self.find_active_controller(&mut retries).await?;
+                        }
                     }
+                    ended => return ended,
                 }
-                ended => return ended,
             }
-        }
+        })
     }
 
     /// Sends a request to each broker. Starts anew with the current brokers if one is unreachable,
     /// since the others take over its work.
-    pub async fn call_all<R: Request>(
+    pub async fn call_all<R: Callable>(
         &mut self,
         request: &R,
     ) -> Result<Vec<R::Response>, ClientError> {
@@ -260,22 +270,38 @@ impl Cluster {
 
     /// Sends a request once, in a version of at most `newest`. This is for requests to a leader or
     /// coordinator, which the caller must look up again if the broker is unreachable.
-    pub async fn call_once<R: Request>(
+    pub async fn call_once<R: Callable>(
         &mut self,
         target: Target,
         request: &R,
         newest: i16,
     ) -> Result<R::Response, ClientError> {
-        let node_id = self.node_id(target);
-        let called = match self.connection(node_id).await {
-            Ok(connection) => connection.call_up_to(request, newest).await,
-            Err(error) => Err(error),
-        };
-        self.failed.retain(|id| *id != node_id);
-        if called.as_ref().is_err_and(ClientError::is_retriable) {
-            self.avoid(node_id);
-        }
-        called
+        let mut call = Call::new(request);
+        self.exchange_once(target, &mut call, newest).await?;
+        Ok(call.into_response())
+    }
+
+    #[inline(never)]
+    fn exchange_once<'a>(
+        &'a mut self,
+        target: Target,
+        call: &'a mut dyn AnyCall,
+        newest: i16,
+    ) -> Exchange<'a> {
+        Box::pin(async move {
+            let node_id = self.node_id(target);
+            let attempt = async {
+                let connection = self.connection(node_id).await?;
+                let version = connection.version_for(call)?.min(newest);
+                connection.exchange(call, version).await
+            };
+            let called = attempt.await;
+            self.failed.retain(|id| *id != node_id);
+            if called.as_ref().is_err_and(ClientError::is_retriable) {
+                self.avoid(node_id);
+            }
+            called
+        })
     }
 
     /// Makes a node the last choice for requests that any node can handle.
@@ -293,7 +319,7 @@ impl Cluster {
     }
 
     /// Sends a request that has no response, such as Produce with acks=0.
-    pub(crate) async fn send_only<R: Request>(
+    pub(crate) async fn send_only<R: Callable>(
         &mut self,
         target: Target,
         request: &R,

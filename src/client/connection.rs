@@ -18,7 +18,7 @@ use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio_rustls::TlsConnector;
 
-use super::encoding::{decode_response, encode_request};
+use super::call::{AnyCall, Call, Callable};
 use super::error::ClientError;
 use super::security::{Renewal, Security};
 use barnabas_os::{clock, net};
@@ -39,9 +39,9 @@ const RESERVED_BYTES: usize = 16 << 20;
 const VERSIONS_OF_API_VERSIONS: [i16; 2] = [4, 0];
 
 /// A socket, with or without TLS.
-trait Stream: AsyncRead + AsyncWrite + Debug + Send + Unpin {}
+trait Stream: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {}
 
-impl<T: AsyncRead + AsyncWrite + Debug + Send + Unpin> Stream for T {}
+impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin> Stream for T {}
 
 /// A connection whose broker has listed its API versions.
 #[derive(Debug)]
@@ -126,43 +126,63 @@ impl Connection {
 
     /// The newest version of `R` that both sides support.
     pub fn version_of<R: Request>(&self) -> Option<i16> {
-        let broker = self.versions.get(&R::KEY)?;
-        let newest = broker.max.min(R::VERSIONS.max);
-        (newest >= broker.min.max(R::VERSIONS.min)).then_some(newest)
+        self.common_version(R::KEY, R::VERSIONS)
+    }
+
+    pub(crate) fn common_version(&self, api_key: i16, own: VersionRange) -> Option<i16> {
+        let broker = self.versions.get(&api_key)?;
+        let newest = broker.max.min(own.max);
+        (newest >= broker.min.max(own.min)).then_some(newest)
+    }
+
+    /// The newest version of a request that both sides support.
+    pub(crate) fn version_for(&self, call: &dyn AnyCall) -> Result<i16, ClientError> {
+        let version = self.common_version(call.api_key(), call.versions());
+        version.ok_or_else(|| self.unsupported(call.api_key()))
     }
 
     /// Sends a request in the newest common version and waits for its response.
-    pub async fn call<R: Request>(&mut self, request: &R) -> Result<R::Response, ClientError> {
+    pub async fn call<R: Callable>(&mut self, request: &R) -> Result<R::Response, ClientError> {
         self.call_up_to(request, i16::MAX).await
     }
 
     /// Like [`Self::call`], but with a version of at most `newest`.
-    pub async fn call_up_to<R: Request>(
+    pub async fn call_up_to<R: Callable>(
         &mut self,
         request: &R,
         newest: i16,
     ) -> Result<R::Response, ClientError> {
-        let version = self
-            .version_of::<R>()
-            .ok_or_else(|| self.unsupported(R::KEY))?;
-        self.call_in_version(request, version.min(newest)).await
+        let mut call = Call::new(request);
+        let version = self.version_for(&call)?.min(newest);
+        self.exchange(&mut call, version).await?;
+        Ok(call.into_response())
     }
 
     /// Like [`Self::call`], in a version that the broker need not have listed.
-    pub async fn call_in_version<R: Request>(
+    pub async fn call_in_version<R: Callable>(
         &mut self,
         request: &R,
         version: i16,
     ) -> Result<R::Response, ClientError> {
-        self.send(request, version).await?;
+        let mut call = Call::new(request);
+        self.exchange(&mut call, version).await?;
+        Ok(call.into_response())
+    }
+
+    pub(crate) async fn exchange(
+        &mut self,
+        call: &mut dyn AnyCall,
+        version: i16,
+    ) -> Result<(), ClientError> {
+        self.send(call, version).await?;
         let body = self.receive().await?;
-        self.decode::<R>(body, version)
+        self.decode(call, body, version)
     }
 
     /// Sends a request that has no response, such as Produce with acks=0.
-    pub(crate) async fn send_only<R: Request>(&mut self, request: &R) -> Result<(), ClientError> {
+    pub(crate) async fn send_only<R: Callable>(&mut self, request: &R) -> Result<(), ClientError> {
         let version = self.version_of::<R>().unwrap_or(R::VERSIONS.min);
-        self.send(request, version).await
+        self.send(&Call::new(request), version).await
     }
 
     /// The addresses of this end of the connection and of the other end.
@@ -188,14 +208,16 @@ impl Connection {
     async fn negotiate_versions(&mut self) -> Result<(), ClientError> {
         let request = api_versions_request();
         for version in VERSIONS_OF_API_VERSIONS {
-            self.write_request(&request, version).await?;
+            let mut call = Call::new(&request);
+            self.write_request(&call, version).await?;
             let body = self.receive().await?;
             // The error code is the first field in every version.
             let is_unsupported = body.get(4..6) == Some(&[0, 35]);
             if is_unsupported && version > 0 {
                 continue;
             }
-            self.api_versions = self.decode::<ApiVersionsRequest>(body, version)?;
+            self.decode(&mut call, body, version)?;
+            self.api_versions = call.into_response();
             break;
         }
         let listed = self.api_versions.api_keys.iter();
@@ -265,40 +287,37 @@ impl Connection {
         }
     }
 
-    async fn call_during_login<R: Request>(
+    async fn call_during_login<R: Callable>(
         &mut self,
         request: &R,
     ) -> Result<R::Response, ClientError> {
-        let version = self.version_of::<R>();
-        let version = version.ok_or_else(|| self.unsupported(R::KEY))?;
-        self.write_request(request, version).await?;
+        let mut call = Call::new(request);
+        let version = self.version_for(&call)?;
+        self.write_request(&call, version).await?;
         let body = self.receive().await?;
-        self.decode::<R>(body, version)
+        self.decode(&mut call, body, version)?;
+        Ok(call.into_response())
     }
 
     /// Renews the session first if it is about to end. No response is outstanding at this point.
-    async fn send<R: Request>(&mut self, request: &R, version: i16) -> Result<(), ClientError> {
+    async fn send(&mut self, call: &dyn AnyCall, version: i16) -> Result<(), ClientError> {
         if let Some(renewal) = self.renewal.take_if(|it| it.due <= clock::now()) {
             // On a new connection, a login may succeed that has failed here, and reports why not.
             let renewed = self.log_in(renewal.login).await;
             renewed.map_err(|error| self.disconnected(io::Error::other(error)))?;
         }
-        self.write_request(request, version).await
+        self.write_request(call, version).await
     }
 
-    async fn write_request<R: Request>(
-        &mut self,
-        request: &R,
-        version: i16,
-    ) -> Result<(), ClientError> {
+    async fn write_request(&mut self, call: &dyn AnyCall, version: i16) -> Result<(), ClientError> {
         self.correlation_id = self.correlation_id.wrapping_add(1);
         let mut frame = BytesMut::new();
         frame.put_i32(0);
-        let client_id = Some(self.client_id.clone());
-        let encoded = encode_request(request, version, self.correlation_id, client_id, &mut frame);
+        let client_id = self.client_id.clone();
+        let encoded = call.encode(version, self.correlation_id, client_id, &mut frame);
         // Requests are built for the versions of Kafka 3.0 and later. An older broker may only know
         // versions that lack one of their fields.
-        encoded.map_err(|_| self.unsupported(R::KEY))?;
+        encoded.map_err(|_| self.unsupported(call.api_key()))?;
         let size = i32::try_from(frame.len() - SIZE_LEN)
             .map_err(|_| self.disconnected(io::ErrorKind::InvalidInput.into()))?;
         frame[..SIZE_LEN].copy_from_slice(&size.to_be_bytes());
@@ -320,8 +339,8 @@ impl Connection {
             .map_err(|source| self.disconnected(source))
     }
 
-    fn decode<R: Request>(&self, body: Bytes, version: i16) -> Result<R::Response, ClientError> {
-        decode_response::<R>(body, version, self.correlation_id)
+    fn decode(&self, call: &mut dyn AnyCall, body: Bytes, version: i16) -> Result<(), ClientError> {
+        call.decode(body, version, self.correlation_id)
             .map_err(|error| self.malformed(&error.to_string()))
     }
 

@@ -12,12 +12,12 @@ use kafka_protocol::messages::{
     BrokerRegistrationRequest, ControllerRegistrationRequest, CreateTopicsRequest,
     DescribeAclsRequest, DescribeQuorumRequest, EnvelopeRequest, UpdateFeaturesRequest,
 };
-use kafka_protocol::protocol::{Request, StrBytes};
+use kafka_protocol::protocol::StrBytes;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
+use super::call::{AnyCall, Call, Callable, Exchange};
 use super::connection::Connection;
-use super::encoding::{decode_response, encode_request};
 use super::error::ClientError;
 use super::node::{HostAndPort, NodeConnector};
 use barnabas_base::{Backoff, LeaderEpoch, NodeId};
@@ -81,20 +81,29 @@ impl ControllerChannel {
         request: &R,
         timeout: Duration,
     ) -> Result<R::Response, ClientError> {
-        let deadline = clock::now() + timeout;
-        let mut locations = self.route.location.clone();
-        let mut failure = ClientError::NoController;
-        loop {
-            let location = locations.borrow_and_update().clone();
-            tokio::select! {
-                biased;
-                response = self.call_until_answered(location, request, timeout, &mut failure) => {
-                    return response;
+        let mut call = Call::misdirected_if(request, R::is_not_controller);
+        self.exchange(&mut call, timeout).await?;
+        Ok(call.into_response())
+    }
+
+    #[inline(never)]
+    fn exchange<'a>(&'a self, call: &'a mut dyn AnyCall, timeout: Duration) -> Exchange<'a> {
+        Box::pin(async move {
+            let deadline = clock::now() + timeout;
+            let mut locations = self.route.location.clone();
+            let mut failure = ClientError::NoController;
+            loop {
+                let location = locations.borrow_and_update().clone();
+                tokio::select! {
+                    biased;
+                    ended = self.call_until_answered(location, call, timeout, &mut failure) => {
+                        return ended;
+                    }
+                    () = clock::sleep_until(deadline) => return Err(failure),
+                    Ok(()) = locations.changed() => {}
                 }
-                () = clock::sleep_until(deadline) => return Err(failure),
-                Ok(()) = locations.changed() => {}
             }
-        }
+        })
     }
 
     /// Whether this node knows a leader of the quorum.
@@ -102,13 +111,13 @@ impl ControllerChannel {
         self.route.location.borrow().is_some()
     }
 
-    async fn call_until_answered<R: ControllerRequest>(
+    async fn call_until_answered(
         &self,
         location: Option<ControllerLocation>,
-        request: &R,
+        call: &mut dyn AnyCall,
         timeout: Duration,
         failure: &mut ClientError,
-    ) -> Result<R::Response, ClientError> {
+    ) -> Result<(), ClientError> {
         let Some(location) = location else {
             *failure = ClientError::NoController;
             return std::future::pending().await;
@@ -120,51 +129,56 @@ impl ControllerChannel {
         let mut backoff = Backoff::doubling(RETRY_DELAY_MIN);
         loop {
             let result = match local {
-                Some(local) => Ok(self.call_local(local, request).await?),
-                None => self.call_remote(&location, request, timeout).await,
+                Some(local) => {
+                    self.call_local(local, call).await?;
+                    Ok(())
+                }
+                None => self.call_remote(&location, call, timeout).await,
             };
             *failure = match result {
-                Ok(response) if R::is_not_controller(&response) => ClientError::NoController,
-                Ok(response) => return Ok(response),
+                Ok(()) if call.is_misdirected() => ClientError::NoController,
+                Ok(()) => return Ok(()),
                 Err(error) => error,
             };
             clock::sleep(backoff.next_delay(RETRY_DELAY_MAX)).await;
         }
     }
 
-    async fn call_local<R: Request>(
+    async fn call_local(
         &self,
         local: &dyn LocalController,
-        request: &R,
-    ) -> Result<R::Response, ClientError> {
+        call: &mut dyn AnyCall,
+    ) -> Result<(), ClientError> {
         let failed = |reason| ClientError::Malformed {
             address: "the controller of this node".into(),
             reason,
         };
-        let (version, mut bytes) = (R::VERSIONS.max, BytesMut::new());
-        let client_id = Some(StrBytes::from_string(self.route.node_id.to_string()));
-        encode_request(request, version, 0, client_id, &mut bytes)
+        let (version, mut bytes) = (call.versions().max, BytesMut::new());
+        let client_id = StrBytes::from_string(self.route.node_id.to_string());
+        call.encode(version, 0, client_id, &mut bytes)
             .map_err(|error| failed(error.to_string()))?;
         let response = local.execute(bytes.freeze()).await.map_err(failed)?;
-        decode_response::<R>(response, version, 0).map_err(|error| failed(error.to_string()))
+        call.decode(response, version, 0)
+            .map_err(|error| failed(error.to_string()))
     }
 
-    async fn call_remote<R: ControllerRequest>(
+    async fn call_remote(
         &self,
         location: &ControllerLocation,
-        request: &R,
+        call: &mut dyn AnyCall,
         timeout: Duration,
-    ) -> Result<R::Response, ClientError> {
+    ) -> Result<(), ClientError> {
         let _permit = self.permits.acquire().await;
         let mut connection = self.take_connection(location, timeout).await?;
-        let response = connection.call(request).await?;
-        if R::is_not_controller(&response) {
+        let version = connection.version_for(call)?;
+        connection.exchange(call, version).await?;
+        if call.is_misdirected() {
             // The address may have led to another node, and so may all connections opened with it.
             self.idle.lock().clear();
         } else {
             self.idle.lock().push((location.id, connection));
         }
-        Ok(response)
+        Ok(())
     }
 
     /// The caller owns the connection, so that a cancelled request closes it.
@@ -189,7 +203,7 @@ impl ControllerChannel {
 }
 
 /// A request that only the active controller executes.
-pub trait ControllerRequest: Request {
+pub trait ControllerRequest: Callable {
     /// Whether the receiver is not the active controller.
     fn is_not_controller(response: &Self::Response) -> bool;
 }

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use kafka_protocol::protocol::Request;
-
+use super::call::Callable;
 use super::cluster::Cluster;
 use super::connection::Connection;
 use super::error::ClientError;
@@ -43,7 +42,7 @@ impl GroupCoordinator {
 
     /// Sends a request in a version of at most `newest`, and repeats it if the connection fails. A
     /// cancelled call closes the connection, on which its response would arrive.
-    pub(super) async fn call<R: Request>(
+    pub(super) async fn call<R: Callable>(
         &mut self,
         cluster: &mut Cluster,
         request: &R,

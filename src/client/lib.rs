@@ -3,6 +3,7 @@
 //!
 //! - `connection`: one connection to one broker.
 //! - `security`: its TLS and SASL.
+//! - `call`: a request of any API with its response.
 //! - `encoding`: requests and responses as bytes.
 //! - `error`: why a request got no response.
 //! - `cluster`: finds the right broker of a cluster.
@@ -16,6 +17,7 @@
 //! - `controller`: reaches its active controller.
 //! - `pool`: reuses connections.
 
+mod call;
 mod cluster;
 mod connection;
 mod consumer;
@@ -32,6 +34,7 @@ mod share_consumer;
 mod share_member;
 mod share_session;
 
+pub use call::Callable;
 pub use cluster::{Cluster, ClusterOptions, EndpointType, Target};
 pub use connection::{Connection, api_versions_request};
 pub use consumer::{

@@ -8,6 +8,7 @@ use kafka_protocol::protocol::Request;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
+use super::call::{AnyCall, Call, Callable, Exchange};
 use super::connection::Connection;
 use super::error::ClientError;
 use super::node::{HostAndPort, NodeConnector};
@@ -42,21 +43,36 @@ impl ConnectionPool {
     }
 
     /// Sends a request once, in the newest common version if the node lists its API.
-    pub async fn call<R: Request>(
+    pub async fn call<R: Callable>(
         &self,
         node: NodeId,
         address: &HostAndPort,
         request: &R,
         timeout: Duration,
     ) -> Result<R::Response, ClientError> {
-        let connections = self.connections_to(node);
-        let _permit = connections.permits.acquire().await;
-        let connection = self.take(&connections, address, timeout).await?;
-        connections.call(connection, request).await
+        let mut call = Call::new(request);
+        self.exchange(node, address, &mut call, timeout).await?;
+        Ok(call.into_response())
+    }
+
+    #[inline(never)]
+    fn exchange<'a>(
+        &'a self,
+        node: NodeId,
+        address: &'a HostAndPort,
+        call: &'a mut dyn AnyCall,
+        timeout: Duration,
+    ) -> Exchange<'a> {
+        Box::pin(async move {
+            let connections = self.connections_to(node);
+            let _permit = connections.permits.acquire().await;
+            let connection = self.take(&connections, address, timeout).await?;
+            connections.exchange(connection, call).await
+        })
     }
 
     /// Like [`Self::call`], but sends nothing to a node that lists the API of `Other`.
-    pub async fn call_unless_listed<R: Request, Other: Request>(
+    pub async fn call_unless_listed<R: Callable, Other: Request>(
         &self,
         node: NodeId,
         address: &HostAndPort,
@@ -70,7 +86,9 @@ impl ConnectionPool {
             connections.idle.lock().push(connection);
             return Ok(None);
         }
-        connections.call(connection, request).await.map(Some)
+        let mut call = Call::new(request);
+        connections.exchange(connection, &mut call).await?;
+        Ok(Some(call.into_response()))
     }
 
     async fn take(
@@ -114,15 +132,18 @@ impl ConnectionPool {
 
 impl NodeConnections {
     /// Sends a request, and keeps the connection if it gets a response.
-    async fn call<R: Request>(
+    async fn exchange(
         &self,
         mut connection: Connection,
-        request: &R,
-    ) -> Result<R::Response, ClientError> {
-        let version = connection.version_of::<R>().unwrap_or(R::VERSIONS.min);
-        let response = connection.call_in_version(request, version).await?;
+        call: &mut dyn AnyCall,
+    ) -> Result<(), ClientError> {
+        let own = call.versions();
+        let version = connection.common_version(call.api_key(), own);
+        connection
+            .exchange(call, version.unwrap_or(own.min))
+            .await?;
         self.idle.lock().push(connection);
-        Ok(response)
+        Ok(())
     }
 
     /// Drops the connections to a process that has ended, so that no request is lost on one.

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kafka_protocol::protocol::Request;
 use parking_lot::Mutex;
 
 use barnabas_base::NodeId;
 use barnabas_base::logging::debug;
+use barnabas_client::Callable;
 use barnabas_client::{ConnectionPool, HostAndPort};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_os::clock;
@@ -35,7 +35,7 @@ pub(super) struct LeaderConnections {
 
 impl LeaderConnections {
     /// Sends a request once; `None` if the broker does not respond, or is fenced before it does.
-    pub(super) async fn call<R: Request>(
+    pub(super) async fn call<R: Callable>(
         &self,
         leader: NodeId,
         request: &R,

@@ -13,11 +13,12 @@ use kafka_protocol::messages::{
     AlterClientQuotasRequest, AlterUserScramCredentialsRequest, CreateAclsRequest,
     CreatePartitionsRequest, CreateTopicsRequest, IncrementalAlterConfigsRequest, TopicName,
 };
-use kafka_protocol::protocol::{Request, StrBytes};
+use kafka_protocol::protocol::StrBytes;
 
 use super::mistakes::printable;
 use super::plan::Change;
 use super::resources::Resources;
+use barnabas_client::Callable;
 use barnabas_metadata::image::configs::ResourceType;
 use barnabas_metadata::image::quotas::QuotaEntity;
 use barnabas_os::tasks;
@@ -33,8 +34,11 @@ const TIMEOUT_MS: i32 = 30_000;
 #[expect(async_fn_in_trait, reason = "every caller knows the implementing type")]
 pub trait Sender {
     /// Sends a request once, in a version that Kafka 3.0 has.
-    async fn send<R: Request>(&mut self, request: &R, version: i16)
-    -> Result<R::Response, Refusal>;
+    async fn send<R: Callable>(
+        &mut self,
+        request: &R,
+        version: i16,
+    ) -> Result<R::Response, Refusal>;
 }
 
 /// Whether requests take effect.
@@ -391,7 +395,7 @@ mod tests {
     struct LoadingController(Option<ErrorCode>);
 
     impl Sender for LoadingController {
-        async fn send<R: Request>(&mut self, _: &R, version: i16) -> Result<R::Response, Refusal> {
+        async fn send<R: Callable>(&mut self, _: &R, version: i16) -> Result<R::Response, Refusal> {
             let code = self.0.take().map_or(0, ErrorCode::code);
             let results = vec![AclCreationResult::default().with_error_code(code); CHANGES_MAX];
             let (response, mut bytes) = (CreateAclsResponse::default(), Vec::new());

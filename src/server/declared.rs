@@ -16,7 +16,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
-use kafka_protocol::protocol::Request;
 use tokio::sync::watch;
 
 use super::fault::Fault;
@@ -26,6 +25,7 @@ use barnabas_api::context::NodeServices;
 use barnabas_base::examples::Examples;
 use barnabas_base::logging::{error, info, warn};
 use barnabas_base::{Backoff, NodeId};
+use barnabas_client::Callable;
 use barnabas_client::ControllerRoute;
 use barnabas_config::BrokerConfig;
 use barnabas_declared::file::{self, LocalNode};
@@ -266,7 +266,7 @@ impl Source {
 }
 
 impl Sender for Source {
-    async fn send<R: Request>(
+    async fn send<R: Callable>(
         &mut self,
         request: &R,
         version: i16,

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
-use kafka_protocol::protocol::{Request, StrBytes};
+use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::rack_of;
 use super::node::BROKER_PORT;
@@ -14,6 +14,7 @@ use super::topics::TOPIC;
 use super::world::World;
 use barnabas_base::Backoff;
 use barnabas_base::logging::{debug, trace};
+use barnabas_client::Callable;
 use barnabas_client::Connection;
 use barnabas_client::Security;
 use barnabas_os::{clock, sim};
@@ -76,7 +77,7 @@ impl Client {
     /// Sends a request to a broker. Without a response, the request may still take effect later.
     pub(super) async fn call<R>(&mut self, broker: i32, request: &R) -> Option<R::Response>
     where
-        R: Request<Response: Debug>,
+        R: Callable<Response: Debug>,
     {
         self.call_port((broker, BROKER_PORT), request, i16::MAX)
             .await
@@ -90,7 +91,7 @@ impl Client {
         newest: i16,
     ) -> Option<R::Response>
     where
-        R: Request<Response: Debug>,
+        R: Callable<Response: Debug>,
     {
         let mut connection = match self.connections.remove(&(node, port)) {
             Some(connection) => connection,

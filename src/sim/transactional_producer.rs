@@ -12,7 +12,6 @@ use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, EndTxnRequest, GroupId,
     InitProducerIdRequest, ProducerId, TxnOffsetCommitRequest,
 };
-use kafka_protocol::protocol::Request;
 
 use super::client::{Client, succeeded, text};
 use super::consumer::{COORDINATOR_ERRORS, CoordinatorKind, find_coordinator_of};
@@ -22,6 +21,7 @@ use super::topics::{PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC};
 use super::transaction_history::Commit;
 use super::world::World;
 use barnabas_base::logging::debug;
+use barnabas_client::Callable;
 use barnabas_os::{clock, sim};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::records::build::BatchBuilder;
@@ -266,7 +266,7 @@ impl Producer {
         Some(())
     }
 
-    async fn call<R: Request<Response: Debug>>(
+    async fn call<R: Callable<Response: Debug>>(
         &mut self,
         kind: CoordinatorKind,
         request: &R,

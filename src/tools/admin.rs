@@ -7,9 +7,10 @@
 use std::process::ExitCode;
 
 use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
-use kafka_protocol::protocol::{Request, StrBytes};
+use kafka_protocol::protocol::StrBytes;
 
 use barnabas_base::order::OrderBy;
+use barnabas_client::Callable;
 use barnabas_client::{ClientError, Cluster, Target};
 use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_command::output::print_error;
@@ -90,7 +91,7 @@ pub(super) fn check(code: i16, message: Option<&StrBytes>) -> Result<(), Excepti
 
 /// Sends a request to the active controller, directly or through a broker. Repeats it while
 /// `error_code` of the response shows that another controller has taken over.
-pub(super) async fn call_controller<R: Request>(
+pub(super) async fn call_controller<R: Callable>(
     cluster: &mut Cluster,
     request: &R,
     error_code: impl Fn(&R::Response) -> i16,

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, HashMap};
 
 use kafka_protocol::messages::{MetadataResponse, TopicName};
-use kafka_protocol::protocol::Request;
 
 use super::names::topic_name;
 use barnabas_base::order::CollectTree;
+use barnabas_client::Callable;
 use barnabas_client::{Cluster, Target};
 use barnabas_command::exception::Exception;
 use barnabas_protocol::error::ErrorCode;
@@ -20,7 +20,7 @@ pub(super) type Results<T> = BTreeMap<Partition, Result<T, Exception>>;
 /// Sends one request for its partitions to each leader, or for all partitions to `replica`. Waits
 /// while a partition has no leader, or one that is unreachable. A partition that does not exist
 /// fails at once.
-pub(super) async fn call_leaders<R: Request, T>(
+pub(super) async fn call_leaders<R: Callable, T>(
     cluster: &mut Cluster,
     partitions: &[Partition],
     replica: Option<i32>,

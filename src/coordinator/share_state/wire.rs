@@ -29,7 +29,7 @@ pub trait StateCall:
     Request<StateMachine, Response = Result<Self::Output, Refusal>> + Clone + Send + Sync + 'static
 {
     type Output: Clone + Send;
-    type Message: KafkaRequest<Response: Send> + Send + Sync;
+    type Message: KafkaRequest<Response: Send + Sync> + Send + Sync;
 
     /// What the request does, in the words of Kafka's error messages.
     const ACTION: &'static str;

@@ -18,7 +18,7 @@ use kafka_protocol::messages::{
     begin_quorum_epoch_request as begin, end_quorum_epoch_request as end, vote_request,
     vote_response,
 };
-use kafka_protocol::protocol::{Request, StrBytes};
+use kafka_protocol::protocol::StrBytes;
 
 use super::peers::RequestError;
 use super::wire::{
@@ -28,6 +28,7 @@ use super::wire::{
 use crate::shared::Shared;
 use crate::storage::eligibility::EpochAndOffset;
 use barnabas_base::{NodeId, Uuid};
+use barnabas_client::Callable;
 use barnabas_client::{ConnectionPool, HostAndPort};
 use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
 use barnabas_os::clock;
@@ -225,7 +226,7 @@ impl KafkaVoter<'_> {
         check_code(self.call(&request).await?.error_code)
     }
 
-    async fn call<R: Request>(&self, request: &R) -> Result<R::Response, RequestError> {
+    async fn call<R: Callable>(&self, request: &R) -> Result<R::Response, RequestError> {
         let response = self.pool.call(self.id, self.address, request, self.timeout);
         response.await.map_err(RequestError::failed)
     }

@@ -11,11 +11,11 @@ use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, MaybeDone};
 use kafka_protocol::messages::FetchResponse;
-use kafka_protocol::protocol::Request;
 
 use super::config::FetcherConfig;
 use crate::changed_partitions::PartitionKey;
 use barnabas_base::NodeId;
+use barnabas_client::Callable;
 use barnabas_client::{ClientError, Connection, NodeConnector};
 use barnabas_protocol::follower_fetch::FollowerSession;
 
@@ -55,7 +55,7 @@ impl LeaderLink {
 
     pub(super) fn send<R>(&mut self, request: R, version: i16) -> Exchange<R::Response>
     where
-        R: Request + Send + Sync + 'static,
+        R: Callable + Send + 'static,
     {
         let (target, connection) = (self.target.clone(), self.connection.take());
         Box::pin(async move {

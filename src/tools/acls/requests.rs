@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
-use kafka_protocol::protocol::{Request, StrBytes};
+use kafka_protocol::protocol::StrBytes;
 
 use super::entries::{Entries, Entry, Pattern, lines};
 use crate::names::string;
 use barnabas_base::order::CollectTree;
+use barnabas_client::Callable;
 use barnabas_client::{Cluster, Target};
 use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_command::output::print_line;
@@ -166,7 +167,7 @@ async fn describe(
     Ok(resources.collect_tree())
 }
 
-async fn call<R: Request>(cluster: &mut Cluster, request: &R) -> Result<R::Response, Exception> {
+async fn call<R: Callable>(cluster: &mut Cluster, request: &R) -> Result<R::Response, Exception> {
     let response = cluster.call(Target::Any, request).await;
     response.map_err(|error| Exception::from(error).wrap(EXECUTION_EXCEPTION))
 }

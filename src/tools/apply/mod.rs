@@ -9,9 +9,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use kafka_protocol::protocol::Request;
 
 use super::sampling::sampler::Access;
+use barnabas_client::Callable;
 use barnabas_client::{Cluster, Target};
 use barnabas_command::output::{print_error, print_line};
 use barnabas_command::tool::run_to_end;
@@ -113,7 +113,7 @@ impl Remote {
 }
 
 impl Sender for Remote {
-    async fn send<R: Request>(
+    async fn send<R: Callable>(
         &mut self,
         request: &R,
         version: i16,

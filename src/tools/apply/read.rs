@@ -6,9 +6,10 @@ use kafka_protocol::messages::{
     DescribeAclsRequest, DescribeClientQuotasRequest, DescribeConfigsRequest,
     DescribeUserScramCredentialsRequest,
 };
-use kafka_protocol::protocol::{Request, StrBytes};
+use kafka_protocol::protocol::StrBytes;
 
 use barnabas_base::order::CollectTree;
+use barnabas_client::Callable;
 use barnabas_client::{Cluster, Target};
 use barnabas_command::columns::printable;
 use barnabas_config::describe::ConfigSource;
@@ -159,7 +160,7 @@ async fn read_quotas(cluster: &mut Cluster, state: &mut ClusterState) -> Result<
     Ok(())
 }
 
-async fn call<R: Request>(cluster: &mut Cluster, request: &R) -> Result<R::Response, String> {
+async fn call<R: Callable>(cluster: &mut Cluster, request: &R) -> Result<R::Response, String> {
     let response = cluster.call(Target::Any, request).await;
     response.map_err(|error| error.to_string())
 }

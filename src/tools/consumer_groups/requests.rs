@@ -14,10 +14,11 @@ use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, DescribeGroupsRequest, GroupId, ListGroupsRequest,
     ListGroupsResponse, OffsetCommitRequest, OffsetFetchRequest,
 };
-use kafka_protocol::protocol::{Request, StrBytes};
+use kafka_protocol::protocol::StrBytes;
 
 use super::super::names::{string, topic_name};
 use super::super::offsets::Partition;
+use barnabas_client::Callable;
 use barnabas_client::{Cluster, NextOffset, Target};
 use barnabas_command::exception::Exception;
 use barnabas_protocol::error::ErrorCode;
@@ -97,7 +98,7 @@ fn is_temporary(code: i16) -> bool {
 /// Sends a request to the coordinator of a group. Repeats it while the error code that `code_of`
 /// finds in the response says that the coordinator is loading or has moved, or while it is
 /// unreachable.
-pub(crate) async fn call_coordinator<R: Request>(
+pub(crate) async fn call_coordinator<R: Callable>(
     cluster: &mut Cluster,
     group_id: &str,
     request: &R,

@@ -5,10 +5,10 @@ use kafka_protocol::messages::list_transactions_response::TransactionState as Li
 use kafka_protocol::messages::{
     DescribeTransactionsRequest, InitProducerIdRequest, ListTransactionsRequest,
 };
-use kafka_protocol::protocol::Request;
 
 use crate::names::string;
 use barnabas_base::order::OrderBy;
+use barnabas_client::Callable;
 use barnabas_client::{Cluster, Target};
 use barnabas_command::exception::Exception;
 use barnabas_protocol::error::ErrorCode;
@@ -103,7 +103,7 @@ fn is_temporary(code: i16) -> bool {
 /// Returns the coordinator of a transactional id with its response, or the error code that
 /// `code_of` finds in it. Repeats the request while the coordinator is busy, moves or is
 /// unreachable.
-async fn call_coordinator<R: Request>(
+async fn call_coordinator<R: Callable>(
     cluster: &mut Cluster,
     id: &str,
     request: &R,

@@ -10,11 +10,11 @@ use kafka_protocol::messages::{
     BrokerId, DescribeConfigsRequest, DescribeLogDirsRequest, ElectLeadersRequest,
     IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest,
 };
-use kafka_protocol::protocol::Request;
 
 use super::super::super::moves::{BROKER, TOPIC, option_changes, reassignment_request};
 use super::super::super::names::{string, topic_name};
 use super::task::{Key, Seen};
+use barnabas_client::Callable;
 use barnabas_client::{ClientError, Cluster, ClusterOptions, Target};
 use barnabas_command::columns::printable;
 use barnabas_planner::model::partition_name;
@@ -297,7 +297,7 @@ impl Admin {
     }
 
     /// Sends a request once. A change that is repeated later is decided anew.
-    async fn call<R: Request>(
+    async fn call<R: Callable>(
         &mut self,
         target: Target,
         request: &R,
