@@ -11,6 +11,7 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::protocol::StrBytes;
 use tokio::sync::watch;
 
+use barnabas_authentication::tls::TlsListeners;
 use barnabas_base::{NodeId, Uuid};
 use barnabas_client::ControllerChannel;
 use barnabas_config::Membership;
@@ -35,7 +36,6 @@ use barnabas_security::authorizer::Authorizer;
 use barnabas_security::principal::Principal;
 use barnabas_security::quota::clients::ClientRates;
 use barnabas_security::session::Session;
-use barnabas_security::tls::TlsListeners;
 use barnabas_share::ShareManager;
 
 use super::errors::partition_error;

@@ -21,10 +21,10 @@ use tokio_rustls::TlsConnector;
 use super::call::{AnyCall, Call, Callable};
 use super::error::ClientError;
 use super::security::{Renewal, Security};
+use barnabas_authentication::sasl::login::{Login, LoginError};
 use barnabas_os::{clock, net};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::frame::SIZE_LEN;
-use barnabas_security::sasl::login::{Login, LoginError};
 
 /// Maximum size of a response in bytes. A broker sends more than `fetch.max.bytes` only if the
 /// first batch is larger.

@@ -2,8 +2,8 @@
 
 use std::io;
 
+use barnabas_authentication::tls::failure::describe_outgoing;
 use barnabas_protocol::error::ErrorCode;
-use barnabas_security::tls::failure::describe_outgoing;
 
 /// A request got no response that can be read. Error codes in responses are not included.
 #[derive(Debug, thiserror::Error)]

@@ -9,8 +9,8 @@ use rustls::ClientConfig;
 use super::connection::Connection;
 use super::error::ClientError;
 use super::security::Security;
+use barnabas_authentication::sasl::login::Login;
 use barnabas_os::tasks;
-use barnabas_security::sasl::login::Login;
 
 /// Returns the TLS settings for a new connection. It may wait for the disk.
 pub type TlsSource = Arc<dyn Fn() -> io::Result<Arc<ClientConfig>> + Send + Sync>;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use barnabas_security::sasl::login::Login;
+use barnabas_authentication::sasl::login::Login;
 
 /// How a connection protects itself and proves its identity.
 #[derive(Clone, Debug, Default)]

@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use crate::exception::{Exception, NO_SUCH_FILE};
 use crate::options::{OptionSpec, Options};
+use barnabas_authentication::sasl::java;
+use barnabas_authentication::sasl::login::Login;
+use barnabas_authentication::tls;
 use barnabas_client::{ClientError, Cluster, ClusterOptions, EndpointType, Security};
 use barnabas_config::listeners::SecurityProtocol;
 use barnabas_config::sasl::SaslOptions;
 use barnabas_config::tls::TlsOptions;
 use barnabas_config::{ConfigError, encoding, properties, system_properties};
 use barnabas_os::disk::Disk;
-use barnabas_security::sasl::java;
-use barnabas_security::sasl::login::Login;
-use barnabas_security::tls;
 
 pub const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::with_value(
     "bootstrap-server",

@@ -21,6 +21,9 @@ use kafka_protocol::protocol::{Encodable, HeaderVersion, Request, StrBytes};
 
 use super::receive::{self, Socket};
 use super::{EncodedReply, Service};
+use barnabas_authentication::sasl::credentials::StoredCredentials;
+use barnabas_authentication::sasl::listener::{EnabledMechanism, ListenerSasl};
+use barnabas_authentication::sasl::step::{Identity, Rejection, Step};
 use barnabas_base::logging::{debug, warn};
 use barnabas_os::clock;
 use barnabas_os::log_limit::LogLimit;
@@ -29,9 +32,6 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::header::{self, RequestPrefix};
 use barnabas_protocol::request;
 use barnabas_security::principal::Principal;
-use barnabas_security::sasl::credentials::StoredCredentials;
-use barnabas_security::sasl::listener::{EnabledMechanism, ListenerSasl};
-use barnabas_security::sasl::step::{Identity, Rejection, Step};
 use barnabas_security::session::Session;
 
 const LOGGER: &str = "barnabas::net::authenticate";

@@ -5,9 +5,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::*;
 use crate::connection::serve_connection;
 use crate::connection::tests::{encode_frames, listener_context, register_connection};
+use barnabas_authentication::sasl::testkit::{PLAIN, Stored, listener};
 use barnabas_os::clock;
 use barnabas_os::net::{TcpStream, connected_sockets};
-use barnabas_security::sasl::testkit::{PLAIN, Stored, listener};
 
 const READ_LIMIT: Duration = Duration::from_secs(25);
 

@@ -26,6 +26,7 @@ use super::registry::ConnectionGuard;
 use super::stats::ListenerStats;
 use super::transport::Transport;
 use super::{CloseConnection, EncodedReply, Received, Service};
+use barnabas_authentication::tls::ListenerTls;
 use barnabas_base::logging::{debug, warn};
 use barnabas_os::clock;
 use barnabas_os::log_limit::LogLimit;
@@ -34,7 +35,6 @@ use barnabas_os::tasks::Tasks;
 use barnabas_protocol::chunk::{Chunk, Chunks};
 use barnabas_protocol::frame::FrameBuffer;
 use barnabas_security::session::Session;
-use barnabas_security::tls::ListenerTls;
 
 const LOGGER: &str = "barnabas::net::connection";
 

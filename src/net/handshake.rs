@@ -10,9 +10,9 @@ use std::time::Duration;
 use rustls::{Error, InvalidMessage, ServerConfig};
 
 use super::tls::TlsConnection;
+use barnabas_authentication::tls::failure::{self, Peer};
 use barnabas_os::clock;
 use barnabas_os::net::TcpStream;
-use barnabas_security::tls::failure::{self, Peer};
 
 /// The time that a client has for the handshake. Kafka limits it by `connections.max.idle.ms` only,
 /// so that a client can keep a connection for long by sending a byte now and then. Clients themselves

@@ -14,6 +14,7 @@ use super::connection::{self, ListenerContext};
 use super::limits::ConnectionLimits;
 use super::registry::{AcceptingListener, Connections};
 use super::stats::ListenerStats;
+use barnabas_authentication::tls::ListenerTls;
 use barnabas_base::logging::{debug, info, warn};
 use barnabas_config::options::{EffectiveOptions, Options};
 use barnabas_os::clock;
@@ -22,7 +23,6 @@ use barnabas_os::tasks::{Tasks, WorkerPool};
 use barnabas_security::principal::Principal;
 use barnabas_security::quota::addresses::AddressRates;
 use barnabas_security::session::{ListenerKind, ReadPause, Session};
-use barnabas_security::tls::ListenerTls;
 
 const LOGGER: &str = "barnabas::net::listener";
 

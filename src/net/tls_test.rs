@@ -13,6 +13,7 @@ use crate::connection::tests::{encode_frames, listener_context, register_connect
 use crate::handshake::{self, HandshakeError};
 use crate::tls_writer;
 use crate::transport::Transport;
+use barnabas_authentication::tls::{ListenerTls, client_config};
 use barnabas_config::BrokerConfig;
 use barnabas_config::tls::TlsOptions;
 use barnabas_os::clock;
@@ -21,9 +22,11 @@ use barnabas_os::net::connected_sockets;
 use barnabas_os::random::TestRng;
 use barnabas_os::testkit::TempDir;
 use barnabas_protocol::chunk::{Chunk, Chunks, FileSlice};
-use barnabas_security::tls::{ListenerTls, client_config};
 
-const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/tls/testdata");
+const STORES: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../authentication/tls/testdata"
+);
 
 /// The settings of a listener whose certificate is valid for `localhost`.
 pub(crate) fn listener_tls(options: &[(&str, &str)]) -> Arc<ListenerTls> {

@@ -49,13 +49,13 @@ fn variable(name: &str) -> Option<u64> {
 }
 
 /// One of the items, which must not be empty.
-pub(crate) fn pick<'a, T>(rng: &mut TestRng, items: &'a [T]) -> &'a T {
+pub fn pick<'a, T>(rng: &mut TestRng, items: &'a [T]) -> &'a T {
     &items[rng.next_below(items.len())]
 }
 
 /// A copy of `bytes` with one to four mutations. `words` are inserted or written over other bytes:
 /// the separators and keywords of the format, which random bytes would seldom hit.
-pub(crate) fn mutate(rng: &mut TestRng, bytes: &[u8], words: &[impl AsRef<[u8]>]) -> Vec<u8> {
+pub fn mutate(rng: &mut TestRng, bytes: &[u8], words: &[impl AsRef<[u8]>]) -> Vec<u8> {
     let mut bytes = bytes.to_vec();
     loop_up_to(rng, 4, |rng| mutate_once(rng, &mut bytes, words));
     bytes
@@ -68,7 +68,7 @@ pub fn mutate_text(rng: &mut TestRng, text: &str, words: &[&str]) -> String {
 
 /// Calls `step` at least once and at most `times` times. Fewer calls are more likely, since an
 /// input with a single fault gets furthest into a parser.
-pub(crate) fn loop_up_to(rng: &mut TestRng, times: usize, mut step: impl FnMut(&mut TestRng)) {
+pub fn loop_up_to(rng: &mut TestRng, times: usize, mut step: impl FnMut(&mut TestRng)) {
     for _ in 0..times {
         step(rng);
         if rng.chance_one_in(2) {

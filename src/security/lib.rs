@@ -7,10 +7,8 @@
 //! - `authorizer`: decides whether a client may do something.
 //! - `audit`: logs administrative changes with their principal.
 //! - `quota`: decides how long a client is throttled.
-//! - `sasl`: logins, on both sides.
 //! - `scram`: the credentials of SCRAM.
 //! - `token`: the HMACs of delegation tokens.
-//! - `tls`: keys, certificates and the settings of TLS.
 //! - `config_providers`: the values of placeholders in options.
 //! - `fuzz`: tests only: the loop and the mutations of fuzz tests.
 
@@ -23,8 +21,6 @@ pub mod config_providers;
 pub mod fuzz;
 pub mod principal;
 pub mod quota;
-pub mod sasl;
 pub mod scram;
 pub mod session;
-pub mod tls;
 pub mod token;

@@ -32,7 +32,7 @@ pub fn new_salt() -> Vec<u8> {
 
 /// Turns 17 random bytes into a salt of the form that Kafka's tools give to theirs, a number of 130
 /// bits in base 36. With one form for all, the salt that is invented for an unknown user looks real.
-pub(super) fn salt_from(random: &[u8]) -> Vec<u8> {
+pub fn salt_from(random: &[u8]) -> Vec<u8> {
     const DIGITS: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
     let (mut number, mut salt) = (random[..17].to_vec(), Vec::new());
     number[0] &= 0b11;
@@ -77,16 +77,16 @@ impl Mechanism {
         }
     }
 
-    pub(super) fn client_key(self, salted_password: &[u8]) -> Vec<u8> {
+    pub fn client_key(self, salted_password: &[u8]) -> Vec<u8> {
         self.sign(salted_password, b"Client Key")
     }
 
-    pub(super) fn sign(self, key: &[u8], message: &[u8]) -> Vec<u8> {
+    pub fn sign(self, key: &[u8], message: &[u8]) -> Vec<u8> {
         let key = hmac::Key::new(self.algorithms().1, key);
         hmac::sign(&key, message).as_ref().to_vec()
     }
 
-    pub(super) fn hash(self, bytes: &[u8]) -> Vec<u8> {
+    pub fn hash(self, bytes: &[u8]) -> Vec<u8> {
         let algorithm = self.algorithms().1.digest_algorithm();
         digest::digest(algorithm, bytes).as_ref().to_vec()
     }

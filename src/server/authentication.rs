@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::fault::Fault;
+use barnabas_authentication::sasl::java;
+use barnabas_authentication::sasl::listener::ListenerSasl;
+use barnabas_authentication::sasl::login::Login;
 use barnabas_base::logging::warn;
 use barnabas_config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
 use barnabas_config::{BrokerConfig, ConfigError, SecurityProtocol};
 use barnabas_os::tasks::Tasks;
-use barnabas_security::sasl::java;
-use barnabas_security::sasl::listener::ListenerSasl;
-use barnabas_security::sasl::login::Login;
 
 const LOGGER: &str = "barnabas::server::authentication";
 

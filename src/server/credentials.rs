@@ -5,6 +5,10 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
+use barnabas_authentication::sasl::credentials::{
+    DelegationToken, ScramCredential, StoredCredentials,
+};
+use barnabas_authentication::sasl::login::Login;
 use barnabas_config::bitnami_users::BitnamiUsers;
 use barnabas_config::options::Options;
 use barnabas_config::{BrokerConfig, ConfigError};
@@ -14,8 +18,6 @@ use barnabas_metadata::record::{Record, UserScramCredentialRecord};
 use barnabas_metadata::version::METADATA_VERSION;
 use barnabas_os::disk::Disk;
 use barnabas_quorum::{MetadataCopy, PublishedImage};
-use barnabas_security::sasl::credentials::{DelegationToken, ScramCredential, StoredCredentials};
-use barnabas_security::sasl::login::Login;
 use barnabas_security::scram::{DEFAULT_ITERATIONS, Keys, Mechanism, new_salt};
 use barnabas_security::token;
 

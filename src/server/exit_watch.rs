@@ -25,6 +25,7 @@ use super::authentication::NodeSasl;
 use super::parts::NodeParts;
 use super::settings;
 use barnabas_api::controller::ActiveController;
+use barnabas_authentication::tls::TlsListeners;
 use barnabas_base::Uuid;
 use barnabas_base::logging::{debug, info};
 use barnabas_client::{ClientError, Connection, NodeConnector, api_versions_request};
@@ -38,7 +39,6 @@ use barnabas_os::{clock, net};
 use barnabas_protocol::process_check::{ProcessCheck, Route};
 use barnabas_protocol::tags;
 use barnabas_quorum::PublishedImage;
-use barnabas_security::tls::TlsListeners;
 
 const LOGGER: &str = "barnabas::server::exit_watch";
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use thiserror::Error;
 
 use super::{dirs, preflight};
+use barnabas_authentication::tls::TlsError;
 use barnabas_config::ConfigError;
 use barnabas_config::listeners::HttpAddress;
-use barnabas_security::tls::TlsError;
 
 /// Why a node cannot start.
 #[derive(Debug, Error)]

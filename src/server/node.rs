@@ -19,6 +19,7 @@ use super::preflight::StartPlan;
 use super::publish::Publisher;
 use super::{authorization, controller, dirs, preflight, registration, security_hints, settings};
 use barnabas_api::stats::RequestStats;
+use barnabas_authentication::tls::TlsListeners;
 use barnabas_base::NodeId;
 use barnabas_base::logging::{error, info, warn};
 use barnabas_client::ControllerRoute;
@@ -37,7 +38,6 @@ use barnabas_os::tasks::{Tasks, WorkerPool};
 use barnabas_quorum::{PublishedImage, Quorum};
 use barnabas_security::authorizer::Authorizer;
 use barnabas_security::session::ListenerKind;
-use barnabas_security::tls::TlsListeners;
 
 const LOGGER: &str = "barnabas::server::node";
 

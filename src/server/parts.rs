@@ -9,6 +9,7 @@ use super::credentials::UsersOnDisk;
 use barnabas_api::context::NodeServices;
 use barnabas_api::state::advertised::AdvertisedAddresses;
 use barnabas_api::stats::RequestStats;
+use barnabas_authentication::tls::TlsListeners;
 use barnabas_base::{LockId, NodeId, ProducerId, Uuid};
 use barnabas_config::Membership;
 use barnabas_config::options::Options;
@@ -18,7 +19,6 @@ use barnabas_quorum::{PublishedImage, QuorumView};
 use barnabas_router::faults::RequestControls;
 use barnabas_security::authorizer::Authorizer;
 use barnabas_security::quota::clients::ClientRates;
-use barnabas_security::tls::TlsListeners;
 
 /// What a node of `barnabas dev` gets beyond its options.
 pub struct DevParts {

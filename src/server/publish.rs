@@ -14,6 +14,7 @@ use tokio::sync::watch;
 
 use super::parts::NodeParts;
 use super::shared_addresses::warn_of_shared_addresses;
+use barnabas_authentication::tls::TlsListeners;
 use barnabas_base::NodeId;
 use barnabas_base::logging::{error, warn};
 use barnabas_config::alter;
@@ -30,7 +31,6 @@ use barnabas_os::tasks::{self, Tasks};
 use barnabas_quorum::{ImageUpdate, ImageUpdates, PublishedImage, spans_rebuild};
 use barnabas_replica::manager::ReplicaManager;
 use barnabas_security::config_providers;
-use barnabas_security::tls::TlsListeners;
 use barnabas_share::ShareManager;
 
 const LOGGER: &str = "barnabas::server::publish";

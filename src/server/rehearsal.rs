@@ -7,12 +7,12 @@ use super::declared::Declarations;
 use super::fault::Fault;
 use super::preflight::{self, StartPlan};
 use super::{authorization, membership, security_hints};
+use barnabas_authentication::tls::TlsListeners;
 use barnabas_config::{BrokerConfig, Membership};
 use barnabas_log::layout::META_PROPERTIES;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_os::disk::Disk;
 use barnabas_quorum::MetadataCopy;
-use barnabas_security::tls::TlsListeners;
 
 /// A step that can refuse a start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,13 +9,13 @@ use super::dirs::OpenedDirectories;
 use super::option_rules::OptionRules;
 use super::parts::NodeParts;
 use super::preflight::StartPlan;
+use barnabas_authentication::tls::TlsListeners;
+use barnabas_authentication::tls::outgoing::OutgoingTls;
 use barnabas_base::NodeId;
 use barnabas_client::{HostAndPort, NodeConnector, TlsSource};
 use barnabas_config::options::Options;
 use barnabas_config::{BrokerConfig, SecurityProtocol};
 use barnabas_os::random;
-use barnabas_security::tls::TlsListeners;
-use barnabas_security::tls::outgoing::OutgoingTls;
 use barnabas_security::token;
 
 /// The settings of the quorum.

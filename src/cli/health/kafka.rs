@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use kafka_protocol::messages::{BrokerId, DescribeLogDirsRequest, MetadataRequest};
 
+use barnabas_authentication::sasl::java;
+use barnabas_authentication::sasl::login::Login;
+use barnabas_authentication::tls::{self, TlsError, failure};
 use barnabas_client::{ClientError, Connection, Security, api_versions_request};
 use barnabas_config::listeners::SecurityProtocol;
 use barnabas_config::{BrokerConfig, Endpoint};
 use barnabas_http::{Answer, FREE_BYTES_MIN, Question};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::tags;
-use barnabas_security::sasl::java;
-use barnabas_security::sasl::login::Login;
-use barnabas_security::tls::{self, TlsError, failure};
 
 /// The limit for connecting and for each request.
 const TIMEOUT: Duration = Duration::from_secs(3);

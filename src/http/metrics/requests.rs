@@ -9,12 +9,12 @@ use super::exposition::{Exposition, LabelValue, Sample};
 use super::recent::Readings;
 use super::table::Metric;
 use barnabas_api::stats::RequestStats;
+use barnabas_authentication::tls::TlsListeners;
 use barnabas_base::order::OrderBy;
 use barnabas_net::stats::ListenerStats;
 use barnabas_os::tasks::WorkerPool;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_security::client_traffic::ClientName;
-use barnabas_security::tls::TlsListeners;
 
 pub(super) fn collect_requests(out: &mut Exposition, stats: &RequestStats) {
     let mut errors = BTreeMap::<_, u64>::new();

@@ -7,9 +7,9 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 use super::oauth::{self, HttpError, TokenSource};
 use super::plain;
 use super::scram::Introduced;
-use crate::scram;
 use barnabas_config::ConfigError;
 use barnabas_config::sasl::{SaslMechanism, SaslOptions};
+use barnabas_security::scram;
 
 /// A mechanism with its credentials.
 pub struct Login {

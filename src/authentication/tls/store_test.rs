@@ -5,8 +5,8 @@ use super::super::certificate::Certificate;
 use super::super::name::format_name;
 use super::super::testdata;
 use super::*;
-use crate::fuzz;
 use barnabas_os::random::TestRng;
+use barnabas_security::fuzz;
 
 macro_rules! file {
     ($name:literal) => {

@@ -13,12 +13,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::jwt::{BASE64, Jwt};
 use super::keys::KeySet;
 use super::message;
-use crate::fuzz;
 use crate::sasl::listener::ListenerSasl;
 use crate::sasl::step::Step;
 use crate::sasl::testkit::{OAUTH, Stored, listener, log_in, login, try_listener};
 use barnabas_os::tasks::Tasks;
 use barnabas_os::{clock, net};
+use barnabas_security::fuzz;
 
 struct Signer {
     id: &'static str,

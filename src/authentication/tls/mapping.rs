@@ -255,7 +255,7 @@ fn expand(template: &str, pattern: &Regex, found: &Captures<'_>, text: &mut Stri
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fuzz;
+    use barnabas_security::fuzz;
 
     fn map(rules: &str, name: &str) -> Result<String, NoMatchingRule> {
         MappingRules::parse(rules).unwrap().apply(name)

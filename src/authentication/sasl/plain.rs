@@ -7,8 +7,8 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest::{self, Digest, SHA256};
 
 use super::step::{Identity, Rejection};
-use crate::principal::Principal;
 use barnabas_config::OptionValues;
+use barnabas_security::principal::Principal;
 
 /// The users of a listener. Digests have one length, so a comparison does not show a password's.
 pub(super) struct Passwords(HashMap<String, Digest>);

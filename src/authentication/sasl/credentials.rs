@@ -1,7 +1,7 @@
 //! The users and delegation tokens that the cluster stores, as SCRAM needs them.
 
-use crate::principal::Principal;
-use crate::scram::{Keys, Mechanism};
+use barnabas_security::principal::Principal;
+use barnabas_security::scram::{Keys, Mechanism};
 
 /// Looks up credentials. A lookup must not wait.
 pub trait StoredCredentials: Send + Sync {

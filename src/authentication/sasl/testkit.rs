@@ -8,10 +8,10 @@ use super::credentials::{DelegationToken, ScramCredential, StoredCredentials};
 use super::listener::ListenerSasl;
 use super::login::Login;
 use super::step::{Identity, Rejection, Step};
-use crate::principal::Principal;
-use crate::scram::{DEFAULT_ITERATIONS, Keys, Mechanism};
 use barnabas_config::sasl::{JavaEnvironment, SaslOptions};
 use barnabas_config::{BrokerConfig, ConfigError, jaas, properties, system_properties};
+use barnabas_security::principal::Principal;
+use barnabas_security::scram::{DEFAULT_ITERATIONS, Keys, Mechanism};
 
 pub const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 pub(crate) const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";

@@ -7,12 +7,12 @@ use super::oauth::TokenCheck;
 use super::plain::Passwords;
 use super::scram::Challenged;
 use super::step::{Identity, Step};
-use crate::scram;
 use barnabas_base::logging::warn;
 use barnabas_config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
 use barnabas_config::{BrokerConfig, ConfigError};
 use barnabas_os::clock;
 use barnabas_os::tasks::Tasks;
+use barnabas_security::scram;
 
 const LOGGER: &str = "barnabas::security::sasl::listener";
 

@@ -8,13 +8,13 @@ use aws_lc_rs::signature::Ed25519KeyPair;
 
 use super::tests::{NOW, trust};
 use super::*;
-use crate::fuzz::{self, pick};
 use crate::tls::asn1::{self, Reader, Value, encode};
 use crate::tls::failure::{Peer, describe};
 use crate::tls::mapping::MappingRules;
 use crate::tls::name::format_name;
 use crate::tls::testdata::{self, certificates};
 use barnabas_os::random::TestRng;
+use barnabas_security::fuzz::{self, pick};
 
 /// Chains that are accepted, each with the authority that has signed its first certificate.
 const VALID: &[(&str, &str)] = &[

@@ -6,7 +6,7 @@ use super::listener::ListenerSasl;
 use super::login::LoginError;
 use super::step::Step;
 use super::testkit::{OAUTH, PLAIN, SCRAM, Stored, listener, log_in, login, try_listener};
-use crate::fuzz;
+use barnabas_security::fuzz;
 
 /// The name under which a login has succeeded, or the cause of its rejection.
 async fn outcome(server: &ListenerSasl, stored: &Stored, mechanism: &str, entry: &str) -> String {

@@ -16,9 +16,9 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use super::credentials::{ScramCredential, StoredCredentials};
 use super::header::{self, PLAIN_HEADER};
 use super::step::{Identity, Rejection};
-use crate::principal::Principal;
-use crate::scram::{DEFAULT_ITERATIONS, ITERATIONS, Keys, Mechanism, salt_from};
 use barnabas_os::random;
+use barnabas_security::principal::Principal;
+use barnabas_security::scram::{DEFAULT_ITERATIONS, ITERATIONS, Keys, Mechanism, salt_from};
 
 /// The longest first message. The server keeps it, and its nonce twice more, until the second one.
 const FIRST_MESSAGE_BYTES_MAX: usize = 8 << 10;

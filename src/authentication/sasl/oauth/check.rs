@@ -5,13 +5,13 @@ use super::jwt::{InvalidToken, Jwt};
 use super::message;
 use super::signed::SignedTokens;
 use super::unsecured::UnsecuredTokens;
-use crate::principal::Principal;
 use crate::sasl::step::{Identity, Rejection, Step};
 use barnabas_base::logging::warn;
 use barnabas_config::ConfigError;
 use barnabas_config::sasl::SaslOptions;
 use barnabas_os::clock;
 use barnabas_os::tasks::Tasks;
+use barnabas_security::principal::Principal;
 
 const LOGGER: &str = "barnabas::security::sasl::oauth::check";
 

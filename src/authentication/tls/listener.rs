@@ -18,7 +18,6 @@ use super::name::format_name;
 use super::rehearsal::{self, Failure};
 use super::reload::{Reloader, Users};
 use super::settings::Settings;
-use crate::principal::Principal;
 use barnabas_base::logging::warn;
 use barnabas_config::BrokerConfig;
 use barnabas_config::listeners::SecurityProtocol;
@@ -26,6 +25,7 @@ use barnabas_config::roles::Membership;
 use barnabas_config::tls::TlsOptions;
 use barnabas_os::clock;
 use barnabas_os::tasks::{self, Tasks};
+use barnabas_security::principal::Principal;
 
 const LOGGER: &str = "barnabas::security::tls::listener";
 

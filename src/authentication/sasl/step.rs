@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::principal::Principal;
+use barnabas_security::principal::Principal;
 
 /// The number of characters of a claimed name that are logged.
 const LOGGED_NAME_CHARS_MAX: usize = 100;
