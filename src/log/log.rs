@@ -218,6 +218,11 @@ impl Log {
         self.producers.oldest_open_txn()
     }
 
+    /// Whether the log has the batch that precedes this one of its producer, or this one itself.
+    pub fn has_predecessor_of(&self, batch: &BatchHeader) -> bool {
+        self.producers.has_predecessor_of(batch)
+    }
+
     pub fn has_producers(&self) -> bool {
         !self.producers.is_empty()
     }

@@ -11,8 +11,9 @@ use barnabas_protocol::records::batch::BatchHeader;
 type BorrowedBatch<'a> = ValidatedBatch<&'a [u8]>;
 
 impl Log {
-    /// Appends batches in their order. The results end with a fault that takes the log offline, or
-    /// with the first error if `stops_at_error`. The batches after it are not appended.
+    /// Appends batches in their order. The results end with a fault that takes the log offline or hits
+    /// an idempotent producer, or with the first error if `stops_at_error`. The batches after it are
+    /// not appended.
     pub fn append_all(
         &mut self,
         batches: &[BorrowedBatch<'_>],
@@ -20,12 +21,18 @@ impl Log {
         stops_at_error: bool,
     ) -> Vec<Result<LogAppendInfo, AppendError>> {
         let (mut results, mut may_share) = (Vec::with_capacity(batches.len()), true);
-        let is_final = |result: &Result<_, AppendError>| match result {
+        let is_final = |(result, batch): (&Result<_, AppendError>, &BorrowedBatch<'_>)| match result
+        {
             Err(AppendError::Fault(fault)) if !fault.is_transient() => true,
+            Err(AppendError::Fault(_)) if batch.header.has_producer_id() => true,
             other => stops_at_error && other.is_err(),
         };
         while let rest @ [first, ..] = &batches[results.len()..]
-            && !results.last().is_some_and(is_final)
+            && !results
+                .iter()
+                .zip(batches)
+                .next_back()
+                .is_some_and(is_final)
         {
             match may_share.then(|| self.write_together(rest, context, &mut results)) {
                 Some(Ok(true)) => {}

@@ -224,6 +224,7 @@ impl Acceptor {
             local,
             principal: Principal::ANONYMOUS,
             election_waits: Default::default(),
+            refused_batches: Default::default(),
             read_pause: ReadPause::default(),
             end: Default::default(),
             watches_exit: Default::default(),

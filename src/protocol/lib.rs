@@ -9,6 +9,7 @@
 //! - `fetch`: Fetch responses that send records directly from log files.
 //! - `share_fetch_frame`: ShareFetch responses that do the same.
 //! - `produce`: Produce responses.
+//! - `refused_batches`: keeps the batches of a producer in order after a refusal.
 //! - `simple_produce`: Produce requests with one batch, read in place.
 //! - `simple_fetch`: Fetch requests for one partition, read in place, and their responses.
 //! - `simple_fields`: the reader of such requests.
@@ -39,6 +40,7 @@ pub mod otlp;
 pub mod process_check;
 pub mod produce;
 pub mod records;
+pub mod refused_batches;
 pub mod request;
 pub mod response;
 pub mod share_fetch_frame;

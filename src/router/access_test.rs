@@ -267,6 +267,7 @@ impl TestBroker {
                 local: address,
                 principal: Principal::ANONYMOUS,
                 election_waits: Default::default(),
+                refused_batches: Default::default(),
                 read_pause: ReadPause::default(),
                 end: Default::default(),
                 watches_exit: Default::default(),

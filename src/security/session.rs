@@ -10,6 +10,7 @@ use tokio::sync::watch;
 
 use super::client_traffic::ClientTraffic;
 use super::principal::Principal;
+use barnabas_protocol::refused_batches::RefusedBatches;
 
 /// Whether a listener serves the broker or the controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +34,8 @@ pub struct Session {
     /// The identity that ACLs and quotas apply to.
     pub principal: Principal,
     pub election_waits: ElectionWaits,
+    /// Set by the first refusal of a batch of an idempotent producer.
+    pub refused_batches: OnceLock<Arc<Mutex<RefusedBatches>>>,
     /// How long the connection reads nothing, because its client exceeded a quota.
     pub read_pause: ReadPause,
     pub end: SessionEnd,
@@ -55,6 +58,7 @@ impl Session {
             local: address,
             principal,
             election_waits: Default::default(),
+            refused_batches: Default::default(),
             read_pause: Default::default(),
             end: Default::default(),
             watches_exit: Default::default(),

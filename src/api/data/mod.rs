@@ -2,6 +2,7 @@
 //!
 //! - `produce`: Produce.
 //! - `simple_produce`: its usual case, for several requests at once.
+//! - `produce_order`: lets no batch overtake a refused one.
 //! - `produce_outcomes`: the response to both.
 //! - `fetch`: Fetch, for consumers and followers.
 //! - `simple_fetch`: its case of one partition that has records.
@@ -12,7 +13,8 @@
 
 pub(crate) mod fetch;
 pub mod list_offsets;
-pub(crate) mod produce;
+pub mod produce;
+mod produce_order;
 mod produce_outcomes;
 pub(crate) mod share;
 pub(crate) mod simple_fetch;

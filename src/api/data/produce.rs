@@ -13,8 +13,9 @@ use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProdu
 use kafka_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
 use kafka_protocol::messages::{ProduceRequest, ProduceResponse};
 
+use super::produce_order;
 use super::produce_outcomes::{
-    AppendedBatch, Outcomes, PartitionFailure, carries_topic_ids, failure_response,
+    AppendedBatch, Outcomes, PartitionFailure, carries_topic_ids, failure_response, own_result,
 };
 use crate::context::RequestContext;
 use crate::serve::{Refuse, Reply};
@@ -30,6 +31,7 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::produce::ProduceResponseFrame;
 use barnabas_protocol::records::batch::{self, BatchHeader};
 use barnabas_protocol::records::compress::Codec;
+use barnabas_protocol::simple_fields::RequestedTopic;
 use barnabas_replica::partition::Partition;
 use barnabas_security::acl::{Operation, Resource};
 
@@ -94,12 +96,39 @@ pub(crate) async fn produce(
             }
             let outcome =
                 append_batch(&ctx, &request, writable, data, received, &verifications).await;
+            if let Some(result) = own_result(&outcome) {
+                record_result(&ctx, topic, writable, data, result);
+            }
             // A request can have many batches that fail without waiting. Other tasks must run too.
             tokio::task::coop::consume_budget().await;
             outcomes.add(&ctx, writable, data.index, outcome);
         }
     }
     Ok(outcomes.into_reply(&ctx, || received, request.timeout_ms))
+}
+
+/// Records that an injected fault has refused all batches of a request.
+pub fn record_refusal(ctx: &RequestContext, request: &ProduceRequest, code: ErrorCode) {
+    for topic in &request.topic_data {
+        for data in &topic.partition_data {
+            record_result(ctx, topic, find_topic(ctx, topic), data, code);
+        }
+    }
+}
+
+fn record_result(
+    ctx: &RequestContext,
+    topic: &TopicProduceData,
+    found: Result<&Topic, ErrorCode>,
+    data: &PartitionProduceData,
+    result: ErrorCode,
+) {
+    let topic = found.map_err(|_| match carries_topic_ids(ctx.version) {
+        true => RequestedTopic::Id(topic.topic_id),
+        false => RequestedTopic::Name(&topic.name),
+    });
+    let records = data.records.as_deref().unwrap_or_default();
+    produce_order::record(ctx, topic, data.index, records, result);
 }
 
 /// The name or the id of a topic, whichever the request uses, and a partition index.
@@ -248,13 +277,17 @@ async fn append_batch(
     check_batch(ctx, request.acks, &found.name, &header)?;
     let replicas = &ctx.broker.replicas;
     let partition = replicas.hosted_partition(found.id, data.index)?;
-    let leader_epoch = match partition.check_leader(-1) {
-        Ok(role) => role.leader_epoch,
-        Err(_) => {
-            Box::pin(wait_for_election(ctx, &partition, received)).await;
-            partition.check_leader(-1)?.leader_epoch
-        }
-    };
+    let mut role = partition.check_leader(-1);
+    if role.is_err() {
+        Box::pin(wait_for_election(ctx, &partition, received)).await;
+        role = partition.check_leader(-1);
+    }
+    if role.is_ok() && produce_order::needs_check(ctx, found, data.index, &header) {
+        let checked = Box::pin(produce_order::check(ctx, found, &partition, &header)).await;
+        checked.map_err(PartitionFailure::behind_refusal)?;
+        role = partition.check_leader(-1);
+    }
+    let leader_epoch = role?.leader_epoch;
     let verification = match header.is_transactional() && header.has_producer_id() {
         // A partition that has arrived on this broker during the verification has no result.
         true => verifications

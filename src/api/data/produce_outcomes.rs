@@ -46,6 +46,25 @@ pub(super) struct PartitionFailure {
     refusal: Refusal,
     record_errors: Vec<RecordError>,
     log_start_offset: i64,
+    /// Whether the batch was refused only because an earlier one has to come first.
+    is_behind_refusal: bool,
+}
+
+impl PartitionFailure {
+    pub(super) fn behind_refusal(refusal: Refusal) -> Self {
+        Self {
+            is_behind_refusal: true,
+            ..refusal.into()
+        }
+    }
+}
+
+/// The error code of a batch, unless that is merely the repeated one of an earlier batch.
+pub(super) fn own_result(outcome: &Result<AppendedBatch, PartitionFailure>) -> Option<ErrorCode> {
+    match outcome {
+        Ok(_) => Some(ErrorCode::None),
+        Err(failure) => (!failure.is_behind_refusal).then_some(failure.refusal.code),
+    }
 }
 
 impl From<Refusal> for PartitionFailure {
@@ -54,6 +73,7 @@ impl From<Refusal> for PartitionFailure {
             refusal,
             record_errors: Vec::new(),
             log_start_offset: -1,
+            is_behind_refusal: false,
         }
     }
 }
@@ -76,6 +96,7 @@ impl From<Rejection> for PartitionFailure {
             refusal: rejected_batch(&rejection),
             record_errors: rejection.record_errors,
             log_start_offset: rejection.log_start_offset.unwrap_or(-1),
+            is_behind_refusal: false,
         }
     }
 }

@@ -6,9 +6,9 @@
 
 use kafka_protocol::messages::produce_response::TopicProduceResponse;
 
-use super::produce;
-use super::produce_outcomes::{AppendedBatch, Outcomes};
+use super::produce_outcomes::{AppendedBatch, Outcomes, own_result};
 use super::simple_requests::find_permitted_partition;
+use super::{produce, produce_order};
 use crate::context::RequestContext;
 use crate::serve::{Execution, RequestFacts};
 use crate::text::topic_name;
@@ -33,6 +33,7 @@ pub(crate) fn produce_immediately<'a>(
         validator::check_single_batch(request.records).is_ok_and(|header| {
             !header.is_transactional()
                 && produce::check_batch(ctx, target.acks, &topic.name, &header).is_ok()
+                && !produce_order::needs_check(ctx, topic, target.partition, &header)
         })
     };
     let mut taken = Vec::new();
@@ -68,6 +69,9 @@ pub(crate) fn produce_immediately<'a>(
             leader_epoch: appends.leader_epoch,
             appended,
         });
+        if let Some(code) = own_result(&outcome).filter(|_| outcome.is_err()) {
+            produce_order::record(ctx, Ok(topic), target.partition, request.records, code);
+        }
         let mut outcomes = Outcomes::new(target.acks);
         outcomes.begin_topic(topic_response(target.topic), 1);
         outcomes.add(ctx, Ok(topic), target.partition, outcome);

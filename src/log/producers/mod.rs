@@ -426,6 +426,13 @@ impl Producers {
             && ProducerCheck { header, known }.find_duplicate().is_none()
     }
 
+    /// Whether the log has the batch before this one, or this one itself.
+    pub(crate) fn has_predecessor_of(&self, header: &BatchHeader) -> bool {
+        let known = self.by_id.get(&header.producer_id);
+        let check = ProducerCheck { header, known };
+        known.is_some() && (check.is_next_batch() || check.find_duplicate().is_some())
+    }
+
     fn check_verification(
         &self,
         header: &BatchHeader,

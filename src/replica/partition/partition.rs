@@ -851,4 +851,24 @@ impl Partition {
     pub fn with_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> T {
         work(&mut self.log.lock())
     }
+
+    /// Runs `work`, which must not block, while holding the lock of the log. Another thread waits
+    /// for that lock if it is taken.
+    pub(super) async fn with_log_async<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&mut Log) -> T + Send + 'static,
+    ) -> Result<T, PartitionFault> {
+        if let Some(mut log) = self.log.try_lock() {
+            return Ok(work(&mut log));
+        }
+        let this = self.clone();
+        let done = tasks::spawn_blocking(move || this.with_log(work)).await;
+        done.map_err(|_| PartitionFault::Panicked)
+    }
+
+    /// Whether the log has the batch that precedes this one of its producer, or this one itself.
+    pub async fn has_predecessor_of(self: &Arc<Self>, batch: batch::BatchHeader) -> bool {
+        let found = self.with_log_async(move |log| log.has_predecessor_of(&batch));
+        found.await.unwrap_or(false)
+    }
 }

@@ -7,7 +7,7 @@ use super::partition::Partition;
 use crate::fault::PartitionFault;
 use barnabas_log::log::Log;
 use barnabas_log::producers::{TransactionalWrite, VerificationGuard};
-use barnabas_os::{clock, tasks};
+use barnabas_os::clock;
 
 impl Partition {
     /// Returns `None` if the transaction already has records here, and so needs no verification.
@@ -19,15 +19,7 @@ impl Partition {
         self.check_leader(-1)?;
         let begin =
             move |log: &mut Log| log.begin_verification(write, bumps_epoch, clock::wall_ms());
-        let begun = self.log.try_lock().map(|mut log| begin(&mut log));
-        let guard = match begun {
-            Some(guard) => guard,
-            None => {
-                let this = self.clone();
-                let begun = tasks::spawn_blocking(move || this.with_log(begin)).await;
-                begun.map_err(|_| PartitionFault::Panicked)?
-            }
-        };
+        let guard = self.with_log_async(begin).await?;
         // A verification that no batch follows expires like a producer.
         self.schedule_producer_expiry();
         Ok(guard)

@@ -11,6 +11,7 @@ use super::injection::{
 use super::selection::Field::{self, Group, Partition, Topic};
 use super::selection::{Part, PartKinds};
 use barnabas_api::context::RequestContext;
+use barnabas_api::data::produce;
 use barnabas_api::serve::Refuse;
 use barnabas_metadata::image::configs::ResourceType;
 use barnabas_protocol::error::ErrorCode;
@@ -179,6 +180,8 @@ impl Injectable for ProduceRequest {
     }
 
     fn inject(self, ctx: &RequestContext, failure: &Failure) -> Injection<Self> {
+        let (failed, _) = divide(self.clone(), ctx, failure);
+        produce::record_refusal(ctx, &failed, failure.code);
         refuse_parts(self, ctx, failure, |served, refused| {
             merge_topics(
                 &mut served.0.responses,

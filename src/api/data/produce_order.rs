@@ -1,0 +1,91 @@
+//! Applies the memory of a connection for refused batches to its Produce requests. Until the first
+//! refusal, that costs one load for each batch. `protocol/refused_batches.rs` has the rule.
+
+use std::sync::Arc;
+
+use parking_lot::MutexGuard;
+
+use crate::context::RequestContext;
+use barnabas_log::validator;
+use barnabas_metadata::image::topics::Topic;
+use barnabas_os::clock;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::records::batch::BatchHeader;
+use barnabas_protocol::refused_batches::{BatchStream, RefusedBatches};
+use barnabas_protocol::simple_fields::RequestedTopic;
+use barnabas_replica::partition::Partition;
+
+/// Whether a batch has to pass [`check`].
+pub(super) fn needs_check(
+    ctx: &RequestContext,
+    topic: &Topic,
+    index: i32,
+    batch: &BatchHeader,
+) -> bool {
+    open_refusals(ctx).is_some_and(|mut refused| {
+        let stream = stream_of(&mut refused, Ok(topic), index, batch);
+        batch.has_producer_id() && refused.concerns(stream)
+    })
+}
+
+/// Refuses a batch that would overtake a refused one.
+pub(super) async fn check(
+    ctx: &RequestContext,
+    topic: &Topic,
+    partition: &Arc<Partition>,
+    batch: &BatchHeader,
+) -> Result<(), Refusal> {
+    let checked = open_refusals(ctx).map_or(Ok(()), |mut refused| {
+        let stream = stream_of(&mut refused, Ok(topic), partition.name.partition, batch);
+        refused.check(stream, batch, clock::now())
+    });
+    match checked {
+        // The producer may have repeated the refused batch at another leader.
+        Err(code) if !partition.has_predecessor_of(*batch).await => {
+            let message = "An earlier batch of this producer was refused and must be sent first";
+            Err(Refusal::new(code, message))
+        }
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
+/// Records the result of a batch that [`check`] has not refused. A topic that this broker does not
+/// know is given as the request names it.
+pub(super) fn record(
+    ctx: &RequestContext,
+    topic: Result<&Topic, RequestedTopic<'_>>,
+    index: i32,
+    records: &[u8],
+    result: ErrorCode,
+) {
+    if result == ErrorCode::None && open_refusals(ctx).is_none() {
+        return;
+    }
+    if let Ok(batch) = validator::check_single_batch(records)
+        && batch.has_producer_id()
+    {
+        let mut refused = ctx.session.refused_batches.get_or_init(Arc::default).lock();
+        let stream = stream_of(&mut refused, topic, index, &batch);
+        refused.record(stream, &batch, result, clock::now());
+    }
+}
+
+fn open_refusals(ctx: &RequestContext) -> Option<MutexGuard<'_, RefusedBatches>> {
+    let mut refused = ctx.session.refused_batches.get()?.lock();
+    refused.has_any(clock::now).then_some(refused)
+}
+
+/// A known topic goes by its name, since a client may change between names and ids.
+fn stream_of(
+    refused: &mut RefusedBatches,
+    topic: Result<&Topic, RequestedTopic<'_>>,
+    index: i32,
+    batch: &BatchHeader,
+) -> BatchStream {
+    let stream = |topic| BatchStream::new(topic, index, batch);
+    topic.map_or_else(stream, |known| {
+        let by_name = stream(RequestedTopic::Name(&known.name));
+        refused.rename(stream(RequestedTopic::Id(known.id.0.into())), by_name);
+        by_name
+    })
+}
