@@ -181,7 +181,9 @@ pub(super) fn producer_error(why: &LeaderAppendError) -> Option<ErrorCode> {
     {
         return Some(match fault {
             ProducerFault::StaleEpoch => ErrorCode::InvalidProducerEpoch,
-            ProducerFault::OutOfOrderSequence => ErrorCode::OutOfOrderSequenceNumber,
+            ProducerFault::OutOfOrderSequence | ProducerFault::FirstBatchAwaited => {
+                ErrorCode::OutOfOrderSequenceNumber
+            }
             ProducerFault::InvalidTransactionState => ErrorCode::InvalidTxnState,
             ProducerFault::FencedCoordinator => ErrorCode::TransactionCoordinatorFenced,
         });

@@ -21,7 +21,7 @@ use super::producers::{
 };
 use super::read::{LogReader, SharedState};
 use super::record_ages::{self, RecordAges};
-use super::rejection::{Rejection, RejectionReason};
+use super::rejection::{ProducerFault, Rejection, RejectionReason};
 use super::segment::{AppendedBatch, Segment};
 use super::validator::ValidatedBatch;
 use barnabas_base::{LeaderEpoch, TopicId, TopicPartition};
@@ -30,6 +30,7 @@ use barnabas_os::disk::with_suffix;
 use barnabas_protocol::records::batch::{Batch, BatchHeader};
 use barnabas_protocol::records::control::ControlRecord;
 use barnabas_protocol::records::record::Records;
+use barnabas_protocol::refused_batches::RETRY_TIME;
 
 /// The largest size of a control batch that is parsed as a transaction marker.
 const MARKER_BYTES_MAX: u64 = 1 << 16;
@@ -55,6 +56,8 @@ pub struct Log {
     pub(super) epoch_file: EpochFile,
     /// Set until the first append creates the directory of the log.
     pub(super) pending_creation: Option<PendingCreation>,
+    /// When this node has last taken over from another leader.
+    pub(super) takeover_ms: Option<i64>,
 }
 
 /// Whether the directory of a log, its topic id and its leader epoch file are durable.
@@ -290,6 +293,9 @@ impl Log {
                     let checked = producers.check_marker(&header, marker, context.verification);
                     checked.map(|()| AppendDecision::Append)
                 }
+                None if self.awaits_first_batch(&header, context) => {
+                    Err(ProducerFault::FirstBatchAwaited)
+                }
                 None => producers.check_batch(&header, context.origin, context.verification),
             };
             if let AppendDecision::Duplicate(known) =
@@ -310,6 +316,22 @@ impl Log {
         let head = header.to_bytes();
         let rolled = self.write_batch(&header, &[&head, batch.records], marker, context.now_ms)?;
         Ok(self.append_info(&batch, rolled))
+    }
+
+    /// Records that this node takes over from another leader.
+    pub fn record_takeover(&mut self, now_ms: i64) {
+        self.takeover_ms = Some(now_ms);
+    }
+
+    /// Whether an unknown producer has to begin with its first batch. Java's producer sends to a new
+    /// leader while the former one has yet to refuse earlier batches. Later, any sequence is accepted
+    /// as in Kafka, because the state of the producer may have expired.
+    pub(super) fn awaits_first_batch(&self, batch: &BatchHeader, context: AppendContext) -> bool {
+        let is_recent = |ms: i64| u128::from(ms.abs_diff(context.now_ms)) < RETRY_TIME.as_millis();
+        self.takeover_ms.is_some_and(is_recent)
+            && context.origin == AppendOrigin::Client
+            && batch.base_sequence != 0
+            && !self.producers.contains(batch.producer_id)
     }
 
     /// The result for the batch that was appended last.

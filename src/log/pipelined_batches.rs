@@ -106,7 +106,7 @@ impl Log {
             None if header.has_producer_id() => {
                 let checked =
                     (self.producers).check_batch(header, context.origin, context.verification);
-                checked == Ok(AppendDecision::Append)
+                checked == Ok(AppendDecision::Append) && !self.awaits_first_batch(header, context)
             }
             Some(previous) if header.has_producer_id() => {
                 self.producers.accepts_after(previous, header)

@@ -7,6 +7,7 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::records::batch::BadBatch;
 use barnabas_protocol::records::compress;
 use barnabas_protocol::records::record::BadRecord;
+use barnabas_protocol::refused_batches::TRY_AGAIN;
 
 /// The size of a batch in the oldest format without key and value (LegacyRecord.RECORD_OVERHEAD_V0).
 const RECORD_OVERHEAD_MIN: i32 = 14;
@@ -42,6 +43,7 @@ fn producer_error(fault: ProducerFault) -> ErrorCode {
     match fault {
         ProducerFault::StaleEpoch => ErrorCode::InvalidProducerEpoch,
         ProducerFault::OutOfOrderSequence => ErrorCode::OutOfOrderSequenceNumber,
+        ProducerFault::FirstBatchAwaited => TRY_AGAIN,
         ProducerFault::InvalidTransactionState => ErrorCode::InvalidTxnState,
         ProducerFault::FencedCoordinator => ErrorCode::TransactionCoordinatorFenced,
     }

@@ -57,6 +57,8 @@ pub enum ProducerFault {
     StaleEpoch,
     #[error("the sequence numbers do not follow those of the last batch")]
     OutOfOrderSequence,
+    #[error("the first batches of the producer may be at the former leader")]
+    FirstBatchAwaited,
     /// The batch does not belong to the open transaction, or the transaction is not verified.
     #[error("the transaction of the producer does not allow the batch")]
     InvalidTransactionState,

@@ -426,6 +426,10 @@ impl Producers {
             && ProducerCheck { header, known }.find_duplicate().is_none()
     }
 
+    pub(crate) fn contains(&self, producer_id: i64) -> bool {
+        self.by_id.contains_key(&producer_id)
+    }
+
     /// Whether the log has the batch before this one, or this one itself.
     pub(crate) fn has_predecessor_of(&self, header: &BatchHeader) -> bool {
         let known = self.by_id.get(&header.producer_id);

@@ -397,6 +397,10 @@ impl Partition {
         let end = log.log_end_offset();
         let started = match new.leader == self.local_node && !self.is_offline() {
             true => {
+                let is_elected = new.leader_epoch > LeaderEpoch(0) && new.replicas.len() > 1;
+                if is_elected && self.leader_and_isr().leader != new.leader {
+                    log.record_takeover(clock::wall_ms());
+                }
                 log.accept_gap();
                 log.start_leader_epoch(new.leader_epoch, end)
             }
