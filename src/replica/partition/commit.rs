@@ -33,7 +33,16 @@ pub async fn wait_until_committed_by(
 ) -> Result<(), PartitionFault> {
     partition.flush_if_required(end_offset).await?;
     let is_committed = || partition.is_committed(end_offset, epoch);
-    wait_until(&partition, is_committed, timeout).await?;
+    match wait_until(&partition, is_committed, timeout).await {
+        // A response may have waited behind others of its connection. After an error, a producer
+        // without idempotence would write the committed records again.
+        Err(PartitionFault::NotLeader | PartitionFault::NoReplica)
+            if partition.leadership().has_committed(end_offset, epoch) =>
+        {
+            return Ok(());
+        }
+        waited => waited?,
+    }
     match partition.leadership().state().has_min_isr() {
         true => Ok(()),
         false => Err(PartitionFault::NotEnoughReplicasAfterAppend),

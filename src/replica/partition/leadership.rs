@@ -11,6 +11,7 @@
 //! the new ISR count for the high watermark (KIP-497). A replaced leader therefore commits nothing:
 //! its successor no longer fetches from it, and the controller refuses its proposals.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -34,6 +35,8 @@ pub(crate) struct Leadership {
     role: Role,
     /// The number of truncations that have begun.
     truncations: u64,
+    /// The epochs in which this node was last the leader, and its high watermark at their end.
+    former_lead: Option<(RangeInclusive<LeaderEpoch>, i64)>,
 }
 
 #[derive(Debug)]
@@ -88,6 +91,7 @@ impl Leadership {
             high_watermark,
             role: Role::Idle,
             truncations: 0,
+            former_lead: None,
         }
     }
 
@@ -129,6 +133,15 @@ impl Leadership {
         match self.leading().is_some_and(|it| it.first_epoch <= epoch) {
             true => Ok(self.high_watermark >= end_offset),
             false => Err(PartitionFault::NotLeader),
+        }
+    }
+
+    /// Whether this node has committed the records below `end_offset` that it had as the leader in
+    /// `epoch`, even if it no longer leads.
+    pub(super) fn has_committed(&self, end_offset: i64, epoch: LeaderEpoch) -> bool {
+        match &self.former_lead {
+            Some((epochs, committed)) if epochs.contains(&epoch) => *committed >= end_offset,
+            Some(_) | None => matches!(self.is_committed(end_offset, epoch), Ok(true)),
         }
     }
 
@@ -209,6 +222,10 @@ impl Leadership {
         if !is_new_epoch && new.partition_epoch < self.state.partition_epoch {
             // A response of the controller was faster than the metadata.
             return self.apply_brokers(brokers, end);
+        }
+        if let Some(leading) = self.leading().filter(|_| new.leader != self.local_node) {
+            let epochs = leading.first_epoch..=self.state.leader_epoch;
+            self.former_lead = Some((epochs, self.high_watermark));
         }
         if new.leader == NO_LEADER {
             self.role = Role::Idle;
