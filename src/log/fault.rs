@@ -3,6 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use barnabas_os::disk;
 use barnabas_protocol::records::batch::BadBatch;
 use barnabas_protocol::records::record::BadRecord;
 
@@ -55,13 +56,7 @@ impl Fault {
     /// Whether the disk is full. Records written before are safe: writes are refused until there is
     /// space again. (Apache Kafka takes the log directory offline.)
     pub fn is_disk_full(&self) -> bool {
-        let Self::Disk { source, .. } = self else {
-            return false;
-        };
-        matches!(
-            source.kind(),
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
-        )
+        matches!(self, Self::Disk { source, .. } if disk::is_full(source))
     }
 
     /// Whether the process ran out of file descriptors or memory. Such an error is temporary and

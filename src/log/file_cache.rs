@@ -318,9 +318,22 @@ impl LazyFile {
 
     /// Renames the file; a missing one will be created with the new name. Readers are not affected.
     pub(crate) fn rename_if_exists(&self, new_path: PathBuf) -> Result<(), Fault> {
+        self.rename_with(new_path, Disk::rename)
+    }
+
+    /// The same for a file that is no longer needed, which works on a full disk too.
+    pub(crate) fn rename_for_deletion(&self, new_path: PathBuf) -> Result<(), Fault> {
+        self.rename_with(new_path, Disk::rename_or_remove)
+    }
+
+    fn rename_with(
+        &self,
+        new_path: PathBuf,
+        rename: fn(Disk, &Path, &Path) -> io::Result<()>,
+    ) -> Result<(), Fault> {
         let mut state = self.state.lock();
         if self.cache.disk.exists(&state.path) {
-            let renamed = self.cache.disk.rename(&state.path, &new_path);
+            let renamed = rename(self.cache.disk, &state.path, &new_path);
             renamed.with_path(&state.path)?;
         }
         state.path = new_path;

@@ -457,9 +457,9 @@ impl Log {
         let mut epochs = self.epochs.clone();
         if epochs.truncate_from_start(offset) {
             match self.store_epochs(epochs.clone()) {
-                // Deleting records must work on a full disk. The next start removes the outdated
-                // epochs from the file.
-                Err(fault) if fault.is_disk_full() => self.set_epochs(epochs),
+                // Deleting records must work without space and descriptors. The next append or
+                // start removes the outdated epochs from the file.
+                Err(fault) if fault.is_transient() => self.set_epochs(epochs),
                 stored => stored?,
             }
         }
@@ -503,14 +503,17 @@ impl Log {
             for file in segment.all_files() {
                 file.release();
                 // A missing file is renamed, too, because a new segment may use its old name.
-                file.rename_if_exists(with_suffix(&file.path(), layout::DELETED))?;
+                file.rename_for_deletion(with_suffix(&file.path(), layout::DELETED))?;
             }
             let path =
                 layout::segment_file_path(&self.dir, segment.base_offset, SegmentFile::Snapshot);
             let goes = kept_snapshot_offset != Some(segment.base_offset);
             if goes && self.cache.disk().exists(&path) {
                 let to = with_suffix(&path, layout::DELETED);
-                self.cache.disk().rename(&path, &to).with_path(&path)?;
+                self.cache
+                    .disk()
+                    .rename_or_remove(&path, &to)
+                    .with_path(&path)?;
                 others.push(to);
             }
         }

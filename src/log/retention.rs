@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::config::LogConfig;
 use super::fault::Fault;
-use super::log::{DeletedFiles, Log};
+use super::log::{DeletedFiles, DirDurability, Log};
 use super::read::LogReader;
 use super::record_ages::RecordAges;
 use super::segment::Segment;
@@ -228,13 +228,32 @@ impl Log {
         let (segments, mut plan) = self.plan_deletion(status)?;
         let has_more = plan.segments_to_delete.len() > DELETED_SEGMENTS_MAX;
         plan.segments_to_delete.truncate(DELETED_SEGMENTS_MAX);
+        let mut is_rolled_without_space = false;
         if plan.segments_to_delete.len() == segments.len() {
-            self.roll(self.log_end_offset(), now_ms)?;
+            let rolled = self.roll(self.log_end_offset(), now_ms).or_else(|fault| {
+                is_rolled_without_space = fault.is_disk_full();
+                match is_rolled_without_space {
+                    true => self.roll_before_deletion(now_ms),
+                    false => Err(fault),
+                }
+            });
+            match rolled {
+                // The closed segments need no new file, and their deletion may be what is missing.
+                Err(fault) if fault.is_transient() && segments.len() > 1 => {
+                    plan.segments_to_delete.pop();
+                    plan.next_check_ms = Some(now_ms);
+                }
+                rolled => rolled?,
+            }
         }
         let deleted_files = match plan.segments_to_delete.len().checked_sub(1) {
             Some(last) => self.delete_segments_below(segments[last].next_offset)?,
             None => self.mark_deleted(Vec::new())?,
         };
+        if is_rolled_without_space && self.reader().size() == 0 {
+            // The incomplete segment must not return below later records.
+            self.dir_durability = DirDurability::Unsynced;
+        }
         Ok(RetentionResult {
             deleted_files,
             plan,

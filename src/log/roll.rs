@@ -17,6 +17,13 @@ use barnabas_protocol::records::batch::BatchHeader;
 /// The maximum size of a segment: an index entry stores positions as signed 32-bit integers.
 const SEGMENT_BYTES_MAX: u64 = i32::MAX as u64;
 
+/// What follows a roll. A segment that goes needs no complete indexes, epochs and snapshot.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OldSegment {
+    Stays,
+    Goes,
+}
+
 impl Log {
     /// Whether a batch needs a new segment if `bytes_before` are appended before it.
     pub(super) fn should_roll(
@@ -114,6 +121,15 @@ impl Log {
     }
 
     pub fn roll(&mut self, base_offset: i64, now_ms: i64) -> Result<(), Fault> {
+        self.roll_with(base_offset, now_ms, OldSegment::Stays)
+    }
+
+    /// Starts a new segment without any space on the disk. The caller deletes all others next.
+    pub(super) fn roll_before_deletion(&mut self, now_ms: i64) -> Result<(), Fault> {
+        self.roll_with(self.log_end_offset(), now_ms, OldSegment::Goes)
+    }
+
+    fn roll_with(&mut self, base_offset: i64, now_ms: i64, fate: OldSegment) -> Result<(), Fault> {
         let config = self.config();
         self.is_modified = true;
         let old = Arc::clone(self.active_segment());
@@ -123,7 +139,9 @@ impl Log {
         if self.active_state.unfinished_roll_offset != Some(base_offset) {
             self.undo_unfinished_roll()?;
         }
-        self.complete_epoch_file()?;
+        if fate == OldSegment::Stays {
+            self.complete_epoch_file()?;
+        }
         let new = Segment::open(
             &self.cache,
             &self.dir,
@@ -131,7 +149,7 @@ impl Log {
             config.segment_index_bytes,
         )?;
         self.active_state.unfinished_roll_offset = Some(base_offset);
-        if let Err(fault) = self.start_segment(&old, &new) {
+        if let Err(fault) = self.start_segment(&old, &new, fate) {
             // If removing the new segment fails, too, the next append completes the roll first.
             let _ = self.undo_unfinished_roll();
             return Err(fault);
@@ -143,12 +161,21 @@ impl Log {
         Ok(())
     }
 
-    fn start_segment(&mut self, old: &Segment, new: &Segment) -> Result<(), Fault> {
+    fn start_segment(
+        &mut self,
+        old: &Segment,
+        new: &Segment,
+        fate: OldSegment,
+    ) -> Result<(), Fault> {
         new.truncate_file(0)?;
         new.clear_indexes();
         new.txn_index.reset()?;
         new.create_files()?;
         new.preallocate(&self.config())?;
+        if fate == OldSegment::Goes {
+            // After a crash, the name of the new segment is all that is left of the log's offsets.
+            return self.cache.disk().sync_dir(&self.dir).with_path(&self.dir);
+        }
         old.trim_and_release()?;
         self.write_snapshot(new.base_offset)
     }

@@ -208,6 +208,16 @@ impl Disk {
         Ok(())
     }
 
+    /// Renames a file or directory that will be deleted. A longer name may need another block, so a
+    /// full disk leads to the deletion at once.
+    pub fn rename_or_remove(self, from: &Path, to: &Path) -> io::Result<()> {
+        match self.rename(from, to) {
+            Err(error) if is_full(&error) && from.is_dir() => self.remove_dir_all(from),
+            Err(error) if is_full(&error) => self.remove_file(from),
+            renamed => renamed,
+        }
+    }
+
     pub fn remove_file(self, path: &Path) -> io::Result<()> {
         #[cfg(any(test, feature = "sim"))]
         sim::hooks::before_disk_change()?;
@@ -503,6 +513,14 @@ impl File {
             sync_error(error)
         })
     }
+}
+
+/// Whether an operation has failed for lack of space.
+pub fn is_full(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+    )
 }
 
 /// Hides the kind of the error, because every failed sync is final: the written data may be lost,

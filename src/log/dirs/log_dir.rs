@@ -496,7 +496,10 @@ impl LogDir {
     /// still be read, but not written.
     pub fn delete(&self, log: &mut Log) -> Result<DeletedDir, Fault> {
         let name = layout::marked_dir_name(log.partition(), random::random_uuid(), "-delete");
-        let mut deleted = self.unopened_dir(self.rename(log, &name)?);
+        let mut deleted = self.unopened_dir(self.path.join(name));
+        let renamed = self.cache.disk().rename_or_remove(log.dir(), &deleted.path);
+        renamed.with_path(log.dir())?;
+        log.set_dir(&deleted.path);
         // A flush that ends after the removal of the directory must not write to it.
         log.epoch_file.latest = log.epochs.latest();
         deleted.log = Some(log.reader().downgrade());
