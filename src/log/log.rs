@@ -171,9 +171,9 @@ impl DeletedFiles {
 
     /// Removes all files. Missing files are ignored, and a file that cannot be removed does not
     /// stop the removal of the others.
-    pub fn remove(self) -> Result<(), Fault> {
+    pub fn remove(&self) -> Result<(), Fault> {
         let segments = self.segments.iter().flat_map(|one| one.all_files());
-        let others = self.others.into_iter();
+        let others = self.others.iter().cloned();
         let others: Vec<_> = others
             .map(|path| LazyFile::new(&self.cache, path))
             .collect();

@@ -20,6 +20,9 @@ use barnabas_os::clock;
 
 const LOGGER: &str = "barnabas::replica::background_work";
 
+/// The delay before work is repeated that lacked space or descriptors.
+pub(crate) const RETRY_DELAY: Duration = Duration::from_secs(1);
+
 /// Minimum time between two log messages about refused operations.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -80,7 +83,7 @@ pub(crate) enum PendingDeletion {
 
 impl PendingDeletion {
     /// Removes the files from the disk. Blocks on disk I/O.
-    pub(crate) fn delete_files(self) -> Result<(), Fault> {
+    pub(crate) fn delete_files(&self) -> Result<(), Fault> {
         match self {
             Self::Dir(dir) => dir.remove(),
             Self::Files(files) => files.remove(),

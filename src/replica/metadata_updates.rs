@@ -5,12 +5,12 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread;
-use std::time::Duration;
 
 use super::manager::{ReplicaManager, is_created_lazily};
 use super::partition::config::{self, PartitionConfig};
 use super::partition::isr::LeaderAndIsr;
 use super::partition::{Partition, Removal};
+use crate::background_work::RETRY_DELAY;
 use barnabas_base::logging::{debug, error, info};
 use barnabas_base::order::CollectTree;
 use barnabas_base::{DirectoryId, NodeId, TopicId, TopicPartition};
@@ -26,9 +26,6 @@ use barnabas_os::{clock, tasks};
 const LOGGER: &str = "barnabas::replica::metadata_updates";
 
 const THREADS_MAX: usize = 16;
-
-/// Delay before a failed log creation is retried.
-const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// A topic, a partition index and the registration of this partition in the metadata.
 type RegisteredPartition<'a> = (&'a Arc<Topic>, i32, &'a Arc<topics::Partition>);

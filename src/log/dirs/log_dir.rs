@@ -126,10 +126,10 @@ impl DeletedDir {
     }
 
     /// Removes the directory, if it still exists, and closes its files.
-    pub fn remove(self) -> Result<(), Fault> {
+    pub fn remove(&self) -> Result<(), Fault> {
         let removed = self.disk.remove_dir_all(&self.path);
         // Files are closed after the removal, because readers could open them again before.
-        if let Some(log) = self.log.and_then(|log| log.upgrade()) {
+        if let Some(log) = self.log.as_ref().and_then(WeakLogReader::upgrade) {
             log.close_files();
         }
         ignore_missing(removed).with_path(&self.path)

@@ -76,14 +76,17 @@ impl Partition {
             Err(_) if self.compaction.generation() != generation => (None, next_ms),
             Err(fault) => {
                 self.handle_clean_fault(fault);
-                (None, None)
+                (None, next_ms)
             }
         }
     }
 
-    /// Takes the directory offline after a disk error. A log that cannot be parsed is excluded from
-    /// compaction (LogCleanerManager.markPartitionUncleanable).
+    /// Takes the directory offline after a disk error, and tries again after a transient one. A log
+    /// that cannot be parsed is excluded from compaction (LogCleanerManager.markPartitionUncleanable).
     fn handle_clean_fault(&self, fault: Fault) {
+        if fault.is_transient() {
+            self.queue_for_cleanup();
+        }
         if let Fault::Disk { .. } = fault {
             return self.report_fault(&fault);
         }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use crate::background_work::RETRY_DELAY;
 use crate::dirs::failures::log_failed_dir;
 use crate::manager::ReplicaManager;
 use crate::partition::config::duration_from_ms;
@@ -95,8 +96,12 @@ impl ReplicaManager {
             self.flush_partition(&topic_partition);
         }
         for deletion in due.deletions {
-            if let Err(fault) = deletion.delete_files() {
-                warn!(%fault, "cannot remove deleted files from the disk");
+            match deletion.delete_files() {
+                Err(fault) if fault.is_transient() => self
+                    .background
+                    .schedule_deletion(now + RETRY_DELAY, deletion),
+                Err(fault) => warn!(%fault, "cannot remove deleted files from the disk"),
+                Ok(()) => {}
             }
         }
         for (topic_partition, failure) in due.failed {

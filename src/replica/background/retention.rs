@@ -48,7 +48,7 @@ impl Partition {
                     self.report_fault(&fault);
                     // The log start offset may have risen before the fault.
                     self.wake_all();
-                    return None;
+                    return fault.is_transient().then_some(now_ms);
                 }
             };
             if retained.plan.is_dated_in_future {

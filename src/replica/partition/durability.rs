@@ -1,8 +1,8 @@
 //! Flushes that produce responses wait for (`flush.messages`) and flushes after a time limit
 //! (`flush.ms`).
 //!
-//! A partition runs one flush at a time for all requests that wait when it begins. A failed flush
-//! is never repeated: the log directory goes offline.
+//! A partition runs one flush at a time for all requests that wait when it begins. A failed sync
+//! is never repeated: the log directory goes offline. A flush that lacks space or a descriptor is.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering;
 use super::config::duration_from_ms;
 use super::leadership::Leadership;
 use super::partition::Partition;
+use crate::background_work::RETRY_DELAY;
 use crate::fault::PartitionFault;
 use barnabas_log::fault::Fault;
 use barnabas_log::flush_state::{Flush, FlushDeadline};
@@ -130,7 +131,13 @@ impl Partition {
                 self.handle_event(Leadership::appended);
                 Ok(())
             }
-            Err(fault) => Err(self.write_failed(fault)),
+            Err(fault) => {
+                if fault.is_transient() {
+                    self.background
+                        .request_flush_at(clock::now() + RETRY_DELAY, &self.name);
+                }
+                Err(self.write_failed(fault))
+            }
         }
     }
 }
