@@ -40,6 +40,15 @@ impl Partition {
         }
     }
 
+    /// Requires the flush of `flush.messages` after an append that has failed halfway.
+    pub(crate) fn require_flush_of_hidden_records(&self) {
+        let end = self.reader().log_end_offset();
+        if self.visible_end_offset() < end {
+            let required = &self.durability.required_end_offset;
+            required.fetch_max(end, Ordering::AcqRel);
+        }
+    }
+
     pub fn flush_in_background(&self) {
         self.background.request_flush(&self.name);
     }

@@ -216,6 +216,12 @@ impl Fetcher {
             if self.link.is_set_aside(*key) {
                 return true;
             }
+            // A fetch acknowledges all records before its offset, so it waits after a failed flush.
+            let end = it.position.log_end_offset;
+            if it.partition.needs_flush_before_response(end) && !it.state.is_delayed(now) {
+                it.partition.flush_in_background();
+                it.state.fail(self.config.backoff_max, now);
+            }
             if it.needs_grant(self.manager.node) && !it.state.is_delayed(now) {
                 waiting.push(it.throttle.withhold(*key, self.config.wait_max, now));
                 self.link.session.remove(*key);

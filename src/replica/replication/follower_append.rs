@@ -127,6 +127,7 @@ impl Partition {
             self.schedule_producer_expiry();
         }
         if appended.is_err() && self.reader().log_end_offset() != position.log_end_offset {
+            self.require_flush_of_hidden_records();
             // The batches before the failure may have closed a segment.
             self.flush_in_background();
         }
