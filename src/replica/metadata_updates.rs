@@ -14,6 +14,7 @@ use crate::background_work::RETRY_DELAY;
 use barnabas_base::logging::{debug, error, info};
 use barnabas_base::order::CollectTree;
 use barnabas_base::{DirectoryId, NodeId, TopicId, TopicPartition};
+use barnabas_log::dirs::Checkpoints;
 use barnabas_log::dirs::CreateLogError;
 use barnabas_log::dirs::log_dir::NewLog;
 use barnabas_metadata::image::MetadataImage;
@@ -377,6 +378,9 @@ impl ReplicaManager {
         self.failed_creations
             .lock()
             .retain(|key| registered(key).is_some());
+        if !open.is_empty() {
+            self.write_checkpoints(self.dirs.outdated_checkpoints());
+        }
         self.update_partitions(image, open);
         self.effective_image.send_replace(image.clone());
     }
@@ -387,6 +391,11 @@ impl ReplicaManager {
     /// the next round.
     fn rewrite_checkpoints(&self, topics: &BTreeSet<Arc<str>>) {
         let outdated = self.dirs.checkpoints_with(topics.iter().map(|it| &**it));
+        self.write_checkpoints(outdated);
+        self.background.request_checkpoint();
+    }
+
+    fn write_checkpoints(&self, outdated: Checkpoints) {
         let mut failed = Vec::new();
         if outdated.recovery_points {
             failed.extend(self.dirs.checkpoint_points());
@@ -398,7 +407,6 @@ impl ReplicaManager {
             failed.extend(self.checkpoint_high_watermarks());
         }
         self.handle_failed_dirs(failed);
-        self.background.request_checkpoint();
     }
 }
 

@@ -58,6 +58,8 @@ pub struct LogDir {
     pub(super) checkpoints: Mutex<()>,
     /// The topics that may have an offset above 0 in each checkpoint file.
     topics_with_offsets: Mutex<HashMap<&'static str, HashSet<Arc<str>>>>,
+    /// The checkpoint files that could not be written, and so may have offsets of deleted logs.
+    outdated_files: Mutex<HashSet<&'static str>>,
     /// The last known offsets of logs with damaged or missing files. Checkpoints keep these
     /// entries.
     kept: Mutex<HashMap<TopicPartition, CheckpointedOffsets>>,
@@ -171,6 +173,7 @@ impl LogDir {
             previous: Mutex::new(previous),
             cleaner_offset: Mutex::new(cleaned_to),
             checkpoints: Mutex::default(),
+            outdated_files: Mutex::default(),
             kept: Mutex::default(),
         })
     }
@@ -322,9 +325,15 @@ impl LogDir {
         if before == offset {
             return Ok(());
         }
+        self.write_cleaner_offsets(&all)
+    }
+
+    fn write_cleaner_offsets(&self, all: &HashMap<TopicPartition, i64>) -> Result<(), Fault> {
         let entries = all.iter().map(|(partition, offset)| (partition, *offset));
         let path = self.path.join(CLEANER_OFFSETS);
-        checkpoint::write_offsets(self.cache.disk(), &path, entries)
+        let written = checkpoint::write_offsets(self.cache.disk(), &path, entries);
+        self.set_outdated(CLEANER_OFFSETS, written.is_err());
+        written
     }
 
     /// The size and free space of the file system.
@@ -429,6 +438,7 @@ impl LogDir {
 
     /// Creates an empty log whose directory is created with the first record.
     pub(crate) fn create_log_later(&self, new: NewLog<'_>) -> Result<Log, Fault> {
+        self.check_no_outdated_offsets(new)?;
         let disk = self.cache.disk();
         let dir = self.path.join(new.partition.to_string());
         if disk.exists(&dir) && !disk.list(&dir).with_path(&dir)?.is_empty() {
@@ -463,6 +473,7 @@ impl LogDir {
     }
 
     fn create(&self, name: &str, new: NewLog<'_>) -> Result<Log, Fault> {
+        self.check_no_outdated_offsets(new)?;
         let disk = self.cache.disk();
         let dir = self.path.join(name);
         match disk.create_dir(&dir) {
@@ -568,7 +579,38 @@ impl LogDir {
             topics.clear();
         }
         add_topics_with_offsets(topics, entries);
+        drop(by_file);
+        self.set_outdated(name, written.is_err());
         written
+    }
+
+    pub(super) fn set_outdated(&self, file: &'static str, is_outdated: bool) {
+        let mut files = self.outdated_files.lock();
+        match is_outdated {
+            true => files.insert(file),
+            false => files.remove(file),
+        };
+    }
+
+    /// Whether the last attempt to write a checkpoint file has failed.
+    pub(super) fn is_outdated(&self, file: &str) -> bool {
+        self.outdated_files.lock().contains(file)
+    }
+
+    /// Fails while the start after a crash could apply the offsets of a deleted log to a new one of
+    /// the same name, and so erase its records.
+    fn check_no_outdated_offsets(&self, new: NewLog<'_>) -> Result<(), Fault> {
+        if self.is_outdated(CLEANER_OFFSETS) {
+            self.write_cleaner_offsets(&self.cleaner_offset.lock())?;
+        }
+        for file in [RECOVERY_POINTS, LOG_STARTS, HIGH_WATERMARKS] {
+            if self.is_outdated(file) && self.has_offsets_in(file, &new.partition.topic) {
+                let why = "the file has to be rewritten first, which has failed so far";
+                let error = io::Error::new(io::ErrorKind::StorageFull, why);
+                return Err(error).with_path(&self.path.join(file));
+            }
+        }
+        Ok(())
     }
 
     /// Whether a checkpoint file may have an offset above 0 for a partition of this topic.

@@ -459,6 +459,17 @@ impl LogDirs {
         found
     }
 
+    /// The checkpoints whose last write has failed in a log directory.
+    pub fn outdated_checkpoints(&self) -> Checkpoints {
+        let dirs = self.dirs();
+        let is_outdated = |file| dirs.iter().any(|dir| dir.is_outdated(file));
+        Checkpoints {
+            high_watermarks: is_outdated(HIGH_WATERMARKS),
+            recovery_points: is_outdated(RECOVERY_POINTS),
+            log_start_offsets: is_outdated(LOG_STARTS),
+        }
+    }
+
     /// Writes the recovery points and log start offsets of all log directories.
     #[cfg(any(test, feature = "sim"))]
     pub fn checkpoint(&self) -> Vec<FailedDir> {
@@ -559,7 +570,10 @@ impl LogDirs {
         let mut failed = Vec::new();
         for dir in self.dirs() {
             let _turn = dir.checkpoints.lock();
+            let files = [HIGH_WATERMARKS, RECOVERY_POINTS, LOG_STARTS];
+            let is_logged = files.iter().any(|file| dir.is_outdated(file));
             match work(&dir) {
+                Err(fault) if fault.is_transient() && is_logged => {}
                 Err(fault) if fault.is_transient() => {
                     warn!(dir = %dir.path().display(), %fault, "writing a checkpoint failed, will retry");
                 }

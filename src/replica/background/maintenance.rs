@@ -125,6 +125,9 @@ impl ReplicaManager {
             failed.extend(self.dirs.checkpoint_starts());
         }
         self.handle_failed_dirs(failed);
+        if self.dirs.outdated_checkpoints() != Checkpoints::default() {
+            self.background.request_checkpoint();
+        }
         self.has_required_dirs()
     }
 
