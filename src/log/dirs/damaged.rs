@@ -32,6 +32,19 @@ impl LogDirs {
         self.add_damaged(dir, partition_dir.clone(), dir.previous_offsets(partition));
     }
 
+    /// The same for a log whose recovery needs space. The other logs are served, so that they or this
+    /// one can be deleted.
+    pub(super) fn report_lack_of_space(
+        &self,
+        dir: &Arc<LogDir>,
+        partition_dir: &PartitionDir,
+        fault: &Fault,
+    ) {
+        let partition = &partition_dir.partition;
+        error!(%partition, %fault, "a log cannot be recovered on a full disk, and its partition is offline: free some space and restart the node");
+        self.add_damaged(dir, partition_dir.clone(), dir.previous_offsets(partition));
+    }
+
     fn add_damaged(
         &self,
         dir: &Arc<LogDir>,

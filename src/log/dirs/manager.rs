@@ -264,6 +264,10 @@ impl LogDirs {
         let mut progress = |progress| (options.progress)(&partition_dir.partition, progress);
         let log = match dir.open_log(partition_dir, config, options.now_ms, &mut progress) {
             Ok(log) => log,
+            Err(fault) if fault.is_disk_full() => {
+                self.report_lack_of_space(dir, partition_dir, &fault);
+                return Ok(None);
+            }
             Err(fault) if fault.is_corruption() => {
                 self.report_damaged(dir, partition_dir, &fault);
                 return Ok(None);
@@ -486,7 +490,8 @@ impl LogDirs {
 
     /// Rewrites checkpoints with offsets beyond those of the loaded logs, left by a crash between a
     /// truncation or deletion and the next checkpoint. Otherwise the next start would apply them to
-    /// records appended from now on. If this fails, the log directory goes offline.
+    /// records appended from now on. If this fails, the log directory goes offline, unless only
+    /// the offsets of deleted logs have to wait for space.
     pub fn correct_checkpoints(&self) -> Vec<FailedDir> {
         let mut failed = Vec::new();
         for dir in self.dirs() {
@@ -497,10 +502,20 @@ impl LogDirs {
                 let point = handle.log.lock().recovery_point();
                 Some((point, handle.reader.log_start_offset()))
             };
-            if dir.has_checkpoints_beyond(&current_offsets)
-                && let Err(fault) = checkpoint_dir(&dir, &here.into_iter().collect::<Vec<_>>())
-            {
-                failed.push(self.take_dir_offline(&dir, fault));
+            if !dir.has_checkpoints_beyond(&current_offsets) {
+                continue;
+            }
+            let only_present =
+                |it: &TopicPartition| current_offsets(it).or(Some((i64::MAX, i64::MAX)));
+            let can_wait = !dir.has_checkpoints_beyond(&only_present);
+            match checkpoint_dir(&dir, &here.into_iter().collect::<Vec<_>>()) {
+                Err(fault) if fault.is_transient() && can_wait => {
+                    for file in [RECOVERY_POINTS, LOG_STARTS, HIGH_WATERMARKS] {
+                        dir.set_outdated(file, true);
+                    }
+                }
+                Err(fault) => failed.push(self.take_dir_offline(&dir, fault)),
+                Ok(()) => {}
             }
         }
         failed

@@ -180,8 +180,10 @@ impl<const N: usize> SparseIndex<N> {
         }
         let mut newest = self.newest.lock();
         newest.entries.push(entry);
+        // On a full disk, the entries stay in memory until the segment is closed.
         if newest.unwritten().len() >= UNWRITTEN_MAX
             && let Err(fault) = self.write_newest(&mut newest)
+            && !fault.is_disk_full()
         {
             newest.entries.pop();
             return Err(fault);
@@ -310,8 +312,14 @@ impl<const N: usize> SparseIndex<N> {
     /// Cuts the index file to its entries and lets it be closed.
     pub(crate) fn trim_file(&self) -> Result<(), Fault> {
         self.write_pending()?;
+        self.trim_to_written()
+    }
+
+    /// The same without the entries in memory, which needs no space.
+    pub(crate) fn trim_to_written(&self) -> Result<(), Fault> {
+        let written_count = self.newest.lock().written_count;
         let file = self.file.open_for_writing()?;
-        file.set_len((self.len() * N) as u64)
+        file.set_len((written_count * N) as u64)
             .with_path(&self.file.path())?;
         self.is_preallocated.store(false, Ordering::Relaxed);
         self.file.release();

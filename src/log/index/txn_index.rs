@@ -4,7 +4,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::fault::{Fault, WithPath};
 use crate::file_cache::{FileCache, LazyFile};
@@ -25,6 +25,8 @@ pub struct AbortedTxn {
 pub(crate) struct TxnIndex {
     file: LazyFile,
     bytes: AtomicU64,
+    /// Whether the file may continue behind its entries.
+    is_rewound: AtomicBool,
 }
 
 impl TxnIndex {
@@ -34,6 +36,7 @@ impl TxnIndex {
         let bytes = file.len()?.unwrap_or(0);
         Ok(Self {
             file,
+            is_rewound: AtomicBool::new(false),
             bytes: AtomicU64::new(bytes - bytes % ENTRY_BYTES as u64),
         })
     }
@@ -100,6 +103,30 @@ impl TxnIndex {
             return Ok(());
         }
         self.cut((keep * ENTRY_BYTES) as u64)
+    }
+
+    /// Drops the transactions from `offset` on, or all, but keeps their place in the file until
+    /// [`Self::trim_file`]. A recovery then writes them again without new space.
+    pub(crate) fn rewind(&self, offset: Option<i64>) -> Result<(), Fault> {
+        let keep = match offset {
+            Some(offset) => self.all()?.partition_point(|it| it.last_offset < offset),
+            None => 0,
+        };
+        let bytes = (keep * ENTRY_BYTES) as u64;
+        let has_shrunk = self.bytes.swap(bytes, Ordering::AcqRel) != bytes;
+        // The file may also end with a part of an entry.
+        if has_shrunk || (offset.is_none() && self.file.exists()) {
+            self.is_rewound.store(true, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    /// Cuts the file to its entries after [`Self::rewind`].
+    pub(crate) fn trim_file(&self) -> Result<(), Fault> {
+        match self.is_rewound.swap(false, Ordering::Relaxed) {
+            true => self.cut(self.bytes.load(Ordering::Acquire)),
+            false => Ok(()),
+        }
     }
 
     /// Removes all entries of the transaction index, including unreadable ones.

@@ -36,7 +36,15 @@ pub(super) fn correct_epochs(log: &mut Log, stored: &[(i32, i64)]) -> Result<(),
             log.is_modified = true;
             log.set_epochs(epochs);
         }
-        Some(_) | None => log.store_epochs(epochs)?,
+        Some(_) | None => match log.store_epochs(epochs.clone()) {
+            // The file is marked as outdated, so it is written before the next batch or flush.
+            Err(fault) if fault.is_disk_full() => {
+                let kept = stored.iter().filter(|(_, offset)| *offset < end);
+                log.epoch_file.latest = kept.map(|(epoch, _)| LeaderEpoch(*epoch)).max();
+                log.set_epochs(epochs);
+            }
+            written => written?,
+        },
     }
     Ok(())
 }

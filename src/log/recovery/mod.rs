@@ -603,11 +603,13 @@ impl Recovery<'_> {
         resumed: Option<RecoveryStart>,
     ) -> Result<bool, Fault> {
         let (from, mut last_indexed) = match resumed {
-            Some(resumed) if !resumed.has_more_data => return Ok(true),
+            Some(resumed) if !resumed.has_more_data => {
+                return segment.txn_index.trim_file().map(|()| true);
+            }
             Some(resumed) => (resumed.position.position, resumed.last_indexed_position),
             None => {
                 segment.clear_indexes();
-                segment.txn_index.reset()?;
+                segment.txn_index.rewind(None)?;
                 (0, 0)
             }
         };
@@ -641,7 +643,18 @@ impl Recovery<'_> {
         if valid < segment.size() {
             segment.truncate_file(valid)?;
         }
-        segment.trim_and_release()?;
+        segment.txn_index.trim_file()?;
+        match segment.trim_and_release() {
+            // The active segment may have index entries in memory, as it had before the crash.
+            Err(fault)
+                if fault.is_disk_full() && (!whole || self.next_segment_offset == i64::MAX) =>
+            {
+                segment.offset_index.trim_to_written()?;
+                segment.time_index.trim_to_written()?;
+                segment.release_files();
+            }
+            trimmed => trimmed?,
+        }
         self.report_progress(segment, valid - from);
         self.bytes_done += valid - from;
         Ok(whole)

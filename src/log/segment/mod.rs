@@ -360,7 +360,7 @@ impl Segment {
     pub(crate) fn truncate_indexes(&self, offset: i64) -> Result<OffsetPosition, Fault> {
         self.offset_index.truncate_to(offset)?;
         self.time_index.truncate_to(offset)?;
-        self.txn_index.truncate_to(offset)?;
+        self.txn_index.rewind(Some(offset))?;
         *self.max_timestamp.lock() = Some(self.time_index.last()?);
         self.offset_index.last()
     }
