@@ -227,19 +227,6 @@ impl LazyFile {
     }
 
     pub(crate) fn open_for_reading(&self) -> Result<Arc<File>, Fault> {
-        self.open_for_reading_unless(|| false)
-    }
-
-    /// Opens the file for a response, which keeps it open until the client has read it. Fails like
-    /// a process without descriptors if responses keep too many files open.
-    pub(crate) fn open_for_response(&self) -> Result<Arc<File>, Fault> {
-        self.open_for_reading_unless(|| self.cache.has_too_many_evicted())
-    }
-
-    fn open_for_reading_unless(
-        &self,
-        is_refused: impl FnOnce() -> bool,
-    ) -> Result<Arc<File>, Fault> {
         let mut state = self.state.lock();
         if let Some(file) = &state.pinned {
             return Ok(Arc::clone(file));
@@ -247,13 +234,21 @@ impl LazyFile {
         if let Some(file) = state.cached.as_ref().and_then(|it| it.file.upgrade()) {
             return Ok(file);
         }
-        if is_refused() {
-            return Err(io::Error::from_raw_os_error(libc::EMFILE)).with_path(&state.path);
-        }
+
         let file = self.cache.disk.open(&state.path, OpenMode::Read);
         let file = Arc::new(file.with_path(&state.path)?);
         state.cached = Some(self.cache.insert(Arc::clone(&file)));
         Ok(file)
+    }
+
+    /// Whether a response that has records already may add this file, which it keeps open until its
+    /// client has read it. The first file of a response is always allowed, so that a client that
+    /// has stopped reading cannot keep others from their records.
+    pub(crate) fn may_join_response(&self) -> bool {
+        let state = self.state.lock();
+        state.pinned.is_some()
+            || state.cached.as_ref().is_some_and(|it| is_open(&it.file))
+            || !self.cache.has_too_many_evicted()
     }
 
     /// Opens or creates the file for writing. It stays open until it is released, unless too many
@@ -427,11 +422,12 @@ mod tests {
         };
         let written: Vec<_> = files.iter().chain(&files).map(write).collect();
         assert_eq!(written[30..].iter().filter(|it| is_open(it)).count(), 10);
-        let sent: Vec<_> = files.iter().flat_map(LazyFile::open_for_response).collect();
+        let allowed = files.iter().filter(|it| it.may_join_response());
+        let sent: Vec<_> = allowed.flat_map(LazyFile::open_for_reading).collect();
         assert_eq!(sent.len(), 12);
-        assert!(files[29].open_for_response().unwrap_err().is_transient());
+        assert!(!files[29].may_join_response());
         drop(sent);
-        assert_eq!(read_content(&files[29].open_for_response().unwrap()), 7);
+        assert!(files[29].may_join_response());
         drop(files);
         assert_eq!(cache.pinned_count.load(Ordering::Relaxed), 0);
     }

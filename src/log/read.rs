@@ -78,6 +78,12 @@ pub struct ReadRange {
     pub min_one_batch: bool,
 }
 
+/// The result for records whose file cannot join a response. It ends the wait for more bytes.
+const LEFT_TO_NEXT_RESPONSE: LookupResult = LookupResult::TooLarge(ReadableBytes {
+    bytes: 0,
+    on_older_segment: true,
+});
+
 impl ReadRange {
     /// A read that returns at least one batch.
     pub fn new(offsets: Range<i64>, max_bytes: usize) -> Self {
@@ -439,13 +445,22 @@ impl LogReader {
                 segment.with_recent_batches(|tail| tail.end_position_below(range.end_offset))?
             }
         };
+        if !range.min_one_batch && !segment.log.may_join_response() {
+            return Some(LEFT_TO_NEXT_RESPONSE);
+        }
         // A recently written file is in the directory cache, so opening it does not block.
-        let file = segment.log.open_for_response().ok()?;
+        let file = segment.log.open_for_reading().ok()?;
         let readable = ReadableBytes {
             bytes: end.saturating_sub(placed.position),
             on_older_segment,
         };
         Some(limit_to_range(range, segment, placed, readable, file))
+    }
+
+    /// Whether a response that has records already may keep the file with `offset` open too.
+    pub fn may_join_response(&self, offset: i64) -> bool {
+        let segments = self.shared.segments();
+        floor_segment(&segments, offset).is_none_or(|at| segments[at].log.may_join_response())
     }
 
     /// Looks up records, reading the offset index and batch headers if needed. May block on the
@@ -471,6 +486,9 @@ impl LogReader {
     ) -> Result<LookupResult, Fault> {
         let from = floor_segment(segments, range.offset).unwrap_or(0);
         for (at, segment) in segments.iter().enumerate().skip(from) {
+            if !range.min_one_batch && !segment.log.may_join_response() {
+                return Ok(LEFT_TO_NEXT_RESPONSE);
+            }
             let Some(placed) = segment.locate_batch(range.offset)? else {
                 // Compaction removed the last records of this segment.
                 continue;
@@ -480,7 +498,7 @@ impl LogReader {
                 true => segment.size(),
                 false => segment.end_position_below(range.end_offset)?,
             };
-            let file = segment.log.open_for_response()?;
+            let file = segment.log.open_for_reading()?;
             let readable = ReadableBytes {
                 bytes: end.saturating_sub(placed.position),
                 on_older_segment,

@@ -197,6 +197,9 @@ impl ShareFetch<'_> {
             if !position.has_records() || tried.replace(offset) == Some(offset) {
                 break;
             }
+            if attempt.bytes > 0 && !partition.replica.reader().may_join_response(offset) {
+                break;
+            }
             let Some(list) = position.read(partition, bytes_left / sharers).await? else {
                 continue;
             };
