@@ -7,6 +7,7 @@
 //! or removed, or while a reader holds its `Arc<File>`. Deletions need no notification of the
 //! cache, and readers can finish.
 
+use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,7 +18,7 @@ use parking_lot::Mutex;
 use super::fault::{Fault, WithPath, ignore_missing};
 use barnabas_base::logging::warn;
 use barnabas_os::disk::{Disk, File, OpenMode};
-use barnabas_os::limits;
+use barnabas_os::limits::{self, Shortage};
 
 const LOGGER: &str = "barnabas::log::file_cache";
 
@@ -36,6 +37,8 @@ pub struct FileLimits {
     slots: usize,
     /// Files that have lost their slot, and stay open until responses are sent from them.
     evicted: usize,
+    /// Files in slots whose descriptors are from the reserve of the node.
+    reserved: usize,
 }
 
 impl FileLimits {
@@ -49,7 +52,7 @@ impl FileLimits {
                 "the limit of open files is low (ulimit -n): writes get slower beyond {} active \
                  partitions, and only {} descriptors are reserved for connections",
                 shares.pinned / FILES_PER_PARTITION,
-                limit / 4
+                limit / 4 - limits::reserved_descriptors(limit)
             );
         }
         shares
@@ -62,6 +65,7 @@ impl FileLimits {
             pinned: 3 * eighth,
             slots: SLOTS_MAX.min(2 * eighth),
             evicted: eighth,
+            reserved: (limits::reserved_descriptors(process_limit) / 8).max(FILES_PER_PARTITION),
         }
     }
 
@@ -93,10 +97,12 @@ struct Slots {
     oldest: usize,
     /// The files that were in use when they lost their slot.
     evicted: Vec<Weak<File>>,
+    /// The files with reserved descriptors, oldest first. Connections have taken all others.
+    reserved: VecDeque<CachedFile>,
 }
 
 /// A reference to a file in a slot of the cache. It stays valid until another file takes the slot.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct CachedFile {
     file: Weak<File>,
     slot: usize,
@@ -116,6 +122,7 @@ impl FileCache {
                 free: Vec::new(),
                 oldest: 0,
                 evicted: Vec::new(),
+                reserved: VecDeque::new(),
             }),
         })
     }
@@ -126,14 +133,19 @@ impl FileCache {
 
     fn insert(&self, file: Arc<File>) -> CachedFile {
         let reference = Arc::downgrade(&file);
-        let (slot, evicted) = self.slots.lock().fill_slot(file);
-        // Closing a file may take a while, so it happens after the lock is released.
-        drop(evicted);
-        CachedFile {
+        let is_reserved = Shortage::shown_by(&file) != Shortage::None;
+        let mut slots = self.slots.lock();
+        let (slot, evicted) = slots.fill_slot(file);
+        let cached = CachedFile {
             file: reference,
             slot,
             is_written: false,
-        }
+        };
+        let displaced = is_reserved.then(|| slots.add_reserved(&cached, self.limits.reserved));
+        // Closing a file may take a while, so it happens after the lock is released.
+        drop(slots);
+        drop((evicted, displaced));
+        cached
     }
 
     /// Counts one more pinned file, unless the limit is reached.
@@ -147,6 +159,11 @@ impl FileCache {
 
     fn has_too_many_evicted(&self) -> bool {
         let evicted = &mut self.slots.lock().evicted;
+        // Files with reserved descriptors are evicted as soon as a few others follow.
+        let newest = evicted.last().and_then(Weak::upgrade);
+        if newest.is_some_and(|it| Shortage::shown_by(&it) != Shortage::None) {
+            return true;
+        }
         if evicted.len() >= self.limits.evicted {
             evicted.retain(is_open);
         }
@@ -172,13 +189,29 @@ impl Slots {
         let slot = self.oldest;
         self.oldest = (slot + 1) % self.capacity;
         let before = self.files[slot].replace(file);
-        if let Some(used) = before.as_ref().filter(|it| Arc::strong_count(it) > 1) {
+        self.track_if_used(before.as_ref());
+        (slot, before)
+    }
+
+    /// Counts a file with a reserved descriptor. Returns the oldest such file if there are too many.
+    fn add_reserved(&mut self, file: &CachedFile, count_max: usize) -> Option<Arc<File>> {
+        self.reserved.push_back(file.clone());
+        if self.reserved.len() <= count_max {
+            return None;
+        }
+        let oldest = self.reserved.pop_front()?;
+        let oldest = self.empty_slot(&oldest);
+        self.track_if_used(oldest.as_ref());
+        oldest
+    }
+
+    fn track_if_used(&mut self, evicted: Option<&Arc<File>>) {
+        if let Some(used) = evicted.filter(|it| Arc::strong_count(it) > 1) {
             if self.evicted.len() == self.evicted.capacity() {
                 self.evicted.retain(is_open);
             }
             self.evicted.push(Arc::downgrade(used));
         }
-        (slot, before)
     }
 
     /// Empties the slot of a file in the cache, unless another file took the slot.
@@ -265,7 +298,7 @@ impl LazyFile {
         let file = self.cache.disk.open(&state.path, OpenMode::Write);
         let file = Arc::new(file.with_path(&state.path)?);
         self.close_in(&mut state);
-        if self.cache.try_pin() {
+        if Shortage::shown_by(&file) == Shortage::None && self.cache.try_pin() {
             state.pinned = Some(Arc::clone(&file));
         } else {
             state.cached = Some(CachedFile {

@@ -18,6 +18,7 @@ use barnabas_authentication::tls::ListenerTls;
 use barnabas_base::logging::{debug, info, warn};
 use barnabas_config::options::{EffectiveOptions, Options};
 use barnabas_os::clock;
+use barnabas_os::limits::Shortage;
 use barnabas_os::net::{TcpListener, TcpStream};
 use barnabas_os::tasks::{Tasks, WorkerPool};
 use barnabas_security::principal::Principal;
@@ -33,6 +34,10 @@ const ACCEPT_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How often a listener that has reached a connection limit checks whether the limit was changed.
 const LIMITS_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The idle time after which a connection gives its descriptor to a new one, if no other is free. It
+/// is longer than the usual intervals of heartbeats, and shorter than `replica.lag.time.max.ms`.
+const IDLE_MAX_IN_SHORTAGE: Duration = Duration::from_secs(10);
 
 /// A listening socket that does not accept connections yet.
 pub struct Listener {
@@ -137,6 +142,7 @@ impl Acceptor {
                         continue;
                     };
                     self.wait_for_capacity(&mut rules).await;
+                    let stream = self.wait_for_descriptor(stream, &mut next_warning).await;
                     self.start_connection(&rules.limits, stream, peer);
                 }
                 Err(error) => {
@@ -190,6 +196,44 @@ impl Acceptor {
             limits
                 .refresh(&self.group.options, &self.listener.name)
                 .await;
+        }
+    }
+
+    /// Waits until a new connection has a descriptor outside the reserve of the node. It may come
+    /// from a follower, so a connection that is idle has to make room.
+    async fn wait_for_descriptor(
+        &self,
+        stream: TcpStream,
+        next_warning: &mut Instant,
+    ) -> TcpStream {
+        let allowed = match self.is_protected || self.listener.kind == ListenerKind::Controller {
+            true => Shortage::Reserve,
+            false => Shortage::None,
+        };
+        if stream.shortage() <= allowed {
+            return stream;
+        }
+        loop {
+            let freed = self.group.connections.connection_closed();
+            if let Some(copy) = stream
+                .try_clone()
+                .ok()
+                .filter(|it| it.shortage() <= allowed)
+            {
+                return copy;
+            }
+            if clock::now() >= *next_warning {
+                warn!(listener = %self.listener.name, "new connections wait for idle ones to be closed, since the limit of open files is nearly reached (ulimit -n)");
+                *next_warning = clock::now() + ACCEPT_WARNING_INTERVAL;
+            }
+            self.group
+                .connections
+                .close_one_idle_for(IDLE_MAX_IN_SHORTAGE);
+            tokio::select! {
+                biased;
+                () = freed => {}
+                () = clock::sleep(ACCEPT_RETRY_DELAY) => {}
+            }
         }
     }
 

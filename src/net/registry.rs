@@ -199,6 +199,20 @@ impl Connections {
         }
     }
 
+    /// Closes the connection that has been idle for the longest time, if that is at least `idle_min`.
+    pub(super) fn close_one_idle_for(&self, idle_min: Duration) {
+        let (state, now_ms) = (self.state.lock(), self.elapsed_ms());
+        let all = state.by_id.values();
+        if let Some(connection) = all.min_by_key(|it| it.last_active_ms())
+            && Duration::from_millis(now_ms.saturating_sub(connection.last_active_ms())) >= idle_min
+        {
+            let (listener, peer) = (&connection.listener, connection.peer);
+            debug!(%listener, %peer, "closing an idle connection for a new one");
+            connection.request_close();
+            connection.last_active_ms.store(now_ms, Ordering::Relaxed);
+        }
+    }
+
     /// Starts a task that closes connections that are idle for longer than `idle_max`.
     pub fn spawn_idle_closer(self: &Arc<Self>, idle_max: Duration, tasks: &Tasks) {
         let (this, group) = (Arc::clone(self), tasks.clone());

@@ -1,5 +1,8 @@
 //! Resource limits of the process: open files and address space.
 
+use std::os::fd::{AsFd, AsRawFd};
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 use super::node_threads;
@@ -26,6 +29,42 @@ pub fn open_file_limit() -> usize {
 /// The part of [`open_file_limit`] for the node of this thread.
 pub fn open_file_limit_of_node() -> usize {
     open_file_limit() / node_threads::current().map_or(1, |node| node.nodes_in_process)
+}
+
+/// The number of descriptors that clients cannot take. They serve the metadata log, checkpoints, syncs
+/// and the connections between nodes.
+pub fn reserved_descriptors(limit: usize) -> usize {
+    (limit / 8).min(1024)
+}
+
+/// How few descriptors were free when one was opened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Shortage {
+    None,
+    /// Only [`reserved_descriptors`] were left.
+    Reserve,
+    /// Half of these were in use too.
+    Severe,
+}
+
+impl Shortage {
+    /// The kernel assigns the lowest free number, so all below that of `opened` were in use.
+    pub fn shown_by(opened: &impl AsFd) -> Self {
+        // This saves a system call while there is no shortage.
+        static FIRST_RESERVED: AtomicUsize = AtomicUsize::new(0);
+        let number = opened.as_fd().as_raw_fd().unsigned_abs() as usize;
+        if number < FIRST_RESERVED.load(Ordering::Relaxed) {
+            return Self::None;
+        }
+        let limit = open_file_limit();
+        let reserved = reserved_descriptors(limit);
+        FIRST_RESERVED.store(limit - reserved, Ordering::Relaxed);
+        match limit.saturating_sub(number) {
+            left if left > reserved => Self::None,
+            left if left > reserved / 2 => Self::Reserve,
+            _ => Self::Severe,
+        }
+    }
 }
 
 /// Warns if the system limits address space. The decoder reserves memory by lengths in requests

@@ -10,6 +10,7 @@ use futures_util::FutureExt;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 
+use super::limits::Shortage;
 #[cfg(any(test, feature = "sim"))]
 use super::sim;
 use super::tasks::WorkerSlot;
@@ -33,6 +34,15 @@ impl TcpStream {
             }
             #[cfg(any(test, feature = "sim"))]
             Self::Simulated(_) => Ok(self),
+        }
+    }
+
+    /// How few descriptors were free when this one was opened.
+    pub fn shortage(&self) -> Shortage {
+        match self {
+            Self::Real(stream) => Shortage::shown_by(stream),
+            #[cfg(any(test, feature = "sim"))]
+            Self::Simulated(_) => Shortage::None,
         }
     }
 
