@@ -185,8 +185,16 @@ fn warn_of_settings(node: &NodeParts, route: &ControllerRoute, image: &MetadataI
 
 async fn load_logs(replicas: &Arc<ReplicaManager>, image: Arc<MetadataImage>) -> Result<(), Fault> {
     let loading = replicas.clone();
-    let loaded = tasks::spawn_blocking(move || loading.load_logs(&image)).await;
-    loaded.map_err(|_| Fault::Option("opening the logs crashed, which is a bug".into()))?;
+    let loaded = tasks::spawn_blocking(move || {
+        unsupported::check_no_remote_records(loading.dirs(), &image)?;
+        loading.load_logs(&image);
+        Ok(())
+    });
+    let crashed = |_| Err("opening the logs crashed, which is a bug".to_owned());
+    loaded
+        .await
+        .unwrap_or_else(crashed)
+        .map_err(Fault::Option)?;
     if !replicas.has_required_dirs() {
         return Err(Fault::Option("a required log directory has failed".into()));
     }

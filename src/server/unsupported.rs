@@ -1,8 +1,10 @@
 //! Warnings at the start about requested features that this release does not support, with the
-//! consequences.
+//! consequences, and the refusal of a start that would lose data of such a feature.
 
+use barnabas_base::TopicPartition;
 use barnabas_base::logging::warn;
 use barnabas_config::BrokerConfig;
+use barnabas_log::dirs::LogDirs;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::configs::{DynamicOptions, Resource, ResourceType};
 use barnabas_metadata::version::MetadataVersion;
@@ -92,6 +94,30 @@ fn unsupported_metadata(image: &MetadataImage) -> Vec<String> {
         ));
     }
     notices
+}
+
+/// Refuses to load logs if that would cost the remote records of one. Blocks on disk I/O.
+pub(super) fn check_no_remote_records(dirs: &LogDirs, image: &MetadataImage) -> Result<(), String> {
+    let resources = image.configs.sorted().into_iter();
+    let tiered = resources.filter(|(resource, options)| is_tiered(resource, options));
+    let mut found = Vec::new();
+    for topic in tiered.filter_map(|(it, _)| image.topics.topic_by_name(&it.name)) {
+        for index in topic.partitions.keys() {
+            let partition = TopicPartition::new(topic.name.clone(), *index);
+            found.extend(dirs.find_log_with_remote_part(&partition, topic.id));
+        }
+    }
+    if found.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "tiered storage is not supported, and the older records of {} are in remote storage. No \
+         partition was opened. Start Apache Kafka on these directories, and delete each such topic \
+         or set remote.storage.enable=false and remote.log.delete.on.disable=true for it. To go on \
+         with the local records alone, which gives the remote ones up, remove the file \
+         leader-epoch-checkpoint of each such partition",
+        join_names(found.iter().map(|it| it.display().to_string()))
+    ))
 }
 
 /// Whether a resource is a topic whose old records may be only in remote storage.

@@ -7,6 +7,7 @@
 //! - [`damaged`]: logs that cannot be opened
 //! - [`futures`]: the copies of logs that move to another log directory
 //! - [`relocate`]: fills such a copy
+//! - [`tiered`]: logs with a part in remote storage
 
 mod damaged;
 mod futures;
@@ -15,6 +16,7 @@ pub mod log_dir;
 mod log_map;
 mod manager;
 pub mod relocate;
+mod tiered;
 
 pub use self::log_map::LogHandle;
 pub use self::manager::{
