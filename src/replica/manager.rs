@@ -17,6 +17,7 @@ use super::quota::{ReplicationQuota, Side};
 use super::traffic::{DepartedTraffic, TrafficCounts};
 use barnabas_base::{FastMap, LeaderEpoch, NodeId, TopicId, TopicPartition};
 use barnabas_config::options::Options;
+use barnabas_log::config::LogConfig;
 use barnabas_log::dirs::LogDirs;
 use barnabas_log::dirs::log_dir::DeletedDir;
 use barnabas_log::recovery::RecoveryProgress;
@@ -131,6 +132,11 @@ impl ReplicaManager {
         let image = self.effective_image.borrow();
         let registration = image.partition_by_id(topic, index)?;
         Some((registration.leader, registration.leader_epoch))
+    }
+
+    /// The options of the logs of any topic.
+    pub fn log_config(&self, image: &MetadataImage, topic: &str) -> Arc<LogConfig> {
+        partition_config(&self.options, image, topic).log
     }
 
     /// `min.insync.replicas` of any topic.

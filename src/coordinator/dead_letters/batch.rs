@@ -1,5 +1,5 @@
 //! Builds a batch of dead letters: one record for each offset, with Kafka's headers, and with the key
-//! and the value of the original if these are wanted and can be read.
+//! and the value of the original if these are wanted and can be read. A transaction marker gets none.
 
 use std::iter::Peekable;
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use bytes::Bytes;
 use barnabas_base::TopicPartition;
 use barnabas_protocol::records::any_batch::{AnyBatch, AnyBatches};
 use barnabas_protocol::records::build::BatchBuilder;
+use barnabas_protocol::records::compress::Compression;
 use barnabas_protocol::records::record::Records;
 
 /// Offsets that have the same delivery count and cause.
@@ -34,11 +35,22 @@ pub(super) struct Letters {
     pub(super) group: Arc<str>,
     /// Ascending.
     pub(super) ranges: Arc<[DeadRange]>,
+    /// Whether the letters contain keys and values.
+    pub(super) has_copies: bool,
     /// Lower offsets are written.
     pub(super) next_offset: i64,
 }
 
-/// A batch with the first of the letters.
+/// What the dead-letter topic demands of a batch.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct BatchRules {
+    pub(super) bytes_max: usize,
+    /// The codec with which the topic stores batches.
+    pub(super) compression: Option<Compression>,
+    pub(super) is_compacted: bool,
+}
+
+/// A batch with the first of the letters. It is empty if their offsets are those of markers.
 #[derive(Debug)]
 pub(super) struct LetterBatch {
     pub(super) bytes: Bytes,
@@ -68,30 +80,29 @@ impl Letters {
         })
     }
 
-    /// Builds a batch of at least one letter. It exceeds `bytes_max` only if a letter does so without
-    /// a key and a value. With originals, it ends where these end.
+    /// Builds a batch for at least one offset, which ends where the originals end. It exceeds its limit
+    /// only if a letter does so without a key and a value.
     pub(super) fn first_batch(
         &self,
-        originals: Option<Originals<'_>>,
-        bytes_max: usize,
+        originals: Originals<'_>,
+        rules: BatchRules,
         now_ms: i64,
     ) -> LetterBatch {
         let mut builder = Builder {
             letters: self,
             offsets: self.offsets().peekable(),
             batch: BatchBuilder::new(0),
-            bytes_max,
+            rules,
             now_ms,
             count: 0,
             next_offset: self.next_offset,
         };
-        if let Some(originals) = originals {
-            builder.copy(originals);
-        }
-        if builder.count == 0 {
+        builder.copy(originals);
+        if originals.batches.is_empty() && !self.has_copies {
+            builder.add_bare_letters(i64::MAX);
+        } else if builder.next_offset == self.next_offset {
             // The original of the next letter may be readable.
-            let first = builder.offsets.peek().map(|(offset, _)| *offset);
-            builder.add_bare_letters(originals.and(first).unwrap_or(i64::MAX));
+            builder.add([None, None]);
         }
         let bytes = builder.batch.build();
         LetterBatch {
@@ -104,11 +115,28 @@ impl Letters {
     }
 }
 
+impl BatchRules {
+    /// Compresses a batch if it needs that, and returns whether it fits.
+    fn make_fit(&self, batch: &mut BatchBuilder) -> bool {
+        if batch.size() <= self.bytes_max {
+            return true;
+        }
+        let Some(compression) = self.compression else {
+            return false;
+        };
+        *batch = std::mem::replace(batch, BatchBuilder::new(0)).compression(compression);
+        batch
+            .clone()
+            .build()
+            .is_ok_and(|it| it.len() <= self.bytes_max)
+    }
+}
+
 struct Builder<'a, I: Iterator> {
     letters: &'a Letters,
     offsets: Peekable<I>,
     batch: BatchBuilder,
-    bytes_max: usize,
+    rules: BatchRules,
     now_ms: i64,
     count: u64,
     next_offset: i64,
@@ -126,7 +154,10 @@ impl<'a, I: Iterator<Item = (i64, &'a DeadRange)>> Builder<'a, I> {
             }
             match &batch {
                 _ if batch.check_crc().is_err() => {}
-                AnyBatch::Current(it) if it.header.is_control() => {}
+                AnyBatch::Current(it) if it.header.is_control() => {
+                    self.skip(it.header.base_offset)?
+                }
+                _ if !self.letters.has_copies => {}
                 AnyBatch::Current(it) => {
                     let records = Records::decompress(it, limit).ok();
                     for record in records
@@ -157,6 +188,14 @@ impl<'a, I: Iterator<Item = (i64, &'a DeadRange)>> Builder<'a, I> {
         Some(())
     }
 
+    fn skip(&mut self, marker_offset: i64) -> Option<()> {
+        self.add_bare_letters(marker_offset.saturating_sub(1))?;
+        if self.offsets.next_if(|it| it.0 == marker_offset).is_some() {
+            self.next_offset = marker_offset.saturating_add(1);
+        }
+        Some(())
+    }
+
     fn add_original(&mut self, offset: i64, content: Content<'_>) -> Option<()> {
         // Compaction may have removed the records before this one.
         self.add_bare_letters(offset.saturating_sub(1))?;
@@ -176,8 +215,8 @@ impl<'a, I: Iterator<Item = (i64, &'a DeadRange)>> Builder<'a, I> {
     fn add(&mut self, content: Content<'_>) -> Option<()> {
         let Letters { source, group, .. } = self.letters;
         let content_bytes: usize = content.iter().flatten().map(|it| it.len()).sum();
-        let bytes = content_bytes + source.topic.len() + group.len() + RECORD_OVERHEAD;
-        if self.count > 0 && self.batch.size() + bytes > self.bytes_max.min(BATCH_BYTES) {
+        let bytes = content_bytes + 2 * (source.topic.len() + group.len()) + RECORD_OVERHEAD;
+        if self.count > 0 && self.batch.size() + bytes > self.rules.bytes_max.min(BATCH_BYTES) {
             return None;
         }
         let (offset, range) = self.offsets.next()?;
@@ -196,14 +235,24 @@ impl<'a, I: Iterator<Item = (i64, &'a DeadRange)>> Builder<'a, I> {
             ("__dlq.errors.message", message),
         ]
         .map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())));
-        let [key, value] = content;
-        if content_bytes < self.bytes_max {
-            self.batch.append(self.now_ms, key, value, &headers);
-        }
-        // Only the first letter can be too large.
-        if content_bytes >= self.bytes_max || self.batch.size() > self.bytes_max {
-            self.batch = BatchBuilder::new(0);
-            self.batch.append(self.now_ms, None, None, &headers);
+        // A compacted topic refuses a record without a key, and takes one without a value for a deletion.
+        let own_key = (self.rules.is_compacted).then(|| format!("{group}:{source}:{offset}"));
+        let append = |batch: &mut BatchBuilder, [key, value]: Content<'_>| {
+            let stand_in = own_key.as_ref().map(String::as_bytes);
+            let value = value.or_else(|| stand_in.map(|_| &[][..]));
+            batch.append(self.now_ms, key.or(stand_in), value, &headers);
+        };
+        if self.count > 0 {
+            append(&mut self.batch, content);
+        } else {
+            // Only the first letter can be too large. It then loses its value, and at last its key.
+            for content in [content, [content[0], None], [None, None]] {
+                self.batch = BatchBuilder::new(0);
+                append(&mut self.batch, content);
+                if self.rules.make_fit(&mut self.batch) {
+                    break;
+                }
+            }
         }
         (self.count, self.next_offset) = (self.count + 1, offset.saturating_add(1));
         Some(())
@@ -227,7 +276,23 @@ mod tests {
             source: TopicPartition::new("jobs", 7),
             group: "g".into(),
             ranges: ranges.iter().map(range).collect(),
+            has_copies: true,
             next_offset: 0,
+        }
+    }
+
+    fn originals(batches: &[u8]) -> Originals<'_> {
+        Originals {
+            batches,
+            inflated_bytes_max: 1 << 20,
+        }
+    }
+
+    fn rules(bytes_max: usize) -> BatchRules {
+        BatchRules {
+            bytes_max,
+            compression: None,
+            is_compacted: false,
         }
     }
 
@@ -246,13 +311,10 @@ mod tests {
         log: &[u8],
         bytes_max: usize,
     ) -> Vec<Vec<(i64, Option<usize>)>> {
-        let originals = Originals {
-            batches: log,
-            inflated_bytes_max: 1 << 20,
-        };
+        let originals = originals(log);
         let mut batches = Vec::new();
         while letters.offsets().next().is_some() {
-            let built = letters.first_batch(Some(originals), bytes_max, 5);
+            let built = letters.first_batch(originals, rules(bytes_max), 5);
             assert!(built.bytes.len() <= bytes_max);
             letters.next_offset = built.next_offset;
             let records = Records::decompress(&Batch::parse(&built.bytes).unwrap(), 0).unwrap();
@@ -268,7 +330,7 @@ mod tests {
 
     #[test]
     fn a_letter_has_the_headers_of_kafka() {
-        let built = letters(&[(12, 12)]).first_batch(None, 1000, 5);
+        let built = letters(&[(12, 12)]).first_batch(originals(&[]), rules(1000), 5);
         let records = Records::decompress(&Batch::parse(&built.bytes).unwrap(), 0).unwrap();
         let record = records.iter().next().unwrap().unwrap();
         let text = |bytes| str::from_utf8(bytes).unwrap();

@@ -14,7 +14,7 @@ use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProdu
 use kafka_protocol::messages::{CreateTopicsRequest, ProduceRequest, TopicName};
 use tokio::sync::Semaphore;
 
-use super::batch::{BATCH_BYTES, DeadRange, LetterBatch, Letters, Originals};
+use super::batch::{BATCH_BYTES, BatchRules, DeadRange, LetterBatch, Letters, Originals};
 use crate::leaders::{ImageSource, LeaderConnections};
 use crate::share_settings::ShareSettings;
 use crate::share_state::SharePartitionKey;
@@ -89,7 +89,7 @@ struct Target {
     name: TopicPartition,
     topic_id: TopicId,
     leader: NodeId,
-    batch_bytes_max: usize,
+    rules: BatchRules,
 }
 
 impl DeadLetterWriter {
@@ -143,12 +143,13 @@ impl DeadLetterWriter {
             source: TopicPartition::new(source, key.partition),
             group: key.group.clone(),
             ranges: ranges.into(),
+            has_copies: settings.copies_dead_records,
             next_offset: first.first_offset,
         };
-        let copied = settings.copies_dead_records.then_some(key.topic_id);
         let [_, calls, failures] = &self.counts;
         calls.fetch_add(1, Ordering::Relaxed);
-        let Err(failure) = Box::pin(self.write_letters(&topic, &mut letters, copied)).await else {
+        let Err(failure) = Box::pin(self.write_letters(&topic, &mut letters, key.topic_id)).await
+        else {
             return Ok(());
         };
         failures.fetch_add(1, Ordering::Relaxed);
@@ -169,12 +170,11 @@ impl DeadLetterWriter {
         self.counts.each_ref().map(|it| it.load(Ordering::Relaxed))
     }
 
-    /// `copied` is the topic of the originals, if the letters contain them.
     async fn write_letters(
         &self,
         topic: &Arc<str>,
         letters: &mut Letters,
-        copied: Option<TopicId>,
+        source: TopicId,
     ) -> Result<(), Failure> {
         let target = match self.target(topic, letters.source.partition) {
             Err(Failure::Missing) => {
@@ -183,32 +183,29 @@ impl DeadLetterWriter {
             }
             found => found?,
         };
-        let mut bytes_max = target.batch_bytes_max;
+        let mut rules = target.rules;
         loop {
             let Some((first, _)) = letters.offsets().next() else {
                 return Ok(());
             };
             letters.next_offset = first;
             let _permit = self.batches.acquire().await;
-            let batch = match copied {
-                Some(source) => {
-                    self.batch_with_originals(source, letters, bytes_max)
-                        .await?
-                }
-                None => letters.first_batch(None, bytes_max, clock::wall_ms()),
-            };
+            let batch = self.next_batch(source, letters, rules).await?;
             let size = batch.bytes.len();
             let written = match target.leader == self.node {
+                _ if batch.count == 0 => Ok(()),
                 true => self.append(&target, batch.bytes).await,
                 false => self.produce(&target, batch.bytes).await,
             };
             match written {
                 // The leader may have a lower limit, or a codec that enlarges the batch.
-                Err(Failure::TooLarge) if size <= bytes_max => bytes_max = size - size / 4,
+                Err(Failure::TooLarge) if size <= rules.bytes_max => {
+                    rules.bytes_max = size - size / 4
+                }
                 Err(failure) => return Err(failure),
                 Ok(()) => {
                     self.counts[0].fetch_add(batch.count, Ordering::Relaxed);
-                    (letters.next_offset, bytes_max) = (batch.next_offset, target.batch_bytes_max);
+                    (letters.next_offset, rules) = (batch.next_offset, target.rules);
                 }
             }
         }
@@ -229,14 +226,16 @@ impl DeadLetterWriter {
         let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         let index = source_index % count.max(1);
         let partition = topic.partitions.get(&index).filter(|it| it.has_leader());
-        let limit = option("max.message.bytes").and_then(|text| text.trim().parse().ok());
+        let log = self.replicas.log_config(&image, name);
         Ok(Target {
             name: TopicPartition::new(name.clone(), index),
             topic_id: topic.id,
             leader: partition.ok_or(Failure::NoLeader)?.leader,
-            batch_bytes_max: limit
-                .unwrap_or(options.config.message_max_bytes)
-                .unsigned_abs() as usize,
+            rules: BatchRules {
+                bytes_max: log.max_message_bytes,
+                compression: log.compression,
+                is_compacted: log.compact,
+            },
         })
     }
 
@@ -293,11 +292,12 @@ impl DeadLetterWriter {
         Ok(())
     }
 
-    async fn batch_with_originals(
+    /// Letters without copies need the originals too, which show the offsets of markers.
+    async fn next_batch(
         &self,
         source: TopicId,
         letters: &Letters,
-        bytes_max: usize,
+        rules: BatchRules,
     ) -> Result<LetterBatch, Failure> {
         let partition = self.replicas.partition(source, letters.source.partition);
         let partition = partition.ok_or(Failure::NoSource)?;
@@ -313,14 +313,14 @@ impl DeadLetterWriter {
                 * READ_BYTES_PER_LETTER;
             let batches = match log.read_batches(first, read_bytes) {
                 Ok(batches) => batches,
-                Err(fault) if fault.is_corruption() => Bytes::new(),
+                Err(fault) if fault.is_corruption() || !letters.has_copies => Bytes::new(),
                 Err(fault) => return Err(fault),
             };
             let originals = Originals {
                 batches: &batches,
                 inflated_bytes_max: log.reader().config().inflated_bytes_max,
             };
-            Ok(letters.first_batch(Some(originals), bytes_max, clock::wall_ms()))
+            Ok(letters.first_batch(originals, rules, clock::wall_ms()))
         };
         let built = partition.run_blocking_read(build).await;
         built.map_err(|_| Failure::NoSource)
