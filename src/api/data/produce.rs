@@ -22,8 +22,10 @@ use crate::serve::{Refuse, Reply};
 use crate::transactions::producers::producer_epoch;
 use crate::transactions::verification::{ProducerProtocol, WritingTransaction};
 use barnabas_base::{FastMap, TopicId};
+use barnabas_config::share::{ACCEPTS_DEAD_LETTERS, DEAD_LETTER_CLIENT_SUFFIX, is_true};
 use barnabas_log::producers::TransactionVerification;
 use barnabas_log::validator;
+use barnabas_metadata::image::configs;
 use barnabas_metadata::image::topics::Topic;
 use barnabas_metadata::names;
 use barnabas_os::clock;
@@ -327,8 +329,24 @@ fn find_writable_topic<'a>(
         Err(code @ ErrorCode::UnknownTopicId) => return Err(code),
         Err(_) => topic.name.as_str(),
     };
-    ctx.authorize(Operation::Write, Resource::Topic(name))?;
+    if !is_dead_letter_of_broker(ctx, name) {
+        ctx.authorize(Operation::Write, Resource::Topic(name))?;
+    }
     found
+}
+
+/// A broker needs no ACL for a dead-letter topic that it leads, and so none for another leader. The
+/// client id only spares other producers the lookups.
+fn is_dead_letter_of_broker(ctx: &RequestContext, topic: &str) -> bool {
+    let accepts = || {
+        ctx.image()
+            .configs
+            .option_value(&configs::Resource::topic(topic), ACCEPTS_DEAD_LETTERS)
+    };
+    let client_id = ctx.client_id.as_deref().unwrap_or_default();
+    client_id.ends_with(DEAD_LETTER_CLIENT_SUFFIX)
+        && accepts().is_some_and(is_true)
+        && ctx.may_quietly(Operation::ClusterAction, Resource::Cluster)
 }
 
 fn find_topic<'a>(

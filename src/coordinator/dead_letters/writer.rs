@@ -22,7 +22,7 @@ use barnabas_base::logging::{info, warn};
 use barnabas_base::{Backoff, NodeId, TopicId, TopicPartition};
 use barnabas_client::{ConnectionPool, ControllerChannel, NodeConnector};
 use barnabas_config::options::Options;
-use barnabas_config::share::{ACCEPTS_DEAD_LETTERS, is_true};
+use barnabas_config::share::{ACCEPTS_DEAD_LETTERS, DEAD_LETTER_CLIENT_SUFFIX, is_true};
 use barnabas_metadata::image::configs::Resource;
 use barnabas_os::clock;
 use barnabas_os::node_denial::NodeDenialLog;
@@ -101,7 +101,10 @@ impl DeadLetterWriter {
     ) -> Self {
         let node = NodeId(options.startup_config().node_id);
         let leaders = LeaderConnections {
-            pool: ConnectionPool::new(connector.clone(), format!("broker-{node}-dead-letters")),
+            pool: ConnectionPool::new(
+                connector.clone(),
+                format!("broker-{node}{DEAD_LETTER_CLIENT_SUFFIX}"),
+            ),
             image,
             timeout: 2 * TIMEOUT,
             first_refusals: Default::default(),
