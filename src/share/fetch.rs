@@ -130,7 +130,8 @@ impl ShareFetch<'_> {
             attempt.is_final |= position.as_ref().is_err_and(Failure::is_about_leader);
             attempt.outcomes.push(position.map(|_| None));
         }
-        attempt.is_final |= attempt.outcomes.iter().all(Result::is_err);
+        // After other failures, a client would repeat its request without a pause.
+        attempt.is_final |= partitions.is_empty();
         if is_over || (available_bytes < self.min_bytes && !is_late) {
             return attempt;
         }

@@ -387,6 +387,8 @@ impl LoadedPartition {
         }
         drop(inner);
         let _ = self.with_serving(|_| ());
+        // A fetch without a minimum waits only for the load.
+        self.queue.wake_all();
     }
 
     /// Ends the locks whose time is over, and returns when the next one ends.

@@ -67,7 +67,7 @@ impl FetchQueue {
         self.wake_next(&line);
     }
 
-    /// Wakes all fetches, because the share partition has ended.
+    /// Wakes all fetches, because the share partition has loaded or ended.
     pub(super) fn wake_all(&self) {
         for waiter in self.line.lock().waiters.values() {
             waiter.waker.notify_one();
