@@ -28,6 +28,7 @@ use crate::group::state::rebalance::{Cause, Reason};
 use crate::group::state::share::NEVER_ASSIGNED;
 use barnabas_base::logging::{info, warn};
 use barnabas_base::order::OrderBy;
+use barnabas_config::release::Release;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
 const LOGGER: &str = "barnabas::coordinator::group::consumer::members";
@@ -408,7 +409,9 @@ impl GroupMachine {
                 epoch: group.epoch,
                 assignment_epoch: group.target_epoch,
                 assignor: config.assignor_of(group),
-                members: members.map(|it| describe_member(group, it)).collect(),
+                members: members
+                    .map(|it| describe_member(group, it, config.release))
+                    .collect(),
             })
         };
         req.groups.iter().map(describe).collect()
@@ -420,7 +423,13 @@ fn must_revoke_partitions(member: &Member) -> bool {
     member.state == MemberState::UnrevokedPartitions && member.epoch != LEAVE_GROUP_STATIC_EPOCH
 }
 
-fn describe_member(group: &ConsumerGroup, member: &Member) -> DescribedConsumer {
+fn describe_member(group: &ConsumerGroup, member: &Member, release: Release) -> DescribedConsumer {
+    let mut assigned = member.assigned.clone();
+    if release >= Release::V4_4 {
+        for (topic, partitions) in &member.pending_revocation {
+            assigned.entry(*topic).or_default().extend(partitions);
+        }
+    }
     DescribedConsumer {
         member: member.id.clone(),
         instance: member.instance.clone(),
@@ -429,7 +438,7 @@ fn describe_member(group: &ConsumerGroup, member: &Member) -> DescribedConsumer 
         client: member.client.clone(),
         topics: member.topics.iter().cloned().collect(),
         regex: member.regex.clone(),
-        assigned: member.assigned.clone(),
+        assigned,
         target: (*group.target(&member.id)).clone(),
         is_classic: member.is_classic(),
     }

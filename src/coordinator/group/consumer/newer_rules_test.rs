@@ -209,3 +209,20 @@ fn another_preferred_assignor_starts_a_rebalance_from_the_level_of_kafka_4_4() {
         assert_eq!(group.state_and_epoch(), state);
     }
 }
+
+#[test]
+fn a_description_has_the_partitions_that_await_revocation_from_kafka_4_4_on() {
+    for (level, expected) in [(27, 2), (33, 4)] {
+        let mut group = group_at_level(level);
+        let joined = group.joins_consumer("ann", &["t"]);
+        group.sleeps(secs(2));
+        group.joins_consumer("bob", &["t"]);
+        group.consumer_heartbeats("ann", joined[..1].parse().unwrap());
+        let ann = group
+            .consumer_group_description()
+            .unwrap()
+            .members
+            .remove(0);
+        assert_eq!(ann.assigned.values().flatten().count(), expected);
+    }
+}
