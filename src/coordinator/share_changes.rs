@@ -7,9 +7,14 @@ use std::time::Duration;
 use super::group::requests::{Event, FinishShareChange, PartitionFailures};
 use super::group::{GroupMachine, StateChange};
 use super::share_state::Persister;
+use super::share_state::{InitializeState, SharePartitionKey, StateSummary};
+use crate::share_state::requests::NO_START_OFFSET;
+use barnabas_base::logging::warn;
 use barnabas_machine::handle::WeakHandle;
 use barnabas_os::clock;
 use barnabas_protocol::error::{ErrorCode, Refusal};
+
+const LOGGER: &str = "barnabas::coordinator::share_changes";
 
 /// The interval at which a waiting change checks whether its group has moved.
 const MOVE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -49,6 +54,7 @@ pub(super) async fn send(
 async fn execute(change: StateChange, persister: &Arc<Persister>) -> Vec<Result<(), Refusal>> {
     match change {
         StateChange::Initialize(states) => persister.initialize(states).await,
+        StateChange::Restore(keys) => restore(keys, persister).await,
         StateChange::Delete(keys) if keys.is_empty() => Vec::new(),
         StateChange::Delete(keys) => {
             let results = persister.delete(keys).await.into_iter();
@@ -64,4 +70,33 @@ async fn execute(change: StateChange, persister: &Arc<Persister>) -> Vec<Result<
             results.map(|result| result.or_else(forgive)).collect()
         }
     }
+}
+
+async fn restore(keys: Vec<SharePartitionKey>, persister: &Persister) -> Vec<Result<(), Refusal>> {
+    let summaries = persister.read_summary(keys.clone()).await;
+    let (mut results, mut places, mut lost) = (Vec::new(), Vec::new(), Vec::new());
+    for (key, summary) in keys.into_iter().zip(summaries) {
+        if summary == Ok(StateSummary::UNKNOWN) {
+            places.push(results.len());
+            // The summary may be outdated. The state of any later epoch fences this request.
+            lost.push(InitializeState {
+                key,
+                state_epoch: 1,
+                start_offset: NO_START_OFFSET,
+            });
+        }
+        results.push(summary.map(drop));
+    }
+    if let Some(first) = lost.first() {
+        warn!(
+            group = &*first.key.group,
+            partitions = lost.len(),
+            data_at_risk = true,
+            "states of a share group were lost, and begin again at share.auto.offset.reset"
+        );
+        for (at, result) in places.into_iter().zip(persister.initialize(lost).await) {
+            results[at] = result;
+        }
+    }
+    results
 }

@@ -141,13 +141,15 @@ pub enum Effect {
 pub enum StateChange {
     Initialize(Vec<InitializeState>),
     Delete(Vec<SharePartitionKey>),
+    /// Initializes those of these states that the share coordinator has lost.
+    Restore(Vec<SharePartitionKey>),
 }
 
 impl StateChange {
     pub(crate) fn keys(&self) -> Vec<SharePartitionKey> {
         match self {
             Self::Initialize(states) => states.iter().map(|it| it.key.clone()).collect(),
-            Self::Delete(keys) => keys.clone(),
+            Self::Delete(keys) | Self::Restore(keys) => keys.clone(),
         }
     }
 }

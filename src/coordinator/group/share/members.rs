@@ -112,6 +112,7 @@ impl GroupMachine {
                     change.heartbeats.extend(waiting);
                 }
             }
+            machine.check_states_if_due(ctx, &id);
             let end = ctx.now.instant + settings.session_timeout;
             machine.timers.set(Deadline::ShareSession(id, member), end);
         });

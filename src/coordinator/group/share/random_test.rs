@@ -80,7 +80,8 @@ impl Simulation {
         let initialized = &machine.share("g").unwrap().partitions.initialized;
         for key in change.keys() {
             let known = initialized.get(&key.topic_id);
-            let resets = known.is_some_and(|it| it.contains(&key.partition));
+            let resets = known.is_some_and(|it| it.contains(&key.partition))
+                && !matches!(change, StateChange::Restore(_));
             assert!(is_administered || !resets, "a heartbeat resets {key}");
         }
         let rng = &mut self.rng;

@@ -31,6 +31,9 @@ const LOGGER: &str = "barnabas::coordinator::group::share::states";
 /// `group.share.initialize.retry.interval.ms` is shorter.
 const RETRY_DELAY_MS: i32 = 1000;
 
+/// The time between two checks that the states of a group with members exist.
+const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+
 // Requests of administrators. Each returns `None` if its response waits for the change.
 impl GroupMachine {
     pub(in crate::group) fn alter_share_offsets(
@@ -149,6 +152,27 @@ impl GroupMachine {
         self.start_change(ctx, id, purpose, StateChange::Delete(keys));
     }
 
+    /// Has lost states initialized again, after a load and from time to time. The group and its states
+    /// are in different logs, of which a loss of power may cut only one. Kafka stays stuck then.
+    pub(super) fn check_states_if_due(&mut self, ctx: &mut EventContext, id: &Arc<str>) {
+        let Some(group) = self.share_mut(id) else {
+            return;
+        };
+        let (activity, initialized) = (&mut group.activity, &group.partitions.initialized);
+        let is_busy = activity.change.is_some() && !initialized.is_empty();
+        if is_busy || activity.check_at > Some(ctx.now.instant) {
+            return;
+        }
+        activity.check_at = Some(ctx.now.instant + CHECK_INTERVAL);
+        let mut keys = Vec::new();
+        for (topic, partitions) in initialized {
+            keys.extend(partitions.iter().map(|index| key(id, *topic, *index)));
+        }
+        if !keys.is_empty() {
+            self.start_change(ctx, id, Purpose::Check, StateChange::Restore(keys));
+        }
+    }
+
     /// Sends a change to the share coordinator once the records of this event are committed.
     pub(super) fn start_change(
         &mut self,
@@ -216,13 +240,16 @@ impl GroupMachine {
             if let Some(group) = machine.share_mut(&id) {
                 let has_failed = appended.is_err() || !failures.is_empty();
                 group.activity.retry_at = has_failed.then(|| ctx.now.instant + delay);
+                if has_failed && matches!(change.purpose, Purpose::Check) {
+                    group.activity.check_at = group.activity.retry_at;
+                }
             }
             for request_id in change.heartbeats {
                 ctx.respond(request_id, Answer::ShareHeartbeat(Ok(None)));
             }
             let stored = appended.map_err(Refusal::from_code);
             match change.purpose {
-                Purpose::Subscription | Purpose::ResumeDeletion => {}
+                Purpose::Subscription | Purpose::ResumeDeletion | Purpose::Check => {}
                 Purpose::AlterOffsets(to) => {
                     ctx.respond(to, Answer::AlterShareOffsets(stored.map(|()| failures)));
                 }
@@ -295,6 +322,7 @@ fn after_change(
     for (topic, partitions) in change.partitions.iter() {
         let failed = failures.get(topic);
         match change.purpose {
+            Purpose::Check => {}
             // The rest of a topic that is initialized in part would count as added partitions.
             Purpose::Subscription if failed.is_some() => {}
             Purpose::Subscription | Purpose::AlterOffsets(_) => {

@@ -120,6 +120,10 @@ impl ShareScenario {
                     self.states.insert(place, state);
                     continue;
                 }
+                StateChange::Restore(_) => {
+                    self.states.entry(place).or_insert((1, -1));
+                    continue;
+                }
                 StateChange::Delete(_) => {
                     self.states.remove(&place);
                     continue;

@@ -133,6 +133,8 @@ pub(crate) struct Activity {
     pub(crate) change: Option<PendingChange>,
     /// The earliest time at which a heartbeat repeats a failed initialization.
     pub(crate) retry_at: Option<Instant>,
+    /// When a heartbeat next has the states checked; `None` for the next heartbeat.
+    pub(crate) check_at: Option<Instant>,
 }
 
 /// A request to the share coordinator that has no result yet.
@@ -156,4 +158,6 @@ pub(crate) enum Purpose {
     DeleteGroup(RequestId),
     /// An earlier deletion has failed, or its coordinator has moved.
     ResumeDeletion,
+    /// A loss of power may have taken states that the group has recorded.
+    Check,
 }
