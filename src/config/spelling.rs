@@ -37,6 +37,42 @@ impl BrokerConfig {
         })
     }
 
+    /// Finds an unknown option that was meant to keep records longer than the node would. It may also
+    /// be the option of a topic, which lacks the prefix `log.`.
+    pub fn find_misspelled_retention(&self) -> Option<Misspelling> {
+        let units = [
+            ("log.retention.ms", 1),
+            ("log.retention.minutes", 60_000),
+            ("log.retention.hours", 3_600_000),
+        ];
+        let ms = |count: i64, unit: i64| {
+            if count < 0 {
+                i64::MAX
+            } else {
+                count.saturating_mul(unit)
+            }
+        };
+        let effective_ms = units
+            .iter()
+            .find_map(|(name, unit)| Some(ms(self.integer_value(name)?, *unit)));
+        self.given.iter().find_map(|(written, value)| {
+            if broker::find_option(written).is_some() || is_known_outside_table(written) {
+                return None;
+            }
+            let meant = resembled_option(written).or_else(|| default_of_topic_option(written));
+            let meant = meant.filter(|it| !self.given.contains_key(*it))?;
+            let wanted_ms = match units.iter().find(|(name, _)| *name == meant) {
+                Some((_, unit)) => ms(value.trim().parse().ok()?, *unit),
+                None if meant == "log.cleanup.policy" && value.trim() == "compact" => i64::MAX,
+                None => return None,
+            };
+            (Some(wanted_ms) > effective_ms).then(|| Misspelling {
+                written: written.clone(),
+                meant,
+            })
+        })
+    }
+
     /// The options that ask for client certificates under a prefix that no listener has.
     pub fn stray_client_auth_options(&self) -> Vec<&str> {
         let endpoints = &self.endpoints;
@@ -68,6 +104,12 @@ pub(super) fn resembled_option(name: &str) -> Option<&'static str> {
         (distance <= limit).then_some((distance, known))
     });
     candidates.min().map(|(_, known)| known)
+}
+
+/// The option of the broker that has the name of a topic's option after the prefix `log.`.
+pub(super) fn default_of_topic_option(name: &str) -> Option<&'static str> {
+    let mut known = BROKER_KEYS.iter().map(|key| key.name);
+    known.find(|it| it.strip_prefix("log.") == Some(name))
 }
 
 /// The name in lower case, with dots as separators and without other characters.

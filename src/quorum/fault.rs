@@ -58,7 +58,8 @@ pub enum Fault {
     },
     #[error(
         "the controller at {address} belongs to another cluster than this node, whose cluster id \
-         is {ours} (INCONSISTENT_CLUSTER_ID)"
+         is {ours} (INCONSISTENT_CLUSTER_ID); the id of that cluster is in the file meta.properties \
+         of each of its nodes"
     )]
     OtherCluster { address: HostAndPort, ours: String },
     #[error(

@@ -53,6 +53,9 @@ const DURABILITY_OPTIONS: &[&str] = &[
     "log.retention.ms",
 ];
 
+const UNUSED_DIRECTORY: &str = " This node has no data yet, so if the stored id is the mistake, \
+    its directories may be removed.";
+
 /// Why a node cannot start with these options on these directories.
 #[derive(Debug, Error)]
 pub enum Fault {
@@ -89,13 +92,14 @@ pub enum Fault {
     NoClusterId(Option<Misspelling>),
     #[error(
         "Invalid cluster.id in: {}/meta.properties. Expected {configured}, but read {stored}. Correct \
-         cluster.id, or log.dirs if this is the directory of another cluster.",
-        .dir.display()
+         cluster.id, or log.dirs if this is the directory of another cluster.{}",
+        .dir.display(), if *.is_unused { UNUSED_DIRECTORY } else { "" }
     )]
     OtherCluster {
         dir: PathBuf,
         configured: String,
         stored: String,
+        is_unused: bool,
     },
     #[error("{0}, and {1}: correct the name, or remove the option")]
     Misspelled(Misspelling, &'static str),
@@ -146,6 +150,17 @@ pub enum Fault {
         .0.display()
     )]
     ZooKeeperData(PathBuf),
+    #[error(
+        "{option} has the value {value}, which would be formatted as an empty directory, but {} has \
+         the data of a node (meta.properties). Name that directory, and separate several by commas. \
+         To start without that data, name another directory or run `barnabas format`.",
+        .found.display()
+    )]
+    DataNearby {
+        option: &'static str,
+        value: String,
+        found: PathBuf,
+    },
 }
 
 /// What a node starts with, once its options and directories agree.
@@ -189,7 +204,12 @@ pub(super) fn check(config: &BrokerConfig) -> Result<StartPlan, Fault> {
     config.check_cordoned_dirs().map_err(Fault::Option)?;
     check_formatting(config, membership, &found)?;
     let identity = NodeIdentity {
-        cluster_id: choose_cluster_id(config, membership, &found)?,
+        cluster_id: choose_cluster_id(
+            config,
+            membership,
+            &found,
+            stored == StoredVoters::EmptyLog,
+        )?,
         node_id: config.node_id,
     };
     if membership != Membership::Alone {
@@ -255,6 +275,23 @@ impl FoundDirectories {
     fn is_readable(&self, dir: &Path) -> bool {
         let formatted = self.formatted.iter().map(|(path, _)| path);
         formatted.chain(&self.unformatted).any(|path| path == dir)
+    }
+
+    /// The directory of a node that an unformatted entry of `log.dirs` was probably meant to name: one
+    /// below it, or a part of it between wrong separators.
+    fn data_near(&self, value: &str) -> Option<PathBuf> {
+        let dir = Some(absolute(value)).filter(|it| self.unformatted.contains(it))?;
+        let parts = value.split([';', ':', ' ', '\t']);
+        let parts = parts.map(|it| it.trim_matches(['"', '\'', '[', ']']));
+        let parts = parts.filter(|it| !it.is_empty()).map(absolute);
+        let children = subdirectories(&dir);
+        let grandchildren = children.iter().flat_map(|it| subdirectories(it));
+        let mut near = parts.chain(children.iter().cloned()).chain(grandchildren);
+        near.find(|it| !self.is_readable(it) && Disk.exists(&it.join(META_PROPERTIES)))
+    }
+
+    fn has_partitions(&self) -> bool {
+        self.formatted.iter().any(|(dir, _)| has_partitions(dir))
     }
 
     /// The first directory that has a cluster id, and that id.
@@ -336,7 +373,13 @@ fn check_spelling(
     if is_member {
         refuse(DURABILITY_OPTIONS, "without it records could be lost")?;
     }
-    Ok(())
+    match config.find_misspelled_retention() {
+        Some(misspelling) if found.has_partitions() => Err(Fault::Misspelled(
+            misspelling,
+            "without it stored records would be deleted",
+        )),
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// An option for a listener of other nodes is harmless while no listener here is open without it.
@@ -361,6 +404,13 @@ fn check_formatting(
     let of_logs = config.data_dirs().into_iter().map(|dir| ("log.dirs", dir));
     let of_metadata = config.metadata_log_dir.clone();
     for (option, value) in of_logs.chain(of_metadata.map(|dir| ("metadata.log.dir", dir))) {
+        if let Some(found) = found.data_near(&value) {
+            return Err(Fault::DataNearby {
+                option,
+                value,
+                found,
+            });
+        }
         let Some(why) = unexpanded_part(&value) else {
             continue;
         };
@@ -399,6 +449,7 @@ fn choose_cluster_id(
     config: &BrokerConfig,
     membership: Membership,
     found: &FoundDirectories,
+    has_empty_log: bool,
 ) -> Result<String, Fault> {
     let option = config.given.get("cluster.id");
     let given = config.given_cluster_id().map(str::to_owned);
@@ -410,6 +461,7 @@ fn choose_cluster_id(
                     dir: dir.clone(),
                     configured,
                     stored: stored.clone(),
+                    is_unused: has_empty_log && !found.has_partitions(),
                 });
             }
             let dir = dir.display();
@@ -461,6 +513,14 @@ pub(super) fn has_partitions(dir: &Path) -> bool {
     let entries = Disk.list(dir).unwrap_or_default();
     let mut names = entries.iter().map(|entry| entry.name.as_str());
     names.any(|name| name != METADATA_LOG_DIR && is_log(name))
+}
+
+fn subdirectories(dir: &Path) -> Vec<PathBuf> {
+    let entries = Disk.list(dir).unwrap_or_default().into_iter();
+    entries
+        .filter(|it| it.is_dir)
+        .map(|it| dir.join(it.name))
+        .collect()
 }
 
 fn absolute(path: &str) -> PathBuf {

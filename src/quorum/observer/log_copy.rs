@@ -68,7 +68,7 @@ pub(crate) struct FetchSource {
 pub(crate) enum FetchInterruption {
     #[error("the controller at {0} is the leader")]
     Redirected(HostAndPort),
-    #[error("the controller responds with {}", .0.name())]
+    #[error("{}", describe_refusal(*.0))]
     Refused(ErrorCode),
     #[error("the response is invalid: {0}")]
     Invalid(&'static str),
@@ -78,4 +78,17 @@ pub(crate) enum FetchInterruption {
     Connection(#[from] ClientError),
     #[error(transparent)]
     Fault(#[from] Fault),
+}
+
+fn describe_refusal(code: ErrorCode) -> String {
+    let name = code.name();
+    match matches!(
+        code,
+        ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition
+    ) {
+        true => format!(
+            "this port is a broker's, and has no metadata log ({name}): name the controller listener of that node"
+        ),
+        false => format!("the controller responds with {name}"),
+    }
 }
