@@ -108,7 +108,8 @@ pub enum Fault {
     #[error(
         "zookeeper.connect is set and {0} needs several brokers, but ZooKeeper is not used: each \
          broker would found a cluster of its own. Set controller.quorum.voters, \
-         controller.listener.names and cluster.id on all nodes."
+         controller.listener.names and cluster.id on all nodes. For a single broker, remove \
+         zookeeper.connect or set offsets.topic.replication.factor=1."
     )]
     ZooKeeperCluster(&'static str),
     #[error(
@@ -414,7 +415,12 @@ mod tests {
             }
         }
         assert_eq!(start(&[LISTENS], &ran_with(&[1])), Ok(Alone));
-        assert_eq!(start(&["zookeeper.connect=z"], &EmptyLog), Ok(Alone));
+        let single = "zookeeper.connect=z offsets.topic.replication.factor=1";
+        assert_eq!(start(&[single], &EmptyLog), Ok(Alone));
+        assert!(matches!(
+            start(&["zookeeper.connect=z"], &EmptyLog),
+            Err(Fault::ZooKeeperCluster(_))
+        ));
     }
 
     #[test]

@@ -310,7 +310,7 @@ fn other_foreign_options_are_read_or_named_with_their_consequence() {
     let directory = tempfile::tempdir().unwrap();
     let variables = format!(
         "KAFKA_CFG_NODE_ID=7 KAFKA_NODE_ID=8 KAFKA_LOG_DIR=data KAFKA_KRAFT_CLUSTER_ID={CLUSTER_ID} \
-         KAFKA_ZOOKEEPER_CONNECT=127.0.0.1:1"
+         KAFKA_ZOOKEEPER_CONNECT=127.0.0.1:1 KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1"
     );
     let node = start_without_file(directory.path(), &variables);
     node.wait_for_line(0, |line| line.contains(STARTED), LIMIT);
