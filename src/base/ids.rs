@@ -167,6 +167,16 @@ impl fmt::Display for TopicPartition {
     }
 }
 
+impl LeaderEpoch {
+    /// How far a rebuild of the quorum raises all epochs: more than an unknown copy can be ahead.
+    pub const REBUILD_GAP: i32 = 100_000;
+
+    /// Whether a rebuild of the quorum lies between an earlier epoch and this one.
+    pub fn is_rebuilt_since(self, earlier: Self) -> bool {
+        self.0.saturating_sub(earlier.0) > Self::REBUILD_GAP / 2
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -70,7 +70,6 @@ impl FileLimits {
     }
 
     /// Limits only the number of slots.
-    #[cfg(any(test, feature = "sim"))]
     pub fn with_slots(slots: usize) -> Self {
         Self {
             slots,

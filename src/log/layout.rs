@@ -228,9 +228,20 @@ pub(crate) fn has_batches(disk: Disk, dir: &Path) -> Result<bool, Fault> {
 
 /// Whether a partition directory contains the file of a segment, even an empty one.
 pub(crate) fn has_segments(disk: Disk, dir: &Path) -> Result<bool, Fault> {
-    let entries = disk.list(dir).with_path(dir)?;
-    let mut names = entries.iter().map(|entry| FileName::parse(&entry.name));
-    Ok(names.any(|it| matches!(it, FileName::Live { kind, .. } if kind == SegmentFile::Log)))
+    Ok(!segment_offsets(disk, dir)?.is_empty())
+}
+
+/// The base offsets of the segments in a partition directory, ascending.
+pub(crate) fn segment_offsets(disk: Disk, dir: &Path) -> Result<Vec<i64>, Fault> {
+    let mut offsets = Vec::new();
+    for entry in disk.list(dir).with_path(dir)? {
+        if let FileName::Live { offset, kind } = FileName::parse(&entry.name)
+            && kind == SegmentFile::Log
+        {
+            offsets.push(offset);
+        }
+    }
+    Ok(offsets)
 }
 
 /// Writes the topic id to a partition directory.

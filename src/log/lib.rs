@@ -17,6 +17,7 @@
 //! - [`epoch_file`]: stores the leader epochs
 //! - [`roll`]: starts a new segment
 //! - [`flush`]: makes appended batches durable
+//! - [`salvage`]: finds and keeps the records that a rebuild of the quorum loses
 //! - [`truncate`]: removes the newest batches
 //! - [`retention`]: removes the oldest segments
 //! - [`record_ages`]: the age that jumps of the clock add to records
@@ -72,6 +73,7 @@ pub mod rejection;
 mod resume_points;
 pub mod retention;
 mod roll;
+pub mod salvage;
 mod segment;
 mod truncate;
 pub mod validator;

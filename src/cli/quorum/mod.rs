@@ -1,9 +1,12 @@
 //! `barnabas quorum`: compares copies of the metadata, and rebuilds a quorum from one of them.
 //!
+//! - `records`: the text about the logs on disk that a rebuild would lose
 //! - `report`: the text about one copy, and about what another one lacks of it
 
+mod records;
 mod report;
 
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
@@ -124,6 +127,8 @@ fn rebuild(args: RebuildArgs) -> Result<(), String> {
     };
     print(&report::contents(&chosen));
     print(&report::losses(&chosen, others.iter()));
+    let dirs = log_dirs(&config, others.iter().chain([&chosen]));
+    print(&records::losses(&chosen.copy.image, &dirs));
     print(&report::plan(&rebuild, &own_dir));
     if !args.execute {
         print("Nothing was changed. Stop all nodes, and repeat the command with --execute.");
@@ -139,6 +144,22 @@ fn rebuild(args: RebuildArgs) -> Result<(), String> {
         former.display()
     ));
     Ok(())
+}
+
+/// The directories that may have partitions, each with its node.
+fn log_dirs<'a>(
+    config: &BrokerConfig,
+    copies: impl Iterator<Item = &'a NamedCopy>,
+) -> BTreeMap<PathBuf, NodeId> {
+    let named = copies.filter_map(|it| Some((it.dir.clone(), NodeId(it.meta.as_ref()?.node_id?))));
+    let own = config
+        .data_dirs()
+        .into_iter()
+        .map(|it| data_dir(it.as_ref()));
+    let own = own
+        .filter(|it| Disk.exists(it))
+        .map(|it| (it, NodeId(config.node_id)));
+    named.chain(own).collect()
 }
 
 /// The absolute data directory, for which the directory of its metadata log may stand.

@@ -175,7 +175,7 @@ fn resource_name(resource: &Resource) -> String {
     format!("{kind} {}", resource.name.escape_debug())
 }
 
-fn list(items: impl IntoIterator<Item = impl Display>) -> String {
+pub(super) fn list(items: impl IntoIterator<Item = impl Display>) -> String {
     let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
     match items.is_empty() {
         true => "none".to_owned(),

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use super::manager::LogDirs;
 use crate::checkpoint::{self, LEADER_EPOCHS};
-use crate::layout::{self, FileName, SegmentFile};
+use crate::layout;
 use barnabas_base::{TopicId, TopicPartition};
 use barnabas_os::disk::Disk;
 
@@ -21,14 +21,7 @@ impl LogDirs {
     ) -> Option<PathBuf> {
         self.dirs().into_iter().find_map(|dir| {
             let path = dir.path().join(partition.to_string());
-            let entries = Disk.list(&path).ok()?;
-            let bases = entries.iter().filter_map(|entry| {
-                let FileName::Live { offset, kind } = FileName::parse(&entry.name) else {
-                    return None;
-                };
-                (kind == SegmentFile::Log).then_some(offset)
-            });
-            let local_start = bases.min()?;
+            let local_start = *layout::segment_offsets(Disk, &path).ok()?.first()?;
             // Kafka writes the epochs at once, and the checkpoint of log start offsets later.
             let epochs = checkpoint::read_epochs(Disk, &path.join(LEADER_EPOCHS)).ok()?;
             let start = epochs

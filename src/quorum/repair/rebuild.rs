@@ -15,15 +15,13 @@ use crate::storage::snapshot::{self, SnapshotHeader, SnapshotId};
 use crate::storage::state_files::{ElectionState, QuorumState, QuorumStateFormat};
 use crate::storage::voter_history::VoterInfo;
 use crate::storage::voter_state::VoterFile;
-use barnabas_base::{DirectoryId, NodeId, ProducerId};
+use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, ProducerId};
 use barnabas_metadata::record::Record;
 use barnabas_os::disk::Disk;
 use barnabas_os::{clock, random};
 
 /// How far offsets and producer ids jump: more than an unknown copy can be ahead.
 const OFFSET_GAP: i64 = 1_000_000_000;
-/// The same for the epochs of the quorum and of partitions.
-const EPOCH_GAP: i32 = 100_000;
 
 /// Whether a rebuild lies between two metadata images with these end offsets.
 pub fn spans_rebuild(earlier_offset: i64, later_offset: i64) -> bool {
@@ -57,7 +55,7 @@ impl Rebuild<'_> {
         disk.create_dir_all(&dir).context("create", &dir)?;
         let id = SnapshotId {
             end_offset: self.highest(|copy| copy.end.end_offset) + OFFSET_GAP,
-            epoch: self.highest(|copy| copy.epoch) + EPOCH_GAP,
+            epoch: self.highest(|copy| copy.epoch) + LeaderEpoch::REBUILD_GAP,
         };
         let header = SnapshotHeader {
             last_timestamp: clock::wall_ms(),
@@ -116,7 +114,7 @@ impl Rebuild<'_> {
                     let known = topic.partitions.get(&partition.partition_id)?;
                     Some((known.leader_epoch.0).max(known.partition_epoch.0))
                 });
-                let epoch = epoch.unwrap_or(0).saturating_add(EPOCH_GAP);
+                let epoch = epoch.unwrap_or(0).saturating_add(LeaderEpoch::REBUILD_GAP);
                 (partition.leader_epoch.0, partition.partition_epoch.0) = (epoch, epoch);
             }
         }

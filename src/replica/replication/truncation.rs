@@ -34,6 +34,7 @@ impl ReplicaManager {
         let current_move = partition.current_move.lock();
         let mut log = partition.log.lock();
         partition.check_position(&log, position)?;
+        partition.keep_tail_after_rebuild(&log, position, truncation)?;
         partition.handle_event(|it, _| it.truncating());
         // The copy stays locked, because it reads the log without the lock of the log.
         let future_log = current_move.as_ref().map(|it| &it.future_log);
@@ -87,6 +88,26 @@ impl ReplicaManager {
 }
 
 impl Partition {
+    /// After a rebuild of the quorum, an outdated replica may lead. The records that it lacks may be
+    /// acknowledged ones, so they are not removed before they have a copy.
+    fn keep_tail_after_rebuild(
+        &self,
+        log: &Log,
+        position: &FollowerPosition,
+        truncation: Truncation,
+    ) -> Result<(), PartitionFault> {
+        if let (Truncation::To(offset) | Truncation::AtGap(offset), Some(last_epoch)) =
+            (truncation, position.last_epoch)
+            && position.leader_epoch.is_rebuilt_since(last_epoch)
+        {
+            let dir = log
+                .set_tail_aside(offset)
+                .map_err(|fault| self.write_failed(fault))?;
+            warn!(partition = %self.name, from = offset, dir = %dir.display(), data_at_risk = true, "set records aside that the leader of the rebuilt quorum does not have");
+        }
+        Ok(())
+    }
+
     /// Returns whether the recovery point or the log start offset has decreased.
     fn truncate_log(&self, log: &mut Log, truncation: Truncation) -> Result<bool, Fault> {
         let (point, start) = (log.recovery_point(), log.log_start_offset());

@@ -1,0 +1,104 @@
+//! Finds and keeps the records that a rebuild of the quorum takes from a replica.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use super::fault::{Fault, WithPath as _};
+use super::file_cache::{FileCache, FileLimits};
+use super::layout::{self, PartitionDirName, SegmentFile};
+use super::log::Log;
+use super::read::floor_segment;
+use super::segment::Segment;
+use super::segment::scan::HEADERS_CHUNK_BYTES;
+use barnabas_base::{TopicId, TopicPartition};
+use barnabas_os::disk::{Disk, OpenMode};
+use barnabas_os::random;
+
+/// The bytes that are copied at once.
+const COPY_BYTES: usize = 1 << 20;
+
+/// A log in the directory of a stopped node.
+pub struct StoredLog {
+    pub partition: TopicPartition,
+    pub topic_id: Option<TopicId>,
+    /// The offset after the last complete batch.
+    pub end_offset: i64,
+    /// The leader epoch of that batch, or -1.
+    pub last_epoch: i32,
+}
+
+/// Lists the logs of a log directory. Nothing is written.
+pub fn stored_logs(log_dir: &Path) -> Result<Vec<StoredLog>, Fault> {
+    let (cache, mut logs) = (FileCache::new(Disk, FileLimits::with_slots(1)), Vec::new());
+    let entries = Disk.list(log_dir).with_path(log_dir)?;
+    for entry in entries.iter().filter(|it| it.is_dir) {
+        let PartitionDirName::Live(partition) = PartitionDirName::parse(&entry.name) else {
+            continue;
+        };
+        let dir = log_dir.join(&entry.name);
+        let (mut end_offset, mut last_epoch) = (0, -1);
+        for base in layout::segment_offsets(Disk, &dir)?.into_iter().rev() {
+            let segment = Segment::open(&cache, &dir, base, 0)?;
+            let mut scan = segment.scan_from(0, HEADERS_CHUNK_BYTES)?;
+            end_offset = end_offset.max(base);
+            // A crash may have torn the last batch.
+            while let Ok(Some(batch)) = scan.next() {
+                end_offset = batch.last_offset.saturating_add(1);
+                last_epoch = batch.header.map_or(-1, |it| it.partition_leader_epoch);
+            }
+            if segment.size() > 0 {
+                break;
+            }
+        }
+        let topic_id = layout::read_topic_id(Disk, &dir).ok().flatten();
+        logs.push(StoredLog {
+            partition,
+            topic_id,
+            end_offset,
+            last_epoch,
+        });
+    }
+    Ok(logs)
+}
+
+impl Log {
+    /// Copies the batches from `offset` on to a new directory with the suffix `-stray`, which no
+    /// broker reads or removes. The copy is durable when its path is returned.
+    pub fn set_tail_aside(&self, offset: i64) -> Result<PathBuf, Fault> {
+        let name = layout::marked_dir_name(&self.partition, random::random_uuid(), "-stray");
+        let dir = self.dir.with_file_name(name);
+        let tail = &self.segments[floor_segment(&self.segments, offset).unwrap_or(0)..];
+        // Each attempt would otherwise fill the disk for all other logs.
+        let bytes =
+            tail.iter().map(|it| it.size()).sum::<u64>() - tail[0].end_position_below(offset)?;
+        if Disk.space(&self.dir).with_path(&self.dir)?.usable < bytes + COPY_BYTES as u64 {
+            return Err(io::ErrorKind::StorageFull.into()).with_path(&dir);
+        }
+        Disk.create_dir_all(&dir).with_path(&dir)?;
+        let copied = tail.iter().try_for_each(|it| copy_from(it, offset, &dir));
+        let copied = copied.and_then(|()| Disk.sync_dir(&dir).with_path(&dir));
+        if copied.is_err() {
+            // The next attempt begins anew, and the log still has the batches.
+            let _ = Disk.remove_dir_all(&dir);
+        }
+        copied.map(|()| dir)
+    }
+}
+
+fn copy_from(segment: &Segment, offset: i64, dir: &Path) -> Result<(), Fault> {
+    let Some(first) = segment.locate_batch(offset)? else {
+        return Ok(());
+    };
+    let path = layout::segment_file_path(dir, first.base_offset, SegmentFile::Log);
+    let from = segment.log.open_for_reading()?;
+    let to = Disk.open(&path, OpenMode::New).with_path(&path)?;
+    let mut buffer = vec![0; COPY_BYTES];
+    for position in (first.position..segment.size()).step_by(COPY_BYTES) {
+        buffer.truncate(usize::try_from(segment.size() - position).unwrap_or(COPY_BYTES));
+        from.read_exact_at(&mut buffer, position)
+            .with_path(&segment.log.path())?;
+        to.write_all_at(&buffer, position - first.position)
+            .with_path(&path)?;
+    }
+    to.sync_data().with_path(&path)
+}
