@@ -188,7 +188,7 @@ pub(super) async fn upgrade(client: &mut Client, feature: &str, level: i16) -> O
     succeeded(response.error_code, &expected)
 }
 
-async fn elect_preferred_leaders(client: &mut Client) -> Option<()> {
+pub(super) async fn elect_preferred_leaders(client: &mut Client) -> Option<()> {
     let request = ElectLeadersRequest::default()
         .with_timeout_ms(SERVER_TIMEOUT_MS)
         .with_topic_partitions(None);

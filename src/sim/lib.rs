@@ -10,6 +10,7 @@
 //! - `client`: the connections and requests of a client
 //! - `topics`: the topics of the workloads
 //! - `producer`: the idempotent producers of the full workload
+//! - `pipelined_producer`: producers that react as librdkafka and Java do
 //! - `consumer`: its consumers
 //! - `admin`: its administrator
 //! - `transactional_producer`: its transactions
@@ -47,6 +48,7 @@ mod history;
 mod logging;
 mod metadata_history;
 mod node;
+mod pipelined_producer;
 mod producer;
 mod seeds;
 mod share_checks;

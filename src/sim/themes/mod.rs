@@ -10,6 +10,7 @@ mod copies;
 mod links;
 mod options;
 mod outage;
+mod pipelines;
 mod shares;
 mod snapshots;
 mod steps;
@@ -95,6 +96,7 @@ const OUTAGE: Theme = light_theme!(
 );
 const COPIES: Theme = light_theme!("copies", copies::run, [THREE, ONE_CONTROLLER, ALL_ROLES]);
 const UNCLEAN: Theme = light_theme!("unclean", unclean::run, [ONE_CONTROLLER]);
+const PIPELINES: Theme = light_theme!("pipelines", pipelines::run, [THREE, ONE_CONTROLLER]);
 const OPTIONS: Theme = light_theme!("options", options::run, [THREE, THREE, ALL_ROLES]);
 const THROTTLES: Theme = light_theme!("throttles", throttles::run, [WITH_BROKERS, ALL_ROLES]);
 const SNAPSHOTS: Theme = light_theme!(
@@ -144,7 +146,7 @@ const THEMES: [&Theme; 24] = [
     &DEPOSED_LEADER,
     &SNAPSHOTS,
     &MIXED,
-    &LINKS,
+    &PIPELINES,
     &ADDRESSES,
     &EMPTY_VOTER,
     &THROTTLES,
