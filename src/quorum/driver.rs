@@ -103,6 +103,7 @@ pub(super) fn build_shared_state(
         kafka_voters: Default::default(),
         log: opened.log.into(),
         voter_state: opened.voter_state.into(),
+        rival_leader: Default::default(),
         images,
         leadership: watch::Sender::new(LeaderAndEpoch {
             leader: None,

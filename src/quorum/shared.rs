@@ -2,8 +2,8 @@
 //! node, and the handling of fatal faults.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
@@ -50,6 +50,9 @@ pub(crate) struct Shared {
     pub(super) voters: watch::Sender<CurrentVoters>,
     pub(super) addresses: watch::Sender<LearnedAddresses>,
     pub(super) kafka_voters: KafkaVoters,
+    /// A leader that has sent records to this node although that is the only voter of its log. The
+    /// cluster is then divided, for example because this node has got an empty disk.
+    pub(super) rival_leader: OnceLock<NodeId>,
     pub(super) flusher: Flusher,
     pub(super) images: Arc<ImagePublisher>,
     pub(super) leadership: watch::Sender<LeaderAndEpoch>,

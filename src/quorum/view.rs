@@ -183,6 +183,11 @@ impl QuorumView {
         self.shared.fault.subscribe()
     }
 
+    /// The leader of another quorum of this cluster that counts this node, the only voter here, as its own.
+    pub fn rival_leader(&self) -> Option<NodeId> {
+        self.shared.rival_leader.get().copied()
+    }
+
     /// The directory that contains the metadata log's own.
     pub fn data_directory(&self) -> &Path {
         &self.shared.settings.dir

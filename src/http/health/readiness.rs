@@ -51,6 +51,12 @@ impl ReadinessCheck {
             false => controller_state(node, quorum),
         };
         let mut reasons = Vec::from_iter(missing_controller(quorum).into_iter().chain(of_role));
+        reasons.extend(quorum.rival_leader().map(|leader| {
+            format!(
+                "no quorum: the node is the only voter of its own cluster, but controller {leader} \
+                 leads a quorum that counts on it; `barnabas quorum describe` compares the two"
+            )
+        }));
         let (metadata_dir, replicas) =
             (quorum.data_directory().into(), node.replicas.get().cloned());
         reasons.extend(self.check_directories(metadata_dir, replicas).await);

@@ -3,6 +3,7 @@
 use crate::rpc::rejection::RejectedRequest;
 use crate::rpc::wire::{RequestHeader, VoterRequest};
 use crate::shared::Shared;
+use barnabas_base::NodeId;
 use barnabas_base::Uuid;
 
 pub(super) fn decode_and_check(
@@ -76,6 +77,14 @@ fn check_parties(shared: &Shared, request: &VoterRequest) -> Result<(), Rejected
         if header.receiver != actual {
             let meant = header.receiver;
             return Err(RejectedRequest::Receiver { meant, actual });
+        }
+        if matches!(request, VoterRequest::Append(_))
+            && ours == [actual]
+            && header.voters.contains(&actual)
+            && shared.kraft_version() == 0
+            && header.rebuilds >= shared.voter_state.lock().origin().rebuilds
+        {
+            shared.rival_leader.get_or_init(|| NodeId(request.sender()));
         }
         // Voters in the log may have changed, and the leader then sends the newer ones.
         let log = shared.log.lock();
