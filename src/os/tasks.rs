@@ -58,6 +58,19 @@ impl Tasks {
         });
     }
 
+    /// Like [`Self::spawn`], on a thread that ends with the task. A disk that blocks the task then holds
+    /// up no other. If the process lacks the resources for that, the task runs like any other.
+    pub fn spawn_on_own_thread(&self, name: &'static str, future: BoxFuture<'static, ()>) {
+        #[cfg(any(test, feature = "sim"))]
+        if sim::is_active() {
+            return self.spawn_boxed(name, future);
+        }
+        let (running, ended) = tokio::sync::oneshot::channel::<()>();
+        let own = spawn_runtime(|work| spawn_thread(name, work), ended.map(drop));
+        let _inside = own.as_ref().map(Handle::enter);
+        self.spawn(name, future.map(move |()| drop(running)));
+    }
+
     /// All tasks share this one copy of the runtime's generic code.
     fn spawn_boxed(&self, name: &'static str, future: BoxFuture<'static, ()>) {
         let stop_on_panic = StopOnPanic {
@@ -225,16 +238,24 @@ pub fn spawn_node_thread(
     node: &Arc<NodeThreads>,
     main: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<Handle> {
+    let thread = thread::Builder::new().name(format!("node-{}", node.id));
+    spawn_runtime(|work| thread.spawn(node.own_thread(work)), main)
+}
+
+/// Returns the runtime of a new thread, which ends with `main`.
+fn spawn_runtime(
+    spawn: impl FnOnce(Box<dyn FnOnce() + Send>) -> io::Result<thread::JoinHandle<()>>,
+    main: impl Future<Output = ()> + Send + 'static,
+) -> io::Result<Handle> {
     let (sender, handle) = std::sync::mpsc::sync_channel(1);
-    let work = node.own_thread(move || match new_runtime() {
+    let work = Box::new(move || match new_runtime() {
         Ok(runtime) => {
             drop(sender.send(Ok(runtime.handle().clone())));
             runtime.block_on(node_threads::run_until_crash(main));
         }
         Err(error) => drop(sender.send(Err(error))),
     });
-    let name = format!("node-{}", node.id);
-    thread::Builder::new().name(name).spawn(work)?;
+    spawn(work)?;
     handle.recv().map_err(io::Error::other)?
 }
 

@@ -392,13 +392,22 @@ impl Partition {
         new: LeaderAndIsr,
         brokers: &Brokers,
     ) -> Result<(), Fault> {
+        let old = self.leader_and_isr();
+        if (new.leader, new.leader_epoch) == (old.leader, old.leader_epoch)
+            && new.leader != self.local_node
+        {
+            // A follower whose write hangs leaves the ISR, which must not hold up later metadata.
+            self.handle_event(|it, end| it.apply_metadata(new, brokers, end, clock::now()));
+            self.wake_all();
+            return Ok(());
+        }
         // The log stays locked for both changes, so that appends see one leader epoch everywhere.
         let mut log = self.log.lock();
         let end = log.log_end_offset();
         let started = match new.leader == self.local_node && !self.is_offline() {
             true => {
                 let is_elected = new.leader_epoch > LeaderEpoch(0) && new.replicas.len() > 1;
-                if is_elected && self.leader_and_isr().leader != new.leader {
+                if is_elected && old.leader != new.leader {
                     log.record_takeover(clock::wall_ms());
                 }
                 log.accept_gap();

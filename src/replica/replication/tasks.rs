@@ -114,7 +114,9 @@ impl Fetchers {
             self.running.insert(id.clone(), sender);
             let (connector, manager) = (self.connector.clone(), self.manager.clone());
             let fetcher = Fetcher::new(id, receiver, self.config, connector, manager);
-            self.tasks.spawn("replica-fetcher", fetcher.run());
+            // A fetcher appends on its own thread, and a write may hang.
+            self.tasks
+                .spawn_on_own_thread("replica-fetcher", Box::pin(fetcher.run()));
         }
     }
 

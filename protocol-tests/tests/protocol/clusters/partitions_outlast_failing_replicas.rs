@@ -10,16 +10,16 @@ use kafka_protocol::messages::{DescribeTopicPartitionsRequest, ProduceResponse};
 use kafka_protocol::records::Record;
 use protocol_tests::bench::measure::cpu_time;
 use protocol_tests::broker::free_port;
-use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, create_request_on};
+use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles, create_request_on};
 use protocol_tests::log_dirs::{SmallFileSystem, checkpoint_offset, move_replica, utf8};
 use protocol_tests::replicas::PATIENT;
-use protocol_tests::skip_unless_barnabas;
-use protocol_tests::slow_disk::HeldSyncs;
+use protocol_tests::slow_disk::{HeldCalls, HeldSyncs};
 use protocol_tests::timeouts::SHORT_SESSION;
 use protocol_tests::topics::delete_records;
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
 use protocol_tests::wait::LIMIT;
 use protocol_tests::wire::{encode_batch, frame, list_offsets, produce, record, topic_name};
+use protocol_tests::{BrokerKind, skip_unless_barnabas};
 
 const LEADER_NOT_AVAILABLE: i16 = 5;
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
@@ -428,4 +428,30 @@ fn a_follower_does_not_hold_each_of_many_pipelined_writes() {
         assert_eq!(row.error_code, NOT_LEADER_OR_FOLLOWER);
     }
     assert!(started.elapsed() < HOLD * WRITES);
+}
+
+#[test]
+fn a_hanging_write_of_a_follower_does_not_stall_its_controller() {
+    skip_unless_barnabas!();
+    let options = [("replica.lag.time.max.ms", "3000")];
+    let mut cluster = Cluster::prepare(&[(BrokerKind::Barnabas, Roles::Both); 3], &options);
+    for id in cluster.ids() {
+        cluster.node_mut(id).set_env("TOKIO_WORKER_THREADS", "1");
+    }
+    cluster.start_all();
+    let active = cluster.active_controller();
+    let healthy = [active % 3 + 1, (active + 1) % 3 + 1];
+    cluster.create_topic_on("t", &[&[healthy[0], healthy[1], active]], &[]);
+    cluster.write("t", &["before"]);
+    cluster.equal_replicas("t");
+    let segment = cluster
+        .node(active)
+        .log_dir()
+        .join("t-0/00000000000000000000.log");
+    let held = HeldCalls::start(cluster.node(active), "pwritev,pwrite64", &[segment]);
+    cluster.write("t", &["meanwhile"]);
+    cluster.create_topic_on("new", &[&[active]], &[]);
+    cluster.write("new", &["a"]);
+    held.release();
+    cluster.wait_until_in_sync("t");
 }
