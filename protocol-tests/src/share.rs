@@ -175,6 +175,7 @@ pub struct Session {
     pub version: i16,
     pub max_records: i32,
     pub max_wait_ms: i32,
+    pub min_bytes: i32,
     /// Whether the acquire mode is `record_limit`, which needs version 2.
     pub is_record_limit: bool,
 }
@@ -208,6 +209,7 @@ impl Session {
             version: 2,
             max_records: 500,
             max_wait_ms: 100,
+            min_bytes: 1,
             is_record_limit: false,
         }
     }
@@ -249,7 +251,7 @@ impl Session {
             .with_member_id(Some(str_bytes(&self.member_id)))
             .with_share_session_epoch(self.epoch)
             .with_max_wait_ms(limit(self.max_wait_ms))
-            .with_min_bytes(limit(1))
+            .with_min_bytes(limit(self.min_bytes))
             .with_max_bytes(limit(50 << 20))
             .with_max_records(limit(self.max_records))
             .with_batch_size(limit(self.max_records))

@@ -534,6 +534,23 @@ pub fn record(offset_delta: i32, value: &[u8]) -> Record {
     }
 }
 
+/// A Produce request with one record of an idempotent producer, with acks=all.
+pub fn produce_in_sequence(
+    topic: &str,
+    (producer_id, sequence): (i64, i32),
+    value: &[u8],
+) -> ProduceRequest {
+    let record = Record {
+        producer_id,
+        producer_epoch: 0,
+        sequence,
+        ..record(0, value)
+    };
+    let mut request = produce(topic, -1, &[value]);
+    request.topic_data[0].partition_data[0].records = Some(encode_batch(&[record]));
+    request
+}
+
 /// The current time as a timestamp of Kafka.
 pub fn now_ms() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);

@@ -10,6 +10,7 @@ mod followers_serve_consumers;
 mod health_checks_gate_restarts;
 mod metrics_show_the_cluster;
 mod mixed_clusters_replicate_both_ways;
+mod no_batch_overtakes_a_refused_one;
 mod partitions_outlast_failing_replicas;
 mod quorum_is_never_split;
 mod quorum_survives_lost_controllers;

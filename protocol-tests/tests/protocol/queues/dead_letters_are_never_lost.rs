@@ -1,7 +1,10 @@
 //! Dead-letter topics, with raw requests. Apache Kafka archives a record whose letter it cannot write.
 
+use std::process::Command;
+
 use bytes::Bytes;
 use kafka_protocol::records::RecordBatchDecoder;
+use protocol_tests::broker::binary;
 use protocol_tests::cluster::Cluster;
 use protocol_tests::features::set_feature;
 use protocol_tests::metrics::MetricsEndpoint;
@@ -10,9 +13,10 @@ use protocol_tests::share::{
     start_offset_and_lag,
 };
 use protocol_tests::topics::{create_topic, set_option};
+use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
 use protocol_tests::wait::wait_until;
 use protocol_tests::wire::{Connection, fetch};
-use protocol_tests::{Broker, skip_unless_barnabas};
+use protocol_tests::{Broker, acls, skip_unless_barnabas};
 
 const ACCEPTS: &str = "errors.deadletterqueue.group.enable";
 const TO_TOPIC: (&str, &str) = ("errors.deadletterqueue.topic.name", "dlq.jobs");
@@ -141,4 +145,105 @@ fn a_cluster_needs_the_level_and_writes_letters_to_a_leader_that_returns() {
         leader.end_offset("dlq.jobs", 0) > 0
     });
     assert_eq!(letters(&mut leader)[0], rejected(1, Some("kept")));
+}
+
+/// Rejects all records of `jobs` below `end`, and waits until they are archived.
+fn reject_all(leader: &Broker, coordinator: &mut Connection, end: i64) {
+    let (topic, _) = coordinator.topic_id_and_partition_count("jobs");
+    Member::join(coordinator, "g", &["jobs"]);
+    let mut session = Session::new(leader, "g", (topic, 0));
+    let fetched = session.fetch_some();
+    assert_eq!(session.acknowledge(&fetched.all(REJECT)), 0);
+    wait_for_start_offset(coordinator, end);
+}
+
+#[test]
+fn a_marker_gets_no_letter_and_a_compacted_topic_takes_a_record_without_a_key() {
+    skip_unless_barnabas!();
+    for (options, value) in [
+        (&[EARLIEST, TO_TOPIC, WITH_COPIES][..], "a"),
+        (&[EARLIEST, TO_TOPIC], ""),
+    ] {
+        let broker = Broker::start_with(QUICK_GROUPS);
+        let mut client = Connection::open(&broker);
+        create_topic(&mut client, "jobs", &[]);
+        create_topic(
+            &mut client,
+            "dlq.jobs",
+            &[(ACCEPTS, "true"), ("cleanup.policy", "compact")],
+        );
+        let mut producer = TransactionalProducer::init(&mut client, "id", TransactionVersion::V2);
+        producer.send(&mut client, "jobs", 0, "a");
+        producer.commit(&mut client);
+        wait_until("the marker is written", || {
+            client.end_offset("jobs", 0) == 2
+        });
+        set_group_options(&mut client, "g", options);
+        reject_all(&broker, &mut client, 2);
+        assert_eq!(letters(&mut client), [rejected(0, Some(value))]);
+    }
+}
+
+#[test]
+fn a_letter_is_measured_as_its_topic_compresses_it() {
+    skip_unless_barnabas!();
+    let broker = Broker::start_with(QUICK_GROUPS);
+    let mut client = Connection::open(&broker);
+    create_topic(&mut client, "jobs", &[]);
+    create_topic(
+        &mut client,
+        "dlq.jobs",
+        &[
+            (ACCEPTS, "true"),
+            ("compression.type", "snappy"),
+            ("max.message.bytes", "1000"),
+        ],
+    );
+    client.produce("jobs", -1, &[&[7; 5000]]);
+    set_group_options(&mut client, "g", &[EARLIEST, TO_TOPIC, WITH_COPIES]);
+    reject_all(&broker, &mut client, 1);
+    let mut consumer = Command::new(binary());
+    consumer.args([
+        "console-consumer",
+        "--bootstrap-server",
+        &broker.bootstrap(),
+    ]);
+    consumer.args([
+        "--topic",
+        "dlq.jobs",
+        "--partition",
+        "0",
+        "--offset",
+        "0",
+        "--max-messages",
+        "1",
+    ]);
+    assert!(consumer.output().unwrap().stdout.starts_with(&[7; 5000]));
+}
+
+#[test]
+fn another_broker_takes_letters_without_an_acl_for_their_topic() {
+    skip_unless_barnabas!();
+    let authorizer = [
+        (
+            "authorizer.class.name",
+            "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        ),
+        ("allow.everyone.if.no.acl.found", "true"),
+    ];
+    let cluster = Cluster::start_three_brokers(&[QUICK_GROUPS, &authorizer].concat());
+    cluster.create_topic_on("jobs", &[&[1]], &[]);
+    cluster.create_topic_on("dlq.jobs", &[&[2]], &[(ACCEPTS, "true")]);
+    cluster.write("jobs", &["a"]);
+    let mut client = cluster.connect(2);
+    set_feature(&mut client, "share.version", 2);
+    set_group_options(&mut client, "g", &[EARLIEST, TO_TOPIC]);
+    acls::create(&mut client, [acls::acl("Allow Read Topic dlq.jobs")]);
+    assert_eq!(client.try_produce("dlq.jobs", b"of a client"), 29);
+    reject_all(
+        cluster.node(1),
+        &mut cluster.connect(cluster.coordinator("g")),
+        1,
+    );
+    assert_eq!(letters(&mut client), [rejected(0, None)]);
 }

@@ -1,5 +1,6 @@
 //! Share groups, for which the model is Apache Kafka 4.4.
 
+mod a_missing_state_stops_no_queue;
 mod clients_acknowledge_records;
 mod console_share_consumer_matches_kafka;
 mod console_share_consumer_reports_trouble;

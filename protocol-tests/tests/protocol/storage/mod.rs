@@ -1,7 +1,10 @@
 //! Logs and log directories: crashes, retention, compaction and Kafka's file format.
 
+mod a_full_disk_can_be_left;
+mod a_start_neither_harms_nor_hides_data;
 mod acknowledged_records_survive_kills;
 mod built_in_dump_log_matches_kafka;
+mod clients_leave_descriptors_to_the_node;
 mod compaction_matches_kafka;
 mod deleted_files_are_closed;
 mod kafka_dump_log_finds_no_error;
