@@ -15,6 +15,7 @@ use super::file_cache::{FileCache, LazyFile};
 use super::flush_state;
 use super::layout::{self, SegmentFile};
 use super::leader_epochs::LeaderEpochs;
+use super::producers::takeover::Takeover;
 use super::producers::{
     ActiveProducer, AppendDecision, AppendOrigin, EndTxnMarker, OpenTransaction, Producers,
     TransactionVerification, TransactionalWrite, VerificationGuard,
@@ -30,7 +31,6 @@ use barnabas_os::disk::with_suffix;
 use barnabas_protocol::records::batch::{Batch, BatchHeader};
 use barnabas_protocol::records::control::ControlRecord;
 use barnabas_protocol::records::record::Records;
-use barnabas_protocol::refused_batches::RETRY_TIME;
 
 /// The largest size of a control batch that is parsed as a transaction marker.
 const MARKER_BYTES_MAX: u64 = 1 << 16;
@@ -56,8 +56,8 @@ pub struct Log {
     pub(super) epoch_file: EpochFile,
     /// Set until the first append creates the directory of the log.
     pub(super) pending_creation: Option<PendingCreation>,
-    /// When this node has last taken over from another leader.
-    pub(super) takeover_ms: Option<i64>,
+    /// Set for a while after this node has taken over from another leader.
+    pub(super) takeover: Option<Box<Takeover>>,
 }
 
 /// Whether the directory of a log, its topic id and its leader epoch file are durable.
@@ -221,8 +221,9 @@ impl Log {
         self.producers.oldest_open_txn()
     }
 
-    /// Whether the log has the batch that precedes this one of its producer, or this one itself.
-    pub fn has_predecessor_of(&self, batch: &BatchHeader) -> bool {
+    /// Whether the log has the batch that precedes this one of its producer, or this one itself;
+    /// `None` if it does not know the producer.
+    pub fn has_predecessor_of(&self, batch: &BatchHeader) -> Option<bool> {
         self.producers.has_predecessor_of(batch)
     }
 
@@ -283,6 +284,7 @@ impl Log {
         let batch = context.place(batch, self.log_end_offset());
         let header = batch.header;
         record_ages::note_append(&self.partition, context.leader_epoch, header.base_offset);
+        let is_early = self.awaits_first_batch(&header, context);
         let reject = |reason| Rejection::with_log_start(reason, self.log_start_offset());
         let marker =
             parse_marker(&header, batch.records).ok_or_else(|| reject(RejectionReason::Header))?;
@@ -293,9 +295,7 @@ impl Log {
                     let checked = producers.check_marker(&header, marker, context.verification);
                     checked.map(|()| AppendDecision::Append)
                 }
-                None if self.awaits_first_batch(&header, context) => {
-                    Err(ProducerFault::FirstBatchAwaited)
-                }
+                None if is_early => Err(ProducerFault::FirstBatchAwaited),
                 None => producers.check_batch(&header, context.origin, context.verification),
             };
             if let AppendDecision::Duplicate(known) =
@@ -320,18 +320,18 @@ impl Log {
 
     /// Records that this node takes over from another leader.
     pub fn record_takeover(&mut self, now_ms: i64) {
-        self.takeover_ms = Some(now_ms);
+        self.takeover = Some(Box::new(Takeover::at(now_ms)));
     }
 
-    /// Whether an unknown producer has to begin with its first batch. Java's producer sends to a new
-    /// leader while the former one has yet to refuse earlier batches. Later, any sequence is accepted
-    /// as in Kafka, because the state of the producer may have expired.
-    pub(super) fn awaits_first_batch(&self, batch: &BatchHeader, context: AppendContext) -> bool {
-        let is_recent = |ms: i64| u128::from(ms.abs_diff(context.now_ms)) < RETRY_TIME.as_millis();
-        self.takeover_ms.is_some_and(is_recent)
-            && context.origin == AppendOrigin::Client
-            && batch.base_sequence != 0
-            && !self.producers.contains(batch.producer_id)
+    /// Whether a batch has to wait for earlier ones that may be at the former leader.
+    fn awaits_first_batch(&mut self, batch: &BatchHeader, context: AppendContext) -> bool {
+        self.takeover.take_if(|it| it.is_over(context.now_ms));
+        self.takeover.as_mut().is_some_and(|takeover| {
+            context.origin == AppendOrigin::Client
+                && batch.has_producer_id()
+                && !self.producers.contains(batch.producer_id)
+                && !takeover.admits(batch)
+        })
     }
 
     /// The result for the batch that was appended last.

@@ -106,7 +106,8 @@ impl Log {
             None if header.has_producer_id() => {
                 let checked =
                     (self.producers).check_batch(header, context.origin, context.verification);
-                checked == Ok(AppendDecision::Append) && !self.awaits_first_batch(header, context)
+                checked == Ok(AppendDecision::Append)
+                    && (self.takeover.is_none() || self.producers.contains(header.producer_id))
             }
             Some(previous) if header.has_producer_id() => {
                 self.producers.accepts_after(previous, header)

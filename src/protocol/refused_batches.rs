@@ -12,8 +12,8 @@
 //! |---|---|
 //! | the refused one, or an earlier one | passed to the log |
 //! | a later one, within [`RETRY_TIME`] | refused |
-//! | a later one that may have been under way | refused |
-//! | any other later one | passed to the log, since the producer has given the refused batch up |
+//! | a later one, for the first time | refused |
+//! | a later one that the producer repeats | passed to the log, since the refused batch was given up |
 //!
 //! A new connection needs no such memory: on it, a producer begins with its oldest batch.
 
@@ -26,13 +26,14 @@ use super::simple_fields::RequestedTopic;
 use barnabas_base::FastMap;
 
 /// The time in which a producer repeats a refused batch: twice the usual `retry.backoff.max.ms`.
-pub const RETRY_TIME: Duration = Duration::from_secs(2);
+const RETRY_TIME: Duration = Duration::from_secs(2);
 
 /// The longest usual time limit of a request. A client closes its connection after that time.
-const REQUEST_TIME_MAX: Duration = Duration::from_secs(60);
+pub const REQUEST_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// The batches that an idempotent producer may send behind one without a response.
-const BATCHES_BEHIND_MAX: u8 = 4;
+/// The new batches in a row, after [`RETRY_TIME`], that show a producer which repeats none. That is
+/// twice as many as it can have under way.
+const BATCHES_BEHIND_MAX: u8 = 10;
 
 /// The most refusals that a connection remembers one by one.
 const REFUSALS_MAX: usize = 1024;
@@ -65,6 +66,16 @@ impl BatchStream {
     }
 }
 
+/// Why a batch has to wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Behind {
+    /// It gets this error, unless its predecessor is in the log.
+    Refusal(ErrorCode),
+    /// Java's producer splits a batch that is too large, and the parts keep their sequences. Other
+    /// producers give it up, and need the error of a log that knows them in order to renumber.
+    LargeBatch,
+}
+
 /// The refused batches that the producers on one connection have yet to repeat.
 #[derive(Debug, Default)]
 pub struct RefusedBatches {
@@ -81,11 +92,11 @@ struct Refused {
     /// The first sequence of the batch that has to come first.
     sequence: i32,
     time: Instant,
-    /// The error for the batches behind it.
-    code: ErrorCode,
+    behind: Behind,
     /// The first sequence of the batch that has arrived last.
     last_sequence: i32,
-    /// The batches that were refused in a row only because of their order.
+    last_time: Instant,
+    /// Counts up to [`BATCHES_BEHIND_MAX`].
     batches_behind: u8,
 }
 
@@ -110,33 +121,37 @@ impl RefusedBatches {
         }
     }
 
-    /// Returns the error for a batch that may be behind a refused one. The caller may still append a
-    /// batch whose predecessor is in the log.
+    /// Fails for a batch that may be behind a refused one.
     pub fn check(
         &mut self,
         stream: BatchStream,
         batch: &BatchHeader,
         now: Instant,
-    ) -> Result<(), ErrorCode> {
+    ) -> Result<(), Behind> {
         self.overflow.take_if(|at| now - *at > REQUEST_TIME_MAX);
-        if let Some(refused) = self.by_stream.get_mut(&stream)
-            && refused.precedes(batch)
-        {
-            let is_repeated = !is_after(batch.base_sequence, refused.last_sequence);
-            let was_under_way = !is_repeated && refused.batches_behind < BATCHES_BEHIND_MAX;
-            if was_under_way || now - refused.time < RETRY_TIME {
-                refused.last_sequence = batch.base_sequence;
-                refused.batches_behind = match is_repeated {
-                    true => 0,
-                    false => refused.batches_behind.saturating_add(1),
-                };
-                return Err(refused.code);
+        let Some(refused) = self.by_stream.get_mut(&stream) else {
+            if self.overflow.is_none() || batch.base_sequence == 0 {
+                return Ok(());
             }
+            // Its stream may be a forgotten one. The producer's retry begins with its oldest batch.
+            if self.by_stream.len() < REFUSALS_MAX {
+                self.record(stream, batch, TRY_AGAIN, now);
+            }
+            return Err(Behind::Refusal(TRY_AGAIN));
+        };
+        if !refused.precedes(batch) {
+            return Ok(());
         }
-        match self.overflow.is_some() && batch.base_sequence != 0 {
-            true => Err(TRY_AGAIN),
-            false => Ok(()),
+        if now - refused.time >= RETRY_TIME {
+            let is_repeated = !is_after(batch.base_sequence, refused.last_sequence);
+            if is_repeated || refused.batches_behind == BATCHES_BEHIND_MAX {
+                return Ok(());
+            }
+            refused.batches_behind += 1;
         }
+        (refused.last_sequence, refused.last_time) = (batch.base_sequence, now);
+        self.latest = Some(now);
+        Err(refused.behind)
     }
 
     /// Records the result of a batch that [`Self::check`] has not refused.
@@ -149,7 +164,7 @@ impl RefusedBatches {
     ) {
         let earlier = self.by_stream.get(&stream).filter(|it| it.precedes(batch));
         let earlier = earlier.copied();
-        let Some(code) = error_behind(batch, result) else {
+        let Some(behind) = reason_to_wait(batch, result) else {
             // An invalid batch says nothing about the one before it.
             if result == ErrorCode::None || earlier.is_none() {
                 self.by_stream.remove(&stream);
@@ -158,19 +173,29 @@ impl RefusedBatches {
         };
         let awaited = earlier.filter(|it| now - it.time < RETRY_TIME);
         if self.by_stream.len() == REFUSALS_MAX && !self.by_stream.contains_key(&stream) {
-            self.by_stream.clear();
-            self.overflow = Some(now);
+            self.make_room(now);
         }
         let refused = Refused {
             epoch: batch.producer_epoch,
             sequence: awaited.map_or(batch.base_sequence, |it| it.sequence),
             time: awaited.map_or(now, |it| it.time),
-            code,
+            behind,
             last_sequence: batch.base_sequence,
+            last_time: now,
             batches_behind: 0,
         };
         self.by_stream.insert(stream, refused);
         self.latest = Some(now);
+    }
+
+    fn make_room(&mut self, now: Instant) {
+        self.by_stream
+            .retain(|_, it| now - it.last_time <= REQUEST_TIME_MAX);
+        // A table that stayed nearly full would be searched at each refusal.
+        if self.by_stream.len() > REFUSALS_MAX / 2 {
+            self.by_stream.clear();
+            self.overflow = Some(now);
+        }
     }
 }
 
@@ -185,27 +210,26 @@ fn is_after(sequence: i32, other: i32) -> bool {
     (1..=i32::MAX / 2).contains(&(sequence.wrapping_sub(other) & i32::MAX))
 }
 
-/// The error for the batches behind one with this result; `None` if no client repeats that one.
+/// Why the batches behind one with this result wait; `None` if no client repeats that one.
 #[expect(
     clippy::wildcard_enum_match_arm,
     reason = "all other results are final"
 )]
-fn error_behind(batch: &BatchHeader, result: ErrorCode) -> Option<ErrorCode> {
+fn reason_to_wait(batch: &BatchHeader, result: ErrorCode) -> Option<Behind> {
     match result {
         ErrorCode::UnknownTopicOrPartition
         | ErrorCode::UnknownTopicId
         | ErrorCode::LeaderNotAvailable
         | ErrorCode::NotLeaderOrFollower
         | ErrorCode::NotEnoughReplicas
-        | ErrorCode::KafkaStorageError => Some(result),
+        | ErrorCode::KafkaStorageError => Some(Behind::Refusal(result)),
         // These would be untrue for another batch, or final for some clients.
         ErrorCode::CorruptMessage
         | ErrorCode::RequestTimedOut
         | ErrorCode::NetworkException
         | ErrorCode::NotEnoughReplicasAfterAppend
-        | ErrorCode::ConcurrentTransactions => Some(TRY_AGAIN),
-        // Java's producer splits such a batch, and the parts keep their sequences.
-        ErrorCode::MessageTooLarge if batch.last_offset_delta > 0 => Some(TRY_AGAIN),
+        | ErrorCode::ConcurrentTransactions => Some(Behind::Refusal(TRY_AGAIN)),
+        ErrorCode::MessageTooLarge if batch.last_offset_delta > 0 => Some(Behind::LargeBatch),
         _ => None,
     }
 }

@@ -43,8 +43,10 @@ impl Story {
             self.batch.base_sequence = sequence;
             let stream = self.stream();
             if self.refused.has_any(|| self.now) {
-                if let Err(code) = self.refused.check(stream, &self.batch, self.now) {
-                    return code;
+                match self.refused.check(stream, &self.batch, self.now) {
+                    Err(Behind::Refusal(code)) => return code,
+                    Err(Behind::LargeBatch) => return TRY_AGAIN,
+                    Ok(()) => {}
                 }
                 self.refused.record(stream, &self.batch, STORED, self.now);
             }
@@ -73,18 +75,22 @@ fn the_first_of_several_refused_batches_is_awaited() {
 fn batches_that_were_long_under_way_are_refused() {
     let mut it = Story::after_refusal_of(0);
     it.now += REQUEST_TIME_MAX;
-    assert_eq!(it.sends([1, 2, 3, 4]), [NOT_LEADER; 4]);
+    assert_eq!(it.sends([1, 2]), [NOT_LEADER; 2]);
+    it.now += RETRY_TIME;
+    assert_eq!(it.sends([3, 4]), [NOT_LEADER; 2]);
 }
 
 #[test]
 fn a_producer_that_gives_a_batch_up_continues() {
     let mut it = Story::after_refusal_of(0);
     it.now += RETRY_TIME;
-    assert_eq!(it.sends([1, 1, 2]), [NOT_LEADER, STORED, STORED]);
+    assert_eq!(it.sends([1, 2, 3, 4, 5]), [NOT_LEADER; 5]);
+    assert_eq!(it.sends([1, 2]), [STORED; 2]);
 
     let mut without_retries = Story::after_refusal_of(0);
     without_retries.now += RETRY_TIME;
-    assert_eq!(without_retries.sends([1, 2, 3, 4, 5])[4], STORED);
+    without_retries.sends([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+    assert_eq!(without_retries.sends([11]), [STORED]);
 }
 
 #[test]
@@ -136,6 +142,8 @@ fn many_refusals_take_bounded_memory_and_still_hold() {
     }
     it.partition = 0;
     assert_eq!(it.sends([1, 0]), [TRY_AGAIN, STORED]);
+    it.partition = 1;
+    assert_eq!(it.sends([8, 9, 8]), [TRY_AGAIN, TRY_AGAIN, STORED]);
     it.now += 2 * REQUEST_TIME_MAX;
     assert_eq!(it.sends([7]), [STORED]);
     assert_eq!(it.refused.by_stream.capacity(), 0);

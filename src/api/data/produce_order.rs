@@ -11,7 +11,7 @@ use barnabas_metadata::image::topics::Topic;
 use barnabas_os::clock;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::records::batch::BatchHeader;
-use barnabas_protocol::refused_batches::{BatchStream, RefusedBatches};
+use barnabas_protocol::refused_batches::{BatchStream, Behind, RefusedBatches, TRY_AGAIN};
 use barnabas_protocol::simple_fields::RequestedTopic;
 use barnabas_replica::partition::Partition;
 
@@ -39,14 +39,17 @@ pub(super) async fn check(
         let stream = stream_of(&mut refused, Ok(topic), partition.name.partition, batch);
         refused.check(stream, batch, clock::now())
     });
-    match checked {
+    let Err(behind) = checked else {
+        return Ok(());
+    };
+    let code = match (behind, partition.has_predecessor_of(*batch).await) {
         // The producer may have repeated the refused batch at another leader.
-        Err(code) if !partition.has_predecessor_of(*batch).await => {
-            let message = "An earlier batch of this producer was refused and must be sent first";
-            Err(Refusal::new(code, message))
-        }
-        Ok(()) | Err(_) => Ok(()),
-    }
+        (_, Some(true)) | (Behind::LargeBatch, Some(false)) => return Ok(()),
+        (Behind::LargeBatch, None) => TRY_AGAIN,
+        (Behind::Refusal(code), Some(false) | None) => code,
+    };
+    let message = "An earlier batch of this producer was refused and must be sent first";
+    Err(Refusal::new(code, message))
 }
 
 /// Records the result of a batch that [`check`] has not refused. A topic that this broker does not

@@ -12,9 +12,11 @@
 //! A batch is first checked, then written, and then applied to this state.
 //!
 //! - [`snapshot`]: the file that stores the state at an offset
+//! - [`takeover`]: unknown producers at a new leader
 //! - `log/rebuild_producers.rs`: restores the state from a snapshot and the batches after it
 
 pub mod snapshot;
+pub(crate) mod takeover;
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -430,11 +432,11 @@ impl Producers {
         self.by_id.contains_key(&producer_id)
     }
 
-    /// Whether the log has the batch before this one, or this one itself.
-    pub(crate) fn has_predecessor_of(&self, header: &BatchHeader) -> bool {
+    /// Whether the log has the batch before this one, or this one itself; `None` for an unknown producer.
+    pub(crate) fn has_predecessor_of(&self, header: &BatchHeader) -> Option<bool> {
         let known = self.by_id.get(&header.producer_id);
         let check = ProducerCheck { header, known };
-        known.is_some() && (check.is_next_batch() || check.find_duplicate().is_some())
+        known.map(|_| check.is_next_batch() || check.find_duplicate().is_some())
     }
 
     fn check_verification(

@@ -260,7 +260,7 @@ fn build_log(
         dir_durability: DirDurability::Unsynced,
         epoch_file: EpochFile::default(),
         pending_creation: None,
-        takeover_ms: None,
+        takeover: None,
     }
 }
 

@@ -406,7 +406,8 @@ impl Partition {
         let end = log.log_end_offset();
         let started = match new.leader == self.local_node && !self.is_offline() {
             true => {
-                let is_elected = new.leader_epoch > LeaderEpoch(0) && new.replicas.len() > 1;
+                let is_elected = new.leader_epoch > LeaderEpoch(0)
+                    && new.replicas.len().max(old.replicas.len()) > 1;
                 if is_elected && old.leader != new.leader {
                     log.record_takeover(clock::wall_ms());
                 }
@@ -879,9 +880,9 @@ impl Partition {
         done.map_err(|_| PartitionFault::Panicked)
     }
 
-    /// Whether the log has the batch that precedes this one of its producer, or this one itself.
-    pub async fn has_predecessor_of(self: &Arc<Self>, batch: batch::BatchHeader) -> bool {
+    /// See [`Log::has_predecessor_of`].
+    pub async fn has_predecessor_of(self: &Arc<Self>, batch: batch::BatchHeader) -> Option<bool> {
         let found = self.with_log_async(move |log| log.has_predecessor_of(&batch));
-        found.await.unwrap_or(false)
+        found.await.unwrap_or(None)
     }
 }

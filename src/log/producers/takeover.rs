@@ -1,0 +1,73 @@
+//! Unknown producers at a leader that has just taken over.
+//!
+//! Java's producer sends to a new leader while earlier batches are still under way to the former one.
+//! A log that does not know the producer would store the later batch, and could then never store the
+//! earlier ones. So it refuses such a batch once. A retry begins with the oldest open batch, so the
+//! same sequence returns only from a producer whose state has expired.
+
+use barnabas_base::FastMap;
+use barnabas_protocol::records::batch::BatchHeader;
+use barnabas_protocol::refused_batches::REQUEST_TIME_MAX;
+
+/// The most producers that wait at once. Further ones may begin with any batch, as in Kafka.
+const PRODUCERS_MAX: usize = 256;
+
+#[derive(Debug)]
+pub(crate) struct Takeover {
+    time_ms: i64,
+    /// The first refused sequence of each producer.
+    refused: FastMap<i64, i32>,
+}
+
+impl Takeover {
+    pub(crate) fn at(time_ms: i64) -> Self {
+        Self {
+            time_ms,
+            refused: FastMap::default(),
+        }
+    }
+
+    /// Whether all requests to the former leader have ended.
+    pub(crate) fn is_over(&self, now_ms: i64) -> bool {
+        u128::from(self.time_ms.abs_diff(now_ms)) > REQUEST_TIME_MAX.as_millis()
+    }
+
+    /// Whether an unknown producer may begin with this batch.
+    pub(crate) fn admits(&mut self, batch: &BatchHeader) -> bool {
+        let (id, sequence) = (batch.producer_id, batch.base_sequence);
+        match self.refused.get(&id) {
+            Some(first) if sequence <= *first => self.refused.remove(&id).is_some(),
+            Some(_) => false,
+            None if sequence == 0 || self.refused.len() == PRODUCERS_MAX => true,
+            None => {
+                self.refused.insert(id, sequence);
+                false
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::LogConfig;
+    use crate::testkit::{NOW, client_append, open_crashed, producer_batch};
+    use barnabas_os::testkit::TempDir;
+
+    #[test]
+    fn a_new_leader_takes_an_unknown_producer_at_its_first_or_a_repeated_batch() {
+        for (age_ms, sequences, expected) in [
+            (0, [1, 0, 1], [false, true, true]),
+            (0, [8, 9, 8], [false, false, true]),
+            (61_000, [8, 9, 10], [true; 3]),
+        ] {
+            let dir = TempDir::new();
+            let mut log = open_crashed(dir.path(), LogConfig::default());
+            log.record_takeover(NOW - age_ms);
+            let batches = sequences.map(|sequence| producer_batch(7, sequence, 1, false));
+            assert_eq!(
+                batches.map(|it| log.append(&it, client_append(0)).is_ok()),
+                expected
+            );
+        }
+    }
+}
