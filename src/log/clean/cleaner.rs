@@ -414,6 +414,8 @@ fn clean_group(
         cleaned.remove_files()?;
         return Err(CleaningError::Aborted);
     };
+    // The `.swap` files are durable, so the old ones may go even if a later step fails.
+    (job.on_replaced)(deleted);
     disk.sync_dir(&dir).with_path(&dir)?;
     let dir = {
         let log = job.log.lock();
@@ -421,7 +423,6 @@ fn clean_group(
         log.dir.clone()
     };
     disk.sync_dir(&dir).with_path(&dir)?;
-    (job.on_replaced)(deleted);
     Ok(())
 }
 

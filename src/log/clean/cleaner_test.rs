@@ -14,6 +14,7 @@ use barnabas_os::disk::Disk;
 use barnabas_os::sim_disk::{self, Failure};
 use barnabas_os::testkit::TempDir;
 use barnabas_protocol::records::batch::Batches;
+use barnabas_protocol::records::build::BatchBuilder;
 use barnabas_protocol::records::record::Records;
 
 const LATER: i64 = NOW + 1000;
@@ -369,4 +370,21 @@ fn segments_deleted_during_a_compaction_do_not_return() {
     assert_eq!(log.lock().log_start_offset(), 12);
     let first = *records(&log).first_key_value().unwrap().0;
     assert!(first >= 10, "{first}");
+}
+
+#[test]
+fn a_compaction_after_an_unfinished_swap_keeps_the_records() {
+    let dir = TempDir::new();
+    let log = open(&dir);
+    append(
+        &mut log.lock(),
+        &single(BatchBuilder::new(0), NOW, Some(b"k"), Some(b"v")),
+    );
+    roll(&log);
+    let before = records(&log);
+    // A compaction leaves this if it finds no descriptor for its last sync.
+    log.lock().segments[0].rename_to_swap(Disk).unwrap();
+    clean(&log, LATER);
+    drop(log);
+    assert_eq!(records(&open(&dir)), before);
 }

@@ -29,6 +29,7 @@ impl Log {
     /// Creates an empty `.cleaned` segment for the compacted records of the segments from
     /// `base_offset` on.
     pub(crate) fn create_cleaned_segment(&self, base_offset: i64) -> Result<Segment, Fault> {
+        self.finish_earlier_swaps()?;
         self.remove_cleaned_files()?;
         let index_bytes = self.config().segment_index_bytes;
         let segment =
@@ -39,6 +40,21 @@ impl Log {
             return Err(fault);
         }
         Ok(segment)
+    }
+
+    /// Finishes a replacement that has failed at its last step. Another compaction would overwrite
+    /// these `.swap` files, which are the only copy of their records.
+    fn finish_earlier_swaps(&self) -> Result<(), Fault> {
+        let sync = || self.cache.disk().sync_dir(&self.dir).with_path(&self.dir);
+        let is_swap = |file: &LazyFile| file.path().to_string_lossy().ends_with(SWAP);
+        for segment in &self.segments {
+            if segment.all_files().into_iter().any(is_swap) {
+                sync()?;
+                self.finish_swap(segment)?;
+                sync()?;
+            }
+        }
+        Ok(())
     }
 
     /// Removes `.cleaned` files of earlier, failed compactions. Only one compaction of a log runs
