@@ -212,7 +212,13 @@ impl Disk {
     /// full disk leads to the deletion at once.
     pub fn rename_or_remove(self, from: &Path, to: &Path) -> io::Result<()> {
         match self.rename(from, to) {
-            Err(error) if is_full(&error) && from.is_dir() => self.remove_dir_all(from),
+            Err(error) if is_full(&error) && from.is_dir() => {
+                // By their names, the segments of a log go before the file with its topic id.
+                for file in self.list(from)?.iter().filter(|it| !it.is_dir) {
+                    self.remove_file(&from.join(&file.name))?;
+                }
+                self.remove_dir_all(from)
+            }
             Err(error) if is_full(&error) => self.remove_file(from),
             renamed => renamed,
         }

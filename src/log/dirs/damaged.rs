@@ -107,6 +107,7 @@ impl LogDirs {
         match damaged.dir.rename_damaged(&damaged.partition_dir, "-stray") {
             Ok(_) => {
                 damaged.dir.set_unused_log_offsets(partition, None);
+                damaged.dir.mark_checkpoints_outdated();
                 all.remove(partition);
                 false
             }
@@ -162,7 +163,10 @@ impl LogDirs {
                         log.dir.set_unused_log_offsets(&partition, None);
                         Some(deleted)
                     }
-                    Err(fault) if fault.is_not_found() => None,
+                    Err(fault) if fault.is_not_found() => {
+                        log.dir.set_unused_log_offsets(&partition, None);
+                        None
+                    }
                     Err(fault) => {
                         error!(partition = %partition, %fault, "cannot rename a damaged log to -delete");
                         None

@@ -526,8 +526,12 @@ impl LogDir {
         let disk = self.cache.disk();
         let name = layout::marked_dir_name(&partition_dir.partition, random::random_uuid(), suffix);
         let path = self.path.join(name);
-        disk.rename(&partition_dir.path, &path)
-            .with_path(&partition_dir.path)?;
+        let rename = if suffix == "-delete" {
+            Disk::rename_or_remove
+        } else {
+            Disk::rename
+        };
+        rename(disk, &partition_dir.path, &path).with_path(&partition_dir.path)?;
         Ok(self.unopened_dir(path))
     }
 
@@ -584,7 +588,22 @@ impl LogDir {
         written
     }
 
-    pub(super) fn set_outdated(&self, file: &'static str, is_outdated: bool) {
+    /// Has the checkpoints rewritten before a log with one of their names is created.
+    pub(super) fn mark_checkpoints_outdated(&self) {
+        self.outdated_files
+            .lock()
+            .extend([RECOVERY_POINTS, LOG_STARTS, HIGH_WATERMARKS]);
+    }
+
+    /// Removes recovery points that are too high, which needs no space. Until the next checkpoint, a
+    /// crash leads to the recovery of all segments.
+    pub(super) fn remove_recovery_points(&self) -> Result<(), Fault> {
+        let path = self.path.join(RECOVERY_POINTS);
+        ignore_missing(self.cache.disk().remove_file(&path)).with_path(&path)?;
+        self.sync()
+    }
+
+    fn set_outdated(&self, file: &'static str, is_outdated: bool) {
         let mut files = self.outdated_files.lock();
         match is_outdated {
             true => files.insert(file),

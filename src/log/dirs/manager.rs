@@ -490,8 +490,8 @@ impl LogDirs {
 
     /// Rewrites checkpoints with offsets beyond those of the loaded logs, left by a crash between a
     /// truncation or deletion and the next checkpoint. Otherwise the next start would apply them to
-    /// records appended from now on. If this fails, the log directory goes offline, unless only
-    /// the offsets of deleted logs have to wait for space.
+    /// records appended from now on. If this fails, the log directory goes offline, unless it
+    /// only lacks space.
     pub fn correct_checkpoints(&self) -> Vec<FailedDir> {
         let mut failed = Vec::new();
         for dir in self.dirs() {
@@ -508,14 +508,20 @@ impl LogDirs {
             let only_present =
                 |it: &TopicPartition| current_offsets(it).or(Some((i64::MAX, i64::MAX)));
             let can_wait = !dir.has_checkpoints_beyond(&only_present);
-            match checkpoint_dir(&dir, &here.into_iter().collect::<Vec<_>>()) {
-                Err(fault) if fault.is_transient() && can_wait => {
-                    for file in [RECOVERY_POINTS, LOG_STARTS, HIGH_WATERMARKS] {
-                        dir.set_outdated(file, true);
+            let corrected = match checkpoint_dir(&dir, &here.into_iter().collect::<Vec<_>>()) {
+                Err(fault) if fault.is_transient() => {
+                    dir.mark_checkpoints_outdated();
+                    // No log is opened below its checkpointed log start offset.
+                    if can_wait {
+                        Ok(())
+                    } else {
+                        dir.remove_recovery_points()
                     }
                 }
-                Err(fault) => failed.push(self.take_dir_offline(&dir, fault)),
-                Ok(()) => {}
+                written => written,
+            };
+            if let Err(fault) = corrected {
+                failed.push(self.take_dir_offline(&dir, fault));
             }
         }
         failed

@@ -165,7 +165,7 @@ impl ReplicaManager {
             let (dirs, now_ms) = (&self.dirs, clock::wall_ms());
             let copy = match dirs.open_future(&partition_dir, &dir, config.log, now_ms) {
                 Ok(copy) => copy,
-                Err(fault @ Fault::Disk { .. }) => {
+                Err(fault @ Fault::Disk { .. }) if !fault.is_disk_full() || original.is_none() => {
                     self.take_dir_offline(&dir, fault);
                     continue;
                 }

@@ -144,6 +144,11 @@ impl Partition {
                 if fault.is_transient() {
                     self.background
                         .request_flush_at(clock::now() + RETRY_DELAY, &self.name);
+                    // The replica would leave the ISR at each attempt, although it holds nothing up.
+                    if self.visible_end_offset() == self.reader().log_end_offset() {
+                        self.report_fault(&fault);
+                        return Err(PartitionFault::write(fault));
+                    }
                 }
                 Err(self.write_failed(fault))
             }
