@@ -114,7 +114,7 @@ fn list_in(
     range: &BatchRange,
 ) -> Result<Option<BatchList>, Fault> {
     let segment = &segments[0];
-    let file = segment.log.open_for_reading()?;
+    let file = segment.log.open_for_response()?;
     let may_have_aborted =
         range.marks_aborted && segments.iter().any(|it| !it.txn_index.is_empty());
     let mut batches = Vec::new();

@@ -273,6 +273,17 @@ impl LazyFile {
         Ok(file)
     }
 
+    /// Opens the file for a response. Fails like a process without descriptors if its client would
+    /// hold one of the last, which the quorum needs.
+    pub(crate) fn open_for_response(&self) -> Result<Arc<File>, Fault> {
+        let file = self.open_for_reading()?;
+        if Shortage::shown_by(&file) < Shortage::Critical {
+            return Ok(file);
+        }
+        self.close();
+        Err(io::Error::from_raw_os_error(libc::EMFILE)).with_path(&self.path())
+    }
+
     /// Whether a response that has records already may add this file, which it keeps open until its
     /// client has read it. The first file of a response is always allowed, so that a client that
     /// has stopped reading cannot keep others from their records.

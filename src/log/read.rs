@@ -449,7 +449,7 @@ impl LogReader {
             return Some(LEFT_TO_NEXT_RESPONSE);
         }
         // A recently written file is in the directory cache, so opening it does not block.
-        let file = segment.log.open_for_reading().ok()?;
+        let file = segment.log.open_for_response().ok()?;
         let readable = ReadableBytes {
             bytes: end.saturating_sub(placed.position),
             on_older_segment,
@@ -498,7 +498,7 @@ impl LogReader {
                 true => segment.size(),
                 false => segment.end_position_below(range.end_offset)?,
             };
-            let file = segment.log.open_for_reading()?;
+            let file = segment.log.open_for_response()?;
             let readable = ReadableBytes {
                 bytes: end.saturating_sub(placed.position),
                 on_older_segment,

@@ -206,9 +206,10 @@ impl Acceptor {
         stream: TcpStream,
         next_warning: &mut Instant,
     ) -> TcpStream {
-        let allowed = match self.is_protected || self.listener.kind == ListenerKind::Controller {
-            true => Shortage::Reserve,
-            false => Shortage::None,
+        let allowed = match self.listener.kind {
+            ListenerKind::Controller => Shortage::Severe,
+            ListenerKind::Broker if self.is_protected => Shortage::Reserve,
+            ListenerKind::Broker => Shortage::None,
         };
         if stream.shortage() <= allowed {
             return stream;

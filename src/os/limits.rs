@@ -45,6 +45,8 @@ pub enum Shortage {
     Reserve,
     /// Half of these were in use too.
     Severe,
+    /// Only a quarter was left, which no connection gets.
+    Critical,
 }
 
 impl Shortage {
@@ -62,7 +64,8 @@ impl Shortage {
         match limit.saturating_sub(number) {
             left if left > reserved => Self::None,
             left if left > reserved / 2 => Self::Reserve,
-            _ => Self::Severe,
+            left if left > reserved / 4 => Self::Severe,
+            _ => Self::Critical,
         }
     }
 }
