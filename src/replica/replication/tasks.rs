@@ -187,7 +187,6 @@ mod tests {
 
     const LEADER: NodeId = NodeId(2);
 
-    /// The test never waits, so its fetcher is never polled and opens no connection.
     #[tokio::test]
     async fn one_topic_is_assigned_without_a_visit_to_the_others() {
         let dir = TempDir::in_memory();
@@ -213,8 +212,13 @@ mod tests {
             running: BTreeMap::new(),
             basis: None,
         };
+        // The test takes the place of the fetcher, whose thread would take the changes first.
+        let empty =
+            FetcherAssignment::new(AssignedPartitions::new(), image.features.metadata_version());
+        let (sender, assignment) = watch::channel(empty);
+        let id = fetcher_id((LEADER, 0), "PLAINTEXT", &image).unwrap();
+        fetchers.running.insert(id, sender);
         fetchers.assign_partitions(&image);
-        let assignment = fetchers.running.values().next().unwrap().subscribe();
         assert_eq!(assignment.borrow().take_changes().len(), 1000);
         for (records, is_followed) in [(creation(0).to_vec(), true), (deletion(0).to_vec(), false)]
         {
