@@ -378,7 +378,7 @@ fn a_compaction_after_an_unfinished_swap_keeps_the_records() {
     let log = open(&dir);
     append(
         &mut log.lock(),
-        &single(BatchBuilder::new(0), NOW, Some(b"k"), Some(b"v")),
+        &single(BatchBuilder::new(0), 1000, Some(b"k"), Some(b"v")),
     );
     roll(&log);
     let before = records(&log);

@@ -50,7 +50,7 @@ impl Takeover {
 #[cfg(test)]
 mod tests {
     use crate::config::LogConfig;
-    use crate::testkit::{NOW, client_append, open_crashed, producer_batch};
+    use crate::testkit::{client_append, open_crashed, producer_batch};
     use barnabas_os::testkit::TempDir;
 
     #[test]
@@ -62,7 +62,7 @@ mod tests {
         ] {
             let dir = TempDir::new();
             let mut log = open_crashed(dir.path(), LogConfig::default());
-            log.record_takeover(NOW - age_ms);
+            log.record_takeover(client_append(0).now_ms - age_ms);
             let batches = sequences.map(|sequence| producer_batch(7, sequence, 1, false));
             assert_eq!(
                 batches.map(|it| log.append(&it, client_append(0)).is_ok()),
