@@ -12,7 +12,7 @@ use barnabas_config::BrokerConfig;
 use barnabas_config::options::Options;
 use barnabas_config::roles::Roles;
 use barnabas_net::stats::ListenerStats;
-use barnabas_os::tasks::WorkerPool;
+use barnabas_os::workers::WorkerPool;
 use barnabas_quorum::QuorumView;
 use barnabas_replica::manager::ReplicaManager;
 

@@ -20,7 +20,8 @@ use barnabas_config::options::{EffectiveOptions, Options};
 use barnabas_os::clock;
 use barnabas_os::limits::Shortage;
 use barnabas_os::net::{TcpListener, TcpStream};
-use barnabas_os::tasks::{Tasks, WorkerPool};
+use barnabas_os::tasks::Tasks;
+use barnabas_os::workers::WorkerPool;
 use barnabas_security::principal::Principal;
 use barnabas_security::quota::addresses::AddressRates;
 use barnabas_security::session::{ListenerKind, ReadPause, Session};
@@ -241,11 +242,8 @@ impl Acceptor {
     fn start_connection(&self, limits: &ConnectionLimits, stream: TcpStream, peer: SocketAddr) {
         let listener = &self.listener.name;
         let slot = self.group.workers.reserve_slot();
-        let prepared = stream
-            .move_to_worker(&slot)
-            .and_then(|stream| Ok((stream.local_addr()?, stream)));
-        let (local, stream) = match prepared {
-            Ok(prepared) => prepared,
+        let local = match stream.local_addr() {
+            Ok(local) => local,
             Err(error) => {
                 debug!(%listener, %peer, %error, "a new connection failed before it was served");
                 return;

@@ -1,10 +1,15 @@
 //! Time: the wall clock for timestamps, the monotonic clock for deadlines, and sleeping.
 
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use nix::time::{ClockId, clock_gettime};
-use tokio::time::Timeout;
+use pin_project_lite::pin_project;
+use tokio::task::coop;
+use tokio::time::Sleep;
 
+use super::runtime_id::RuntimeId;
 #[cfg(any(test, feature = "sim"))]
 use super::sim;
 
@@ -43,30 +48,92 @@ pub fn stopwatch_nanos() -> u64 {
 }
 
 /// Sleeps until `deadline` by the clock of the tokio runtime.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "all other code sleeps through this module"
-)]
 pub async fn sleep_until(deadline: Instant) {
-    tokio::time::sleep_until(deadline.into()).await;
+    Timer::at(deadline).await;
 }
 
 /// Sleeps for `duration` by the clock of the tokio runtime.
+pub async fn sleep(duration: Duration) {
+    Timer::after(duration).await;
+}
+
+/// Cancels `work` and fails if it takes longer than `limit` by the clock of the tokio runtime.
+pub fn timeout<F: IntoFuture>(limit: Duration, work: F) -> Timeout<F::IntoFuture> {
+    Timeout {
+        work: work.into_future(),
+        timer: Timer::after(limit),
+    }
+}
+
+/// The error of [`timeout`].
+#[derive(Debug, PartialEq, Eq)]
+pub struct Elapsed;
+
+pin_project! {
+    /// The future of [`timeout`].
+    pub struct Timeout<F> {
+        #[pin]
+        work: F,
+        #[pin]
+        timer: Timer,
+    }
+}
+
+impl<F: Future> Future for Timeout<F> {
+    type Output = Result<F::Output, Elapsed>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let (this, had_budget) = (self.project(), coop::has_budget_remaining());
+        match this.work.poll(cx) {
+            Poll::Ready(output) => Poll::Ready(Ok(output)),
+            // Work that has not had its turn must not time out.
+            Poll::Pending if !had_budget => this.timer.poll(cx).map(|()| Err(Elapsed)),
+            // Work that uses up the turn of its task must not hide the deadline.
+            Poll::Pending => pin!(coop::unconstrained(this.timer))
+                .poll(cx)
+                .map(|()| Err(Elapsed)),
+        }
+    }
+}
+
+pin_project! {
+    /// A timer of the runtime that polls it, also after its task has moved (see `workers`).
+    struct Timer {
+        #[pin]
+        sleep: Sleep,
+        runtime: RuntimeId,
+    }
+}
+
 #[expect(
     clippy::disallowed_methods,
     reason = "all other code sleeps through this module"
 )]
-pub async fn sleep(duration: Duration) {
-    tokio::time::sleep(duration).await;
+impl Timer {
+    fn at(deadline: Instant) -> Self {
+        Self {
+            sleep: tokio::time::sleep_until(deadline.into()),
+            runtime: RuntimeId::current(),
+        }
+    }
+
+    fn after(duration: Duration) -> Self {
+        Self {
+            sleep: tokio::time::sleep(duration),
+            runtime: RuntimeId::current(),
+        }
+    }
 }
 
-/// Cancels `work` and fails if it takes longer than `limit` by the clock of the tokio runtime.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "all other code limits time through this module"
-)]
-pub fn timeout<F: IntoFuture>(limit: Duration, work: F) -> Timeout<F::IntoFuture> {
-    tokio::time::timeout(limit, work)
+impl Future for Timer {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        if self.runtime != RuntimeId::current() {
+            self.set(Self::at(self.sleep.deadline().into_std()));
+        }
+        self.project().sleep.poll(cx)
+    }
 }
 
 /// Holds this thread up for `span`; not on a runtime's thread.

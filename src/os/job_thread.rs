@@ -58,7 +58,7 @@ impl<J: Send + 'static> JobThread<J> {
         };
         #[cfg(any(test, feature = "sim"))]
         if let Some(process_queued) = self.simulated.clone() {
-            tasks::spawn_blocking(move || process_queued.lock()());
+            sim::process::spawn_metadata_job(Box::new(move || process_queued.lock()()));
         }
         sender.send(job).map_err(|unsent| unsent.0)
     }

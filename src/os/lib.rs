@@ -7,6 +7,7 @@ pub mod clock;
 pub mod clock_jumps;
 pub mod container;
 pub mod disk;
+pub mod disk_watch;
 pub mod file_system;
 pub mod job_thread;
 pub mod limits;
@@ -19,7 +20,9 @@ pub mod page_cache;
 pub mod per_worker;
 pub mod process;
 pub mod random;
+mod registered_socket;
 pub mod resolver;
+mod runtime_id;
 pub mod signals;
 #[cfg(any(test, feature = "sim"))]
 pub mod sim;
@@ -32,3 +35,5 @@ mod stream;
 pub mod tasks;
 #[cfg(any(test, feature = "sim"))]
 pub mod testkit;
+mod threads;
+pub mod workers;

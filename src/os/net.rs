@@ -23,7 +23,7 @@ impl TcpListener {
         match self {
             Self::Real(listener) => {
                 let (stream, peer) = listener.accept().await?;
-                Ok((TcpStream::Real(stream), peer))
+                Ok((TcpStream::from_tokio(stream)?, peer))
             }
             #[cfg(any(test, feature = "sim"))]
             Self::Simulated(listener) => {
@@ -187,10 +187,7 @@ pub async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
         let stream = sim::hooks::connect(sim::net::resolve(host, port)?).await?;
         return Ok(TcpStream::Simulated(stream));
     }
-    let stream = tokio::net::TcpStream::connect((host, port)).await?;
-    // A request is written at once, so waiting for more bytes would only delay it.
-    stream.set_nodelay(true)?;
-    Ok(TcpStream::Real(stream))
+    TcpStream::from_tokio(tokio::net::TcpStream::connect((host, port)).await?)
 }
 
 /// The address for the host of a listener. An empty host stands for all interfaces.
@@ -226,13 +223,14 @@ pub async fn connected_sockets() -> (TcpStream, TcpStream) {
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     let connect = socket.connect(listener.local_addr().unwrap());
     let (client, server) = tokio::join!(connect, listener.accept());
-    (TcpStream::Real(client.unwrap()), server.unwrap().0)
+    (
+        TcpStream::from_tokio(client.unwrap()).unwrap(),
+        server.unwrap().0,
+    )
 }
 
 #[cfg(test)]
 mod tests {
-    use socket2::SockRef;
-
     use super::*;
 
     #[tokio::test]
@@ -252,6 +250,6 @@ mod tests {
         let (_client, TcpStream::Real(accepted)) = connected_sockets().await else {
             panic!("no simulation runs");
         };
-        assert!(SockRef::from(&accepted).keepalive().unwrap());
+        assert!(accepted.socket.keepalive().unwrap());
     }
 }

@@ -182,7 +182,8 @@ mod tests {
 
     use super::*;
     use crate::clock;
-    use crate::tasks::{self, Tasks, WorkerPool};
+    use crate::tasks::{self, Tasks};
+    use crate::workers::WorkerPool;
 
     /// Starts a node whose worker answers each question with the id of its node.
     fn start() -> (Arc<NodeThreads>, mpsc::Sender<()>, mpsc::Receiver<NodeId>) {

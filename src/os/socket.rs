@@ -4,8 +4,6 @@ use std::io::{self, IoSlice};
 
 use bytes::BufMut;
 use nix::sys::sendfile::sendfile64;
-use socket2::SockRef;
-use tokio::io::Interest;
 
 use super::disk::File;
 use super::net::TcpStream;
@@ -34,9 +32,9 @@ pub async fn send_file(
     real_socket!(stream, send_file(file, position, len).await);
     let start = i64::try_from(position).map_err(|_| io::ErrorKind::InvalidInput)?;
     let sent = stream
-        .async_io(Interest::WRITABLE, || {
+        .send(|socket| {
             let mut offset = start;
-            sendfile64(stream, file, Some(&mut offset), len).map_err(io::Error::from)
+            sendfile64(socket, file, Some(&mut offset), len).map_err(io::Error::from)
         })
         .await;
     // A fast socket never makes this task wait, so the task has to yield here.
@@ -54,9 +52,7 @@ pub async fn send_bytes(
     real_socket!(stream, send(slices).await);
     let flags = if more_follows { libc::MSG_MORE } else { 0 };
     stream
-        .async_io(Interest::WRITABLE, || {
-            SockRef::from(stream).send_vectored_with_flags(slices, flags | libc::MSG_NOSIGNAL)
-        })
+        .send(|socket| socket.send_vectored_with_flags(slices, flags | libc::MSG_NOSIGNAL))
         .await
 }
 
@@ -68,9 +64,9 @@ pub fn try_send_bytes(
 ) -> io::Result<usize> {
     real_socket!(stream, try_send(slices));
     let flags = if more_follows { libc::MSG_MORE } else { 0 };
-    stream.try_io(Interest::WRITABLE, || {
-        SockRef::from(stream).send_vectored_with_flags(slices, flags | libc::MSG_NOSIGNAL)
-    })
+    stream
+        .socket
+        .send_vectored_with_flags(slices, flags | libc::MSG_NOSIGNAL)
 }
 
 /// [`send_file`] without waiting: fails with `WouldBlock` if the socket accepts nothing.
@@ -82,26 +78,11 @@ pub fn try_send_file(
 ) -> io::Result<usize> {
     real_socket!(stream, try_send_file(file, position, len));
     let mut offset = i64::try_from(position).map_err(|_| io::ErrorKind::InvalidInput)?;
-    stream.try_io(Interest::WRITABLE, || {
-        sendfile64(stream, file, Some(&mut offset), len).map_err(io::Error::from)
-    })
+    sendfile64(&stream.socket, file, Some(&mut offset), len).map_err(io::Error::from)
 }
 
 /// Reads the bytes that have arrived on a socket; fails with `WouldBlock` if there are none.
-///
-/// A read that does not fill the buffer has emptied the socket. Tokio then treats the socket as not
-/// readable until the kernel reports new bytes (its epoll is edge-triggered), which saves a useless
-/// system call.
 pub fn try_receive(stream: &TcpStream, buffer: &mut impl BufMut) -> io::Result<usize> {
     real_socket!(stream, try_receive(buffer));
-    let room = buffer.chunk_mut().len();
-    let mut received = Err(io::ErrorKind::WouldBlock.into());
-    let _ = stream.try_io(Interest::READABLE, || {
-        received = stream.try_read_buf(buffer);
-        match received {
-            Ok(bytes) if 0 < bytes && bytes < room => Err(io::ErrorKind::WouldBlock.into()),
-            Ok(_) | Err(_) => Ok(()),
-        }
-    });
-    received
+    stream.try_receive(buffer)
 }

@@ -4,43 +4,36 @@ use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
 use std::net::{Shutdown, SocketAddr};
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
-use futures_util::FutureExt;
-use socket2::SockRef;
-use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
+use socket2::SockAddr;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::limits::Shortage;
+use super::registered_socket::RegisteredSocket;
 #[cfg(any(test, feature = "sim"))]
 use super::sim;
-use super::tasks::WorkerSlot;
 
 /// One end of a TCP connection. Its basic methods are those of tokio's type.
 #[derive(Debug)]
 pub enum TcpStream {
-    Real(tokio::net::TcpStream),
+    Real(RegisteredSocket),
     #[cfg(any(test, feature = "sim"))]
     Simulated(sim::net::Stream),
 }
 
 impl TcpStream {
-    /// Prepares an accepted socket for a task on the worker thread of `slot`.
-    pub fn move_to_worker(self, slot: &WorkerSlot) -> io::Result<Self> {
-        match self {
-            Self::Real(stream) => {
-                stream.set_nodelay(true)?;
-                let stream = stream.into_std()?;
-                slot.run_in_runtime(|| tokio::net::TcpStream::from_std(stream).map(Self::Real))
-            }
-            #[cfg(any(test, feature = "sim"))]
-            Self::Simulated(_) => Ok(self),
-        }
+    /// Takes a socket from the runtime that has opened it.
+    pub(super) fn from_tokio(stream: tokio::net::TcpStream) -> io::Result<Self> {
+        // A message is written at once, so waiting for more bytes would only delay it.
+        stream.set_nodelay(true)?;
+        Ok(Self::Real(RegisteredSocket::new(stream.into_std()?.into())))
     }
 
     /// How few descriptors were free when this one was opened.
     pub fn shortage(&self) -> Shortage {
         match self {
-            Self::Real(stream) => Shortage::shown_by(stream),
+            Self::Real(stream) => Shortage::shown_by(&stream.socket),
             #[cfg(any(test, feature = "sim"))]
             Self::Simulated(_) => Shortage::None,
         }
@@ -49,10 +42,9 @@ impl TcpStream {
     /// Another handle of the same socket, as dup(2) returns it.
     pub fn try_clone(&self) -> io::Result<Self> {
         match self {
-            Self::Real(stream) => {
-                let copy = SockRef::from(stream).try_clone()?;
-                tokio::net::TcpStream::from_std(copy.into()).map(Self::Real)
-            }
+            Self::Real(stream) => Ok(Self::Real(RegisteredSocket::new(
+                stream.socket.try_clone()?,
+            ))),
             #[cfg(any(test, feature = "sim"))]
             Self::Simulated(_) => Err(io::ErrorKind::Unsupported.into()),
         }
@@ -60,7 +52,7 @@ impl TcpStream {
 
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match self {
-            Self::Real(stream) => stream.local_addr(),
+            Self::Real(stream) => ip_address(&stream.socket.local_addr()?),
             #[cfg(any(test, feature = "sim"))]
             Self::Simulated(stream) => Ok(stream.local_addr()),
         }
@@ -68,7 +60,7 @@ impl TcpStream {
 
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
         match self {
-            Self::Real(stream) => stream.peer_addr(),
+            Self::Real(stream) => ip_address(&stream.socket.peer_addr()?),
             #[cfg(any(test, feature = "sim"))]
             Self::Simulated(stream) => Ok(stream.peer_addr()),
         }
@@ -83,17 +75,13 @@ impl TcpStream {
     }
 
     pub async fn readable(&self) -> io::Result<()> {
-        match self {
-            Self::Real(stream) => stream.readable().await,
-            #[cfg(any(test, feature = "sim"))]
-            Self::Simulated(_) => std::future::poll_fn(|cx| self.poll_read_ready(cx)).await,
-        }
+        std::future::poll_fn(|cx| self.poll_read_ready(cx)).await
     }
 
     #[cfg(any(test, feature = "sim"))]
     pub async fn writable(&self) -> io::Result<()> {
         match self {
-            Self::Real(stream) => stream.writable().await,
+            Self::Real(stream) => stream.send(|_| Ok(0)).await.map(drop),
             Self::Simulated(stream) => {
                 stream.writable().await;
                 Ok(())
@@ -103,7 +91,7 @@ impl TcpStream {
 
     pub fn try_read(&self, buffer: &mut [u8]) -> io::Result<usize> {
         match self {
-            Self::Real(stream) => stream.try_read(buffer),
+            Self::Real(stream) => stream.try_receive(&mut &mut *buffer),
             #[cfg(any(test, feature = "sim"))]
             Self::Simulated(stream) => stream.try_receive(&mut &mut *buffer),
         }
@@ -112,7 +100,7 @@ impl TcpStream {
     /// Sends as many bytes as the socket takes without waiting, and returns their number.
     pub fn send_now(&self, bytes: &[u8]) -> io::Result<usize> {
         match self {
-            Self::Real(stream) => SockRef::from(stream).send(bytes),
+            Self::Real(stream) => stream.socket.send(bytes),
             #[cfg(any(test, feature = "sim"))]
             Self::Simulated(stream) => stream.try_send(&[IoSlice::new(bytes)]),
         }
@@ -121,13 +109,10 @@ impl TcpStream {
     /// Whether the other end has closed its sending half or reset the connection. Reads nothing.
     pub fn is_closed_by_peer(&self) -> bool {
         match self {
-            Self::Real(stream) => match SockRef::from(stream).peek(&mut [MaybeUninit::uninit()]) {
+            Self::Real(stream) => match stream.socket.peek(&mut [MaybeUninit::uninit()]) {
                 Ok(0) => true,
                 // Unread bytes may precede the end, such as the last alert of TLS.
-                Ok(_) => matches!(
-                    stream.ready(Interest::READABLE).now_or_never(),
-                    Some(Ok(ready)) if ready.is_read_closed()
-                ),
+                Ok(_) => stream.is_read_closed(),
                 Err(error) => error.kind() != io::ErrorKind::WouldBlock,
             },
             #[cfg(any(test, feature = "sim"))]
@@ -138,7 +123,7 @@ impl TcpStream {
     /// Closes one or both halves of the connection, as shutdown(2) does.
     pub fn shut_down(&self, half: Shutdown) -> io::Result<()> {
         match self {
-            Self::Real(stream) => SockRef::from(stream).shutdown(half),
+            Self::Real(stream) => stream.socket.shutdown(half),
             #[cfg(any(test, feature = "sim"))]
             Self::Simulated(stream) => stream.shut_down(half),
         }
@@ -152,7 +137,13 @@ impl AsyncRead for TcpStream {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Self::Real(stream) => Pin::new(stream).poll_read(cx, buffer),
+            Self::Real(stream) => loop {
+                ready!(stream.poll_read_ready(cx))?;
+                match stream.try_receive(buffer) {
+                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                    received => return Poll::Ready(received.map(drop)),
+                }
+            },
             #[cfg(any(test, feature = "sim"))]
             Self::Simulated(stream) => {
                 let ready = stream.poll_read_ready(cx);
@@ -169,7 +160,9 @@ impl AsyncWrite for TcpStream {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Self::Real(stream) => Pin::new(stream).poll_write(cx, bytes),
+            Self::Real(stream) => {
+                stream.poll_send(cx, &|it| it.send_with_flags(bytes, libc::MSG_NOSIGNAL))
+            }
             #[cfg(any(test, feature = "sim"))]
             Self::Simulated(stream) => stream.poll_send(cx, &[IoSlice::new(bytes)]),
         }
@@ -181,7 +174,9 @@ impl AsyncWrite for TcpStream {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Self::Real(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
+            Self::Real(stream) => stream.poll_send(cx, &|it| {
+                it.send_vectored_with_flags(slices, libc::MSG_NOSIGNAL)
+            }),
             #[cfg(any(test, feature = "sim"))]
             Self::Simulated(stream) => stream.poll_send(cx, slices),
         }
@@ -195,11 +190,16 @@ impl AsyncWrite for TcpStream {
         Poll::Ready(Ok(()))
     }
 
-    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Self::Real(stream) => Pin::new(stream).poll_shutdown(cx),
-            #[cfg(any(test, feature = "sim"))]
-            Self::Simulated(stream) => Poll::Ready(stream.shut_down(Shutdown::Write)),
-        }
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(match self.shut_down(Shutdown::Write) {
+            Err(error) if error.kind() == io::ErrorKind::NotConnected => Ok(()),
+            result => result,
+        })
     }
+}
+
+fn ip_address(address: &SockAddr) -> io::Result<SocketAddr> {
+    address
+        .as_socket()
+        .ok_or_else(|| io::ErrorKind::AddrNotAvailable.into())
 }

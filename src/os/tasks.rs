@@ -1,35 +1,36 @@
-//! Groups of tasks that stop together, worker threads, and threads for blocking work.
+//! Groups of tasks that stop together, and threads for blocking work.
 
 use std::future::Future;
 use std::io;
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 use std::thread;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio_util::task::TaskTracker;
 
 use super::node_threads::{self, NodeThreads};
-use super::per_worker;
 #[cfg(any(test, feature = "sim"))]
 use super::sim;
 use super::stop_signal::StopSignal;
+use super::threads::new_runtime;
+pub use super::threads::spawn_thread;
+use super::workers::{Worker, WorkerPool, WorkerSlot};
 use barnabas_base::logging::error;
 
 const LOGGER: &str = "barnabas::os::tasks";
-
-/// The most workers of a node that shares its process with others, and is started again at each reset.
-const SHARED_PROCESS_WORKERS_MAX: usize = 4;
 
 /// A group of tasks that are stopped together.
 #[derive(Clone, Debug, Default)]
 pub struct Tasks {
     tracker: TaskTracker,
     stop: StopSignal,
+    /// Runs the tasks that other threads than workers start.
+    workers: Weak<WorkerPool>,
 }
 
 impl Tasks {
@@ -38,12 +39,20 @@ impl Tasks {
         Self::default()
     }
 
+    /// The same group, which starts all tasks on workers. Only there may a task write to a disk.
+    pub fn on_workers(&self, pool: &Arc<WorkerPool>) -> Self {
+        Self {
+            workers: Arc::downgrade(pool),
+            ..self.clone()
+        }
+    }
+
     /// Starts a task. A panic in it is logged with `name` and stops the whole group.
     pub fn spawn<F>(&self, name: &'static str, future: F)
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        self.spawn_boxed(name, Box::pin(future));
+        self.spawn_boxed(name, Box::pin(future), None);
     }
 
     /// Like [`Self::spawn`], for a task that is cancelled when the group stops.
@@ -63,16 +72,21 @@ impl Tasks {
     pub fn spawn_on_own_thread(&self, name: &'static str, future: BoxFuture<'static, ()>) {
         #[cfg(any(test, feature = "sim"))]
         if sim::is_active() {
-            return self.spawn_boxed(name, future);
+            return self.spawn_boxed(name, future, None);
         }
         let (running, ended) = tokio::sync::oneshot::channel::<()>();
         let own = spawn_runtime(|work| spawn_thread(name, work), ended.map(drop));
-        let _inside = own.as_ref().map(Handle::enter);
-        self.spawn(name, future.map(move |()| drop(running)));
+        let future = Box::pin(future.map(move |()| drop(running)));
+        self.spawn_boxed(name, future, own.ok());
     }
 
     /// All tasks share this one copy of the runtime's generic code.
-    fn spawn_boxed(&self, name: &'static str, future: BoxFuture<'static, ()>) {
+    fn spawn_boxed(
+        &self,
+        name: &'static str,
+        future: BoxFuture<'static, ()>,
+        runtime: Option<Handle>,
+    ) {
         let stop_on_panic = StopOnPanic {
             name,
             stop: self.stop.clone(),
@@ -85,7 +99,14 @@ impl Tasks {
         if sim::is_active() {
             return drop(sim::process::spawn(self.tracker.track_future(task)));
         }
-        self.tracker.spawn(task);
+        let worker = Worker::current().or_else(|| Some(self.workers.upgrade()?.next_worker()));
+        match worker.filter(|_| runtime.is_none()) {
+            Some(worker) => worker.spawn(Box::pin(self.tracker.track_future(task))),
+            None => drop(
+                self.tracker
+                    .spawn_on(task, &runtime.unwrap_or_else(Handle::current)),
+            ),
+        }
     }
 
     /// Starts a task on the worker thread of `slot`. A panic in it is logged and ends only this
@@ -96,7 +117,7 @@ impl Tasks {
     {
         // An async block around the future would store it twice.
         let caught = AssertUnwindSafe(future).catch_unwind();
-        let runtime = slot.runtime().clone();
+        let worker = slot.worker().clone();
         let reported = caught.map(move |ended| {
             drop(slot);
             if ended.is_err() {
@@ -107,7 +128,7 @@ impl Tasks {
         if sim::is_active() {
             return drop(sim::process::spawn(self.tracker.track_future(reported)));
         }
-        self.tracker.spawn_on(reported, &runtime);
+        worker.spawn(Box::pin(self.tracker.track_future(reported)));
     }
 
     /// Waits until the group is asked to stop.
@@ -171,7 +192,9 @@ pub fn spawn_blocking<T: Send + 'static>(
     if sim::is_active() {
         return sim::process::spawn_blocking(work);
     }
-    tokio::task::spawn_blocking(work)
+    // A runtime that was replaced is about to end, and would cancel the work.
+    let runtime = Worker::current().map_or_else(Handle::current, |it| it.handle());
+    runtime.spawn_blocking(work)
 }
 
 /// Runs `work` on this thread and on `threads` - 1 others, and blocks until all have finished.
@@ -211,27 +234,6 @@ pub fn for_each_on_threads<T: Sync>(
     });
 }
 
-/// Starts a named thread for work that often waits for the disk.
-pub fn spawn_thread(
-    name: &'static str,
-    work: impl FnOnce() + Send + 'static,
-) -> io::Result<thread::JoinHandle<()>> {
-    #[cfg(any(test, feature = "sim"))]
-    let work = {
-        assert!(!sim::is_active(), "a simulation has only one thread");
-        let inherit = super::sim_disk::recording_for_new_thread();
-        move || {
-            inherit();
-            work();
-        }
-    };
-    let thread = thread::Builder::new().name(name.to_owned());
-    match node_threads::current() {
-        Some(node) => thread.spawn(node.own_thread(work)),
-        None => thread.spawn(work),
-    }
-}
-
 /// Starts the first thread of a node that shares its process with others. Returns its runtime, which
 /// ends with `main`.
 pub fn spawn_node_thread(
@@ -259,15 +261,6 @@ fn spawn_runtime(
     handle.recv().map_err(io::Error::other)?
 }
 
-/// Creates a runtime for a single thread. Its blocking jobs belong to the node of the current thread.
-fn new_runtime() -> io::Result<Runtime> {
-    let mut builder = Builder::new_current_thread();
-    if let Some(node) = node_threads::current() {
-        builder.on_thread_start(move || node.adopt_current_thread());
-    }
-    builder.enable_all().build()
-}
-
 /// Runs a future that may block or compute for long on a thread that ends with it. A thread of the
 /// blocking pool would end seconds later, and wake an idle process. Dropping the result cancels it.
 pub async fn run_on_own_thread<T: Send + 'static>(
@@ -285,106 +278,6 @@ pub async fn run_on_own_thread<T: Send + 'static>(
         }));
     })?;
     output.await.map_err(io::Error::other)
-}
-
-/// Worker threads with a single-threaded runtime each, for tasks that stay on one thread.
-///
-/// In a multi-threaded runtime one thread waits for all sockets and hands work to the others
-/// through the kernel. A worker waits for its own sockets.
-#[derive(Debug)]
-pub struct WorkerPool {
-    workers: Vec<Worker>,
-    stop: StopSignal,
-}
-
-#[derive(Debug)]
-struct Worker {
-    runtime: Handle,
-    slots_in_use: AtomicUsize,
-}
-
-/// A place for one task on a worker thread, released when dropped. It keeps the pool alive.
-#[derive(Debug)]
-pub struct WorkerSlot {
-    pool: Arc<WorkerPool>,
-    worker: usize,
-}
-
-impl WorkerPool {
-    /// Starts one worker thread for each processor.
-    pub fn start(name: &'static str) -> io::Result<Arc<Self>> {
-        let count = match node_threads::current() {
-            Some(_) => per_worker::worker_count().min(SHARED_PROCESS_WORKERS_MAX),
-            None => per_worker::worker_count(),
-        };
-        let stop = StopSignal::default();
-        let mut workers = Vec::with_capacity(count);
-        #[cfg(any(test, feature = "sim"))]
-        if sim::is_active() {
-            workers.push(Worker {
-                runtime: Handle::current(),
-                slots_in_use: AtomicUsize::new(0),
-            });
-            return Ok(Arc::new(Self { workers, stop }));
-        }
-        for worker in 0..count {
-            let runtime = new_runtime()?;
-            workers.push(Worker {
-                runtime: runtime.handle().clone(),
-                slots_in_use: AtomicUsize::new(0),
-            });
-            let stopped = stop.clone();
-            spawn_thread(name, move || {
-                per_worker::become_worker(worker);
-                runtime.block_on(node_threads::run_until_crash(stopped.wait()));
-            })?;
-        }
-        Ok(Arc::new(Self { workers, stop }))
-    }
-
-    /// The time for which each worker has executed tasks.
-    pub fn busy_times(&self) -> impl Iterator<Item = std::time::Duration> {
-        let workers = self.workers.iter();
-        workers.map(|worker| worker.runtime.metrics().worker_total_busy_duration(0))
-    }
-
-    /// Reserves a slot on the worker thread with the fewest slots in use.
-    pub fn reserve_slot(self: &Arc<Self>) -> WorkerSlot {
-        let workers = self.workers.iter().enumerate();
-        let least_used =
-            workers.min_by_key(|(_, worker)| worker.slots_in_use.load(Ordering::Relaxed));
-        let (index, least_used) = least_used.expect("a pool has at least one worker");
-        least_used.slots_in_use.fetch_add(1, Ordering::Relaxed);
-        WorkerSlot {
-            pool: self.clone(),
-            worker: index,
-        }
-    }
-}
-
-impl Drop for WorkerPool {
-    fn drop(&mut self) {
-        self.stop.set();
-    }
-}
-
-impl WorkerSlot {
-    fn runtime(&self) -> &Handle {
-        &self.pool.workers[self.worker].runtime
-    }
-
-    /// Runs `make` in the runtime of this worker, for example to create a socket for a task there.
-    pub(super) fn run_in_runtime<T>(&self, make: impl FnOnce() -> T) -> T {
-        let _inside = self.runtime().enter();
-        make()
-    }
-}
-
-impl Drop for WorkerSlot {
-    fn drop(&mut self) {
-        let worker = &self.pool.workers[self.worker];
-        worker.slots_in_use.fetch_sub(1, Ordering::Relaxed);
-    }
 }
 
 /// Starts a named thread with a runtime of its own, whose timers are punctual even if other

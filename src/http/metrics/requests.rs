@@ -12,7 +12,7 @@ use barnabas_api::stats::RequestStats;
 use barnabas_authentication::tls::TlsListeners;
 use barnabas_base::order::OrderBy;
 use barnabas_net::stats::ListenerStats;
-use barnabas_os::tasks::WorkerPool;
+use barnabas_os::workers::WorkerPool;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_security::client_traffic::ClientName;
 

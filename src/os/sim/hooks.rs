@@ -54,6 +54,11 @@ pub(crate) fn before_disk_write() -> io::Result<()> {
     }
 }
 
+/// Whether writes to the log directories of the current host do not return.
+pub(crate) fn do_logs_hang() -> bool {
+    Process::current().is_some_and(|process| process.host.do_logs_hang.get())
+}
+
 /// Whether the data of the next read is in the page cache.
 pub(crate) fn is_cached() -> bool {
     !super::one_in(16)

@@ -23,6 +23,10 @@ pub struct Host {
     pub id: u8,
     /// How far the wall clock is ahead.
     pub clock_offset_ms: Cell<i64>,
+    /// Whether writes to the log directories do not return.
+    pub do_logs_hang: Cell<bool>,
+    /// Whether the syncs of a controller's metadata log do not return.
+    pub does_metadata_hang: Cell<bool>,
     /// The longest time that blocking work takes.
     pub disk_delay_ms: Cell<usize>,
     /// A lasting failure of the disk.
@@ -44,6 +48,8 @@ impl Host {
         Rc::new(Self {
             id,
             clock_offset_ms: Cell::new(0),
+            do_logs_hang: Cell::new(false),
+            does_metadata_hang: Cell::new(false),
             disk_delay_ms: Cell::new(0),
             disk_failure: Cell::new(None),
             planned_crash: Cell::new(None),

@@ -127,6 +127,18 @@ pub(crate) fn spawn_blocking<T: 'static>(work: Box<dyn FnOnce() -> T>) -> JoinHa
     })
 }
 
+/// The same for a job of the thread that syncs the metadata log.
+pub(crate) fn spawn_metadata_job(work: Box<dyn FnOnce()>) {
+    let host = current().host.clone();
+    spawn(async move {
+        clock::sleep(host.disk_delay()).await;
+        while host.does_metadata_hang.get() {
+            clock::sleep(Duration::from_millis(250)).await;
+        }
+        work();
+    });
+}
+
 struct Task<T> {
     id: u64,
     process: Rc<Process>,

@@ -1,0 +1,134 @@
+//! A connected socket that waits in the runtime of the task that polls it. Tasks move between
+//! runtimes (see `workers`), and pooled connections between tasks. Only one task may wait at a time.
+
+use std::future::poll_fn;
+use std::io;
+use std::os::fd::{AsRawFd, RawFd};
+use std::task::{Context, Poll, ready};
+
+use bytes::BufMut;
+use futures_util::FutureExt;
+use parking_lot::Mutex;
+use socket2::Socket;
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+
+use super::runtime_id::RuntimeId;
+
+/// A non-blocking socket.
+#[derive(Debug)]
+pub struct RegisteredSocket {
+    /// It is dropped before the socket, whose descriptor it names.
+    registration: Mutex<Option<Registration>>,
+    pub(super) socket: Socket,
+}
+
+#[derive(Debug)]
+struct Registration {
+    runtime: RuntimeId,
+    events: AsyncFd<RawFd>,
+}
+
+impl RegisteredSocket {
+    pub(super) fn new(socket: Socket) -> Self {
+        Self {
+            registration: Mutex::new(None),
+            socket,
+        }
+    }
+
+    pub(super) fn poll_read_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut registration = self.registration.lock();
+        self.register(&mut registration)?
+            .poll_read_ready(cx)
+            .map_ok(drop)
+    }
+
+    /// Reads the bytes that have arrived; fails with `WouldBlock` if none were reported.
+    ///
+    /// A read that does not fill the buffer has emptied the socket. The socket then counts as not
+    /// readable until the kernel reports new bytes (epoll is edge-triggered here), which saves a
+    /// useless system call.
+    #[expect(
+        unsafe_code,
+        reason = "the kernel fills memory that is not initialized"
+    )]
+    pub(super) fn try_receive(&self, buffer: &mut impl BufMut) -> io::Result<usize> {
+        let mut registration = self.registration.lock();
+        // SAFETY: `recv` only writes initialized bytes to the slice, and reads none.
+        let space = unsafe { buffer.chunk_mut().as_uninit_slice_mut() };
+        let mut received = None;
+        let result = self
+            .register(&mut registration)?
+            .try_io(Interest::READABLE, |_| {
+                match *received.insert(self.socket.recv(space)?) {
+                    bytes if 0 < bytes && bytes < space.len() => {
+                        Err(io::ErrorKind::WouldBlock.into())
+                    }
+                    bytes => Ok(bytes),
+                }
+            });
+        let bytes = received.map_or(result, Ok)?;
+        // SAFETY: `recv` has initialized this many bytes at the start of the chunk.
+        unsafe { buffer.advance_mut(bytes) };
+        Ok(bytes)
+    }
+
+    /// Calls `send` whenever the socket is writable, until it no longer fails with `WouldBlock`.
+    pub(super) fn poll_send(
+        &self,
+        cx: &mut Context<'_>,
+        send: &dyn Fn(&Socket) -> io::Result<usize>,
+    ) -> Poll<io::Result<usize>> {
+        let mut registration = self.registration.lock();
+        let events = self.register(&mut registration)?;
+        loop {
+            if let Ok(sent) = ready!(events.poll_write_ready(cx))?.try_io(|_| send(&self.socket)) {
+                return Poll::Ready(sent);
+            }
+        }
+    }
+
+    pub(super) async fn send(
+        &self,
+        send: impl Fn(&Socket) -> io::Result<usize>,
+    ) -> io::Result<usize> {
+        poll_fn(move |cx| self.poll_send(cx, &send)).await
+    }
+
+    /// Whether the kernel has reported the end of the input.
+    pub(super) fn is_read_closed(&self) -> bool {
+        self.registration.lock().as_ref().is_some_and(|it| {
+            matches!(it.events.readable().now_or_never(), Some(Ok(it)) if it.ready().is_read_closed())
+        })
+    }
+
+    #[inline]
+    fn register<'a>(
+        &self,
+        registration: &'a mut Option<Registration>,
+    ) -> io::Result<&'a AsyncFd<RawFd>> {
+        let runtime = RuntimeId::current();
+        if registration.as_ref().is_none_or(|it| it.runtime != runtime) {
+            self.register_anew(registration, runtime)?;
+        }
+        Ok(&registration.as_ref().expect("it is set above").events)
+    }
+
+    #[cold]
+    #[expect(
+        unsafe_code,
+        reason = "a registration that owned a socket would need a second descriptor"
+    )]
+    fn register_anew(
+        &self,
+        registration: &mut Option<Registration>,
+        runtime: RuntimeId,
+    ) -> io::Result<()> {
+        *registration = None;
+        // SAFETY: The socket is never replaced, and is closed only after its registration is dropped.
+        let events = unsafe { AsyncFd::register(self.socket.as_raw_fd()) }?;
+        *registration = Some(Registration { runtime, events });
+        Ok(())
+    }
+}

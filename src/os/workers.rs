@@ -1,0 +1,400 @@
+//! Worker threads with a single-threaded runtime each.
+//!
+//! In a multi-threaded runtime one thread waits for all sockets and hands work to the others through
+//! the kernel. A worker waits for its own sockets, and writes small batches itself.
+//!
+//! Such a write can hang. The worker then gets a new thread and runtime, which take over all other
+//! tasks. Sockets and timers register there when they are polled next. The former thread hands over
+//! the last task when the write returns, and ends.
+
+use std::cell::RefCell;
+use std::future::poll_fn;
+use std::io;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::runtime::{Handle, Runtime};
+
+use super::runtime_id::RuntimeId;
+#[cfg(any(test, feature = "sim"))]
+use super::sim;
+use super::stop_signal::StopSignal;
+use super::threads::{new_runtime, spawn_thread};
+use super::{clock, node_threads, per_worker};
+use barnabas_base::FastMap;
+use barnabas_base::logging::debug;
+
+const LOGGER: &str = "barnabas::os::workers";
+
+/// The most workers of a node that shares its process with others, and is started again at each reset.
+const SHARED_PROCESS_WORKERS_MAX: usize = 4;
+/// A thread that stays in one poll of a task for this long counts as blocked.
+const BLOCKED_AFTER: Duration = Duration::from_millis(200);
+
+thread_local! {
+    static CURRENT: RefCell<Weak<Worker>> = const { RefCell::new(Weak::new()) };
+}
+
+/// The workers of a node. Their threads end when it is dropped.
+#[derive(Debug)]
+pub struct WorkerPool {
+    workers: Vec<Arc<Worker>>,
+    next_worker: AtomicUsize,
+}
+
+/// A place for one task on a worker thread, released when dropped. It keeps the pool alive.
+#[derive(Debug)]
+pub struct WorkerSlot {
+    pool: Arc<WorkerPool>,
+    worker: usize,
+}
+
+#[derive(Debug)]
+pub(super) struct Worker {
+    name: &'static str,
+    index: usize,
+    slots_in_use: AtomicUsize,
+    state: Mutex<WorkerState>,
+}
+
+#[derive(Debug)]
+struct WorkerState {
+    thread: Arc<WorkerThread>,
+    /// The tasks by their address.
+    tasks: FastMap<usize, Weak<Task>>,
+    /// The poll that the thread was in at a check, and the time of that check.
+    seen_poll: Option<(u64, Instant)>,
+    busy_time_of_former_threads: Duration,
+}
+
+#[derive(Debug)]
+#[repr(align(128))]
+struct WorkerThread {
+    id: RuntimeId,
+    runtime: Handle,
+    /// Counts the starts and the ends of polls, and so is odd during one.
+    polls: AtomicU64,
+    stop: StopSignal,
+}
+
+/// A future that no runtime owns, so that another one can continue it.
+struct Task {
+    worker: Weak<Worker>,
+    state: Mutex<TaskState>,
+}
+
+struct TaskState {
+    /// `None` after the end, and after a panic.
+    future: Option<BoxFuture<'static, ()>>,
+    runtime: RuntimeId,
+}
+
+impl WorkerPool {
+    /// Starts one worker thread for each processor.
+    pub fn start(name: &'static str) -> io::Result<Arc<Self>> {
+        let count = match node_threads::current() {
+            Some(_) => per_worker::worker_count().min(SHARED_PROCESS_WORKERS_MAX),
+            None => per_worker::worker_count(),
+        };
+        let mut pool = Self {
+            workers: Vec::with_capacity(count),
+            next_worker: AtomicUsize::new(0),
+        };
+        #[cfg(any(test, feature = "sim"))]
+        if sim::is_active() {
+            pool.workers
+                .push(Worker::new(name, 0, WorkerThread::new(Handle::current())));
+            return Ok(Arc::new(pool));
+        }
+        for index in 0..count {
+            let runtime = new_runtime()?;
+            let thread = WorkerThread::new(runtime.handle().clone());
+            let worker = Worker::new(name, index, thread.clone());
+            worker.start_thread(thread, runtime)?;
+            pool.workers.push(worker);
+        }
+        Ok(Arc::new(pool))
+    }
+
+    /// The time for which each worker has executed tasks.
+    pub fn busy_times(&self) -> impl Iterator<Item = Duration> {
+        self.workers.iter().map(|it| it.state.lock().busy_time())
+    }
+
+    /// Reserves a slot on the worker thread with the fewest slots in use.
+    pub fn reserve_slot(self: &Arc<Self>) -> WorkerSlot {
+        let workers = self.workers.iter();
+        let least_used = workers.min_by_key(|worker| worker.slots_in_use.load(Ordering::Relaxed));
+        let least_used = least_used.expect("a pool has at least one worker");
+        least_used.slots_in_use.fetch_add(1, Ordering::Relaxed);
+        WorkerSlot {
+            pool: self.clone(),
+            worker: least_used.index,
+        }
+    }
+
+    /// Returns each worker in turn.
+    pub(super) fn next_worker(&self) -> Arc<Worker> {
+        let turn = self.next_worker.fetch_add(1, Ordering::Relaxed);
+        self.workers[turn % self.workers.len()].clone()
+    }
+
+    /// Replaces the threads that have been in the same poll since an earlier call.
+    pub fn replace_blocked_threads(&self) {
+        for worker in &self.workers {
+            if let Err(error) = worker.replace_thread_if_blocked() {
+                debug!(%error, "a blocked thread cannot be replaced yet");
+            }
+        }
+    }
+}
+
+impl Drop for WorkerPool {
+    fn drop(&mut self) {
+        for worker in &self.workers {
+            let thread = worker.thread();
+            thread.stop.set();
+        }
+    }
+}
+
+impl WorkerSlot {
+    pub(super) fn worker(&self) -> &Arc<Worker> {
+        &self.pool.workers[self.worker]
+    }
+}
+
+impl Drop for WorkerSlot {
+    fn drop(&mut self) {
+        self.worker().slots_in_use.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Worker {
+    fn new(name: &'static str, index: usize, thread: Arc<WorkerThread>) -> Arc<Self> {
+        let state = WorkerState {
+            thread,
+            tasks: FastMap::default(),
+            seen_poll: None,
+            busy_time_of_former_threads: Duration::ZERO,
+        };
+        Arc::new(Self {
+            name,
+            index,
+            slots_in_use: AtomicUsize::new(0),
+            state: state.into(),
+        })
+    }
+
+    /// The worker that this thread belongs to, or has belonged to.
+    pub(super) fn current() -> Option<Arc<Self>> {
+        CURRENT.with_borrow(Weak::upgrade)
+    }
+
+    pub(super) fn handle(&self) -> Handle {
+        self.state.lock().thread.runtime.clone()
+    }
+
+    pub(super) fn spawn(self: &Arc<Self>, future: BoxFuture<'static, ()>) {
+        let state = TaskState {
+            future: Some(future),
+            runtime: RuntimeId::NO_WORKER,
+        };
+        let task = Arc::new(Task {
+            worker: Arc::downgrade(self),
+            state: state.into(),
+        });
+        self.state
+            .lock()
+            .tasks
+            .insert(task.address(), Arc::downgrade(&task));
+        self.move_to_current_thread(&task);
+    }
+
+    fn thread(&self) -> Arc<WorkerThread> {
+        self.state.lock().thread.clone()
+    }
+
+    fn start_thread(
+        self: &Arc<Self>,
+        thread: Arc<WorkerThread>,
+        runtime: Runtime,
+    ) -> io::Result<()> {
+        /// If the thread does not start, a task drops the runtime and must not wait for its end.
+        struct Unstarted(Option<Runtime>);
+        impl Drop for Unstarted {
+            fn drop(&mut self) {
+                self.0
+                    .take()
+                    .into_iter()
+                    .for_each(Runtime::shutdown_background);
+            }
+        }
+        let (worker, mut unstarted) = (self.clone(), Unstarted(Some(runtime)));
+        let run = move || {
+            let runtime = unstarted.0.take().expect("a thread starts once");
+            per_worker::become_worker(worker.index);
+            thread.id.make_current();
+            CURRENT.set(Arc::downgrade(&worker));
+            runtime.block_on(node_threads::run_until_crash(thread.stop.wait()));
+            worker.move_all_to_current_thread();
+        };
+        spawn_thread(self.name, run).map(drop)
+    }
+
+    fn replace_thread_if_blocked(self: &Arc<Self>) -> io::Result<()> {
+        let (mut state, now) = (self.state.lock(), clock::now());
+        let poll = state.thread.polls.load(Ordering::Relaxed);
+        state.seen_poll.take_if(|(seen, _)| *seen != poll);
+        if poll.is_multiple_of(2)
+            || now < state.seen_poll.get_or_insert((poll, now)).1 + BLOCKED_AFTER
+        {
+            return Ok(());
+        }
+        let runtime = new_runtime()?;
+        let thread = WorkerThread::new(runtime.handle().clone());
+        self.start_thread(thread.clone(), runtime)?;
+        (state.busy_time_of_former_threads, state.seen_poll) = (state.busy_time(), None);
+        let former = std::mem::replace(&mut state.thread, thread);
+        drop(state);
+        debug!(
+            worker = self.index,
+            "a new thread takes over the tasks of a blocked one"
+        );
+        self.move_all_to_current_thread();
+        former.stop.set();
+        Ok(())
+    }
+
+    fn move_all_to_current_thread(&self) {
+        let tasks: Vec<_> = self
+            .state
+            .lock()
+            .tasks
+            .values()
+            .filter_map(Weak::upgrade)
+            .collect();
+        tasks.iter().for_each(|it| self.move_to_current_thread(it));
+    }
+
+    /// Leaves a task that is being polled. A former thread moves its task when that poll has ended.
+    fn move_to_current_thread(&self, task: &Arc<Task>) {
+        // The thread may be replaced while the task is locked here, so the check is repeated.
+        while let Some(mut state) = task.state.try_lock() {
+            let thread = self.thread();
+            let (id, runtime) = (thread.id, thread.runtime.clone());
+            let has_moved = std::mem::replace(&mut state.runtime, id) != id;
+            drop(state);
+            if has_moved {
+                let task = task.clone();
+                runtime.spawn(poll_fn(move |cx| task.poll_on(&thread, cx)));
+            }
+            if self.thread().id == id {
+                return;
+            }
+        }
+    }
+}
+
+impl WorkerState {
+    fn busy_time(&self) -> Duration {
+        let metrics = self.thread.runtime.metrics();
+        self.busy_time_of_former_threads + metrics.worker_total_busy_duration(0)
+    }
+}
+
+impl WorkerThread {
+    fn new(runtime: Handle) -> Arc<Self> {
+        Arc::new(Self {
+            id: RuntimeId::unused(),
+            runtime,
+            polls: AtomicU64::new(0),
+            stop: StopSignal::default(),
+        })
+    }
+}
+
+impl Task {
+    fn address(&self) -> usize {
+        std::ptr::from_ref(self).addr()
+    }
+
+    /// Is also ready once the task belongs to another thread.
+    fn poll_on(&self, thread: &WorkerThread, cx: &mut Context<'_>) -> Poll<()> {
+        let mut state = self.state.lock();
+        let is_here = state.runtime == thread.id;
+        let Some(mut future) = state.future.take_if(|_| is_here) else {
+            return Poll::Ready(());
+        };
+        let poll = thread.polls.load(Ordering::Relaxed) | 1;
+        thread.polls.store(poll, Ordering::Relaxed);
+        let result = future.as_mut().poll(cx);
+        state.future = result.is_pending().then_some(future);
+        thread.polls.store(poll + 1, Ordering::Relaxed);
+        result
+    }
+}
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        if let Some(worker) = self.worker.upgrade() {
+            let tasks = &mut worker.state.lock().tasks;
+            tasks.remove(&self.address());
+            if tasks.len() < tasks.capacity() / 8 {
+                tasks.shrink_to_fit();
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::sync::oneshot;
+
+    use super::*;
+    use crate::net::connected_sockets;
+    use crate::tasks::spawn_blocking;
+
+    #[tokio::test]
+    async fn sockets_and_timers_continue_beside_a_blocked_task() {
+        let pool = WorkerPool::start("worker").unwrap();
+        let worker = pool.next_worker();
+        let (mut client, mut server) = connected_sockets().await;
+        let (release, released) = std::sync::mpsc::channel::<()>();
+        let ((block, has_blocked), (end, has_ended)) = (oneshot::channel(), oneshot::channel());
+        worker.spawn(Box::pin(async move {
+            let (byte, ()) = tokio::join!(server.read_u8(), clock::sleep(BLOCKED_AFTER));
+            server.write_u8(byte.unwrap() + 1).await.unwrap();
+        }));
+        worker.spawn(Box::pin(async move {
+            block.send(()).unwrap();
+            released.recv().unwrap();
+            spawn_blocking(|| clock::block_thread(BLOCKED_AFTER))
+                .await
+                .unwrap();
+            end.send(()).unwrap();
+        }));
+        has_blocked.await.unwrap();
+        let former = Arc::downgrade(&worker.thread());
+        let story = async {
+            pool.replace_blocked_threads();
+            clock::sleep(BLOCKED_AFTER).await;
+            pool.replace_blocked_threads();
+            client.write_u8(7).await.unwrap();
+            assert_eq!(client.read_u8().await.unwrap(), 8);
+            release.send(()).unwrap();
+            has_ended.await.unwrap();
+            while former.strong_count() > 0 || !worker.state.lock().tasks.is_empty() {
+                clock::sleep(Duration::from_millis(1)).await;
+            }
+        };
+        clock::timeout(Duration::from_secs(60), story)
+            .await
+            .unwrap();
+    }
+}
