@@ -1,5 +1,7 @@
 //! The parts of a node that the handlers of HTTP requests read.
 
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
@@ -12,6 +14,7 @@ use barnabas_config::BrokerConfig;
 use barnabas_config::options::Options;
 use barnabas_config::roles::Roles;
 use barnabas_net::stats::ListenerStats;
+use barnabas_os::disk_watch::DiskState;
 use barnabas_os::workers::WorkerPool;
 use barnabas_quorum::QuorumView;
 use barnabas_replica::manager::ReplicaManager;
@@ -47,6 +50,21 @@ pub struct NodeView {
 }
 
 impl NodeView {
+    /// The disks of the metadata directory and of the log directories that have not failed.
+    pub(crate) fn disk_states(&self) -> BTreeMap<PathBuf, DiskState> {
+        let mut states = BTreeMap::new();
+        if let Some(quorum) = self.quorum.get() {
+            states.insert(quorum.data_directory().into(), quorum.disk_watch().state());
+        }
+        for dir in self.replicas.get().iter().flat_map(|it| it.dirs().dirs()) {
+            let worst = states
+                .entry(dir.path().into())
+                .or_insert(DiskState::Working);
+            *worst = dir.watch.state().max(*worst);
+        }
+        states
+    }
+
     /// Creates the view of a node that has no parts yet.
     pub fn new(config: &BrokerConfig) -> Self {
         Self {

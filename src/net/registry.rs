@@ -45,6 +45,8 @@ pub struct Connections {
 #[derive(Debug, Default)]
 struct ConnectionTable {
     next_id: u64,
+    /// Whether connections are closed as soon as they are open.
+    is_refusing: bool,
     by_id: HashMap<u64, Arc<OpenConnection>>,
     count_by_ip: HashMap<IpAddr, usize>,
     count_by_listener: HashMap<Arc<str>, usize>,
@@ -167,6 +169,9 @@ impl Connections {
         let id = state.next_id;
         state.next_id += 1;
         state.by_id.insert(id, connection.clone());
+        if state.is_refusing {
+            connection.close_now();
+        }
         let (count, all) = (state.by_id.len(), listener.limits.connections_max);
         drop(state);
         if count == 1 {
@@ -180,6 +185,15 @@ impl Connections {
             id,
             connection,
         })
+    }
+
+    /// Closes all connections and those that follow, or ends that.
+    pub fn set_refusing(&self, is_refusing: bool) {
+        let mut state = self.state.lock();
+        state.is_refusing = is_refusing;
+        if is_refusing {
+            state.by_id.values().for_each(|it| it.close_now());
+        }
     }
 
     /// Closes the connection of another listener that has been idle for the longest time.
@@ -311,6 +325,12 @@ impl OpenConnection {
         };
         // Shutting down fails if the socket is closed already, which does not matter.
         let _ = self.stream.shut_down(half);
+    }
+
+    /// Shuts down both halves of the socket, without waiting for pending responses.
+    fn close_now(&self) {
+        self.is_closing.store(true, Ordering::SeqCst);
+        self.request_close();
     }
 
     fn deny_exit(&self) {

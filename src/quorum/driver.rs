@@ -21,6 +21,7 @@ use super::storage::state_files::ElectionState;
 use super::view::QuorumView;
 use barnabas_base::LeaderEpoch;
 use barnabas_os::disk::Disk;
+use barnabas_os::disk_watch::DiskWatch;
 
 /// The inputs of the quorum thread.
 pub(super) struct ThreadInputs {
@@ -95,6 +96,8 @@ pub(super) fn build_shared_state(
     let shared = Shared {
         settings: settings.clone(),
         disk,
+        watch: DiskWatch::new(),
+        abandoned_epoch: (-1).into(),
         flusher: Flusher::start().context("start a thread for", &opened.dir)?,
         dir: opened.dir,
         kraft_version: opened.log.voter_history().shared_kraft_version(),

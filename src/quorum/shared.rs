@@ -2,7 +2,7 @@
 //! node, and the handling of fatal faults.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI16, AtomicI32, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -14,6 +14,7 @@ use barnabas_client::{ControllerLocation, HostAndPort};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_os::clock;
 use barnabas_os::disk::Disk;
+use barnabas_os::disk_watch::DiskWatch;
 use barnabas_protocol::records::control::VoterEndpoint;
 
 use super::addresses::{LearnedAddresses, address_of};
@@ -40,6 +41,9 @@ const LOGGER: &str = "barnabas::quorum::shared";
 pub(crate) struct Shared {
     pub(super) settings: Settings,
     pub(super) disk: Disk,
+    pub(super) watch: Arc<DiskWatch>,
+    /// The last epoch whose leadership this node has given up because its disk hung.
+    pub(super) abandoned_epoch: AtomicI32,
     pub(super) dir: PathBuf,
     pub(super) log: Mutex<MetadataLog>,
     /// Locked after `log` where both are needed.
@@ -233,6 +237,7 @@ impl Shared {
     pub(super) fn record_commit(&self, offset: i64) -> Result<(), Fault> {
         self.contact.lock().record_commit(offset, clock::now());
         self.high_watermark.send_replace(offset);
+        let _operation = self.watch.begin();
         let log = self.log.lock();
         let mut state = self.voter_state.lock();
         state.record_commit(offset, &log, &self.settings)?;

@@ -11,6 +11,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::addresses::address_of;
 use super::contact::LeaderContact;
+use super::election::action::ResignationCause;
 use super::fault::Fault;
 use super::metadata_loader::{ImageUpdates, PublishedImage};
 use super::progress::ReplicaProgress;
@@ -26,6 +27,7 @@ use barnabas_base::{DirectoryId, LeaderEpoch, NodeId};
 use barnabas_client::{ControllerLocation, HostAndPort};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_os::clock;
+use barnabas_os::disk_watch::DiskWatch;
 
 /// Access to the quorum for the other parts of the node, which cannot stop it.
 #[derive(Clone)]
@@ -193,11 +195,39 @@ impl QuorumView {
         &self.shared.settings.dir
     }
 
+    /// The operations on the metadata log.
+    pub fn disk_watch(&self) -> &Arc<DiskWatch> {
+        &self.shared.watch
+    }
+
+    /// Ends the leadership of this node at once, so that brokers look for its successor. The quorum
+    /// thread waits for the disk, and resigns when that responds.
+    pub fn abandon_leadership(&self) {
+        let LeaderAndEpoch { leader, epoch } = *self.shared.leadership.borrow();
+        if let Some(voter) = &self.voter
+            && leader == Some(self.shared.settings.node_id)
+            && !self.is_only_voter()
+        {
+            self.shared.abandoned_epoch.store(epoch.0, Ordering::SeqCst);
+            voter
+                .elections
+                .resign_soon(epoch.0, ResignationCause::HangingDisk);
+            voter.proposals.close();
+            self.shared.publish_leader(
+                LeaderAndEpoch {
+                    leader: None,
+                    epoch,
+                },
+                None,
+            );
+        }
+    }
+
     pub fn counts(&self) -> QuorumCounts {
         *self.shared.counts()
     }
 
-    /// The role of this node and the end of its log. This may wait for the disk.
+    /// The role of this node and the end of its log, or the high watermark while a write takes long.
     pub fn position(&self) -> QuorumPosition {
         let leadership = *self.shared.leadership.borrow();
         let own = self.shared.settings.node_id;
@@ -212,7 +242,10 @@ impl QuorumView {
                 None => "unattached",
             },
             vote,
-            log_end_offset: self.shared.log.lock().end_offset(),
+            log_end_offset: match self.shared.log.try_lock_for(Duration::from_millis(500)) {
+                Some(log) => log.end_offset(),
+                None => *self.shared.high_watermark.borrow(),
+            },
         }
     }
 
@@ -264,6 +297,12 @@ impl QuorumView {
         })
     }
 
+    /// [`Self::describe`] for a task. A node whose disk is stuck does not count as the leader.
+    pub async fn describe_in_pool(&self) -> Option<QuorumDescription> {
+        let this = self.clone();
+        self.shared.watch.read(move || this.describe()).await.ok()?
+    }
+
     /// Executes an encoded request of another voter and returns the encoded response. The channel
     /// `connection` must close together with the connection of the request.
     pub async fn handle_voter_request(
@@ -284,7 +323,12 @@ impl QuorumView {
             connection,
             response,
         };
-        requests.send(request).await.map_err(|_| Fault::Ended)?;
-        responded.await.map_err(|_| Fault::Ended)?
+        let exchange = async {
+            requests.send(request).await.ok()?;
+            responded.await.ok()
+        };
+        // Each attempt of the sender would leave a connection open.
+        let response = self.shared.watch.unless_stuck(exchange).await;
+        response.ok().flatten().ok_or(Fault::Ended)?
     }
 }

@@ -10,9 +10,9 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::changed_partitions::{ChangedPartitions, PartitionKey};
-use barnabas_base::TopicPartition;
 use barnabas_base::logging::{error, warn};
 use barnabas_base::timers::Timers;
+use barnabas_base::{DirectoryId, TopicPartition};
 use barnabas_log::dirs::log_dir::DeletedDir;
 use barnabas_log::fault::Fault;
 use barnabas_log::log::DeletedFiles;
@@ -48,6 +48,8 @@ pub(crate) struct BackgroundWork {
     pub(super) open_transactions: ChangedPartitions,
     /// Partitions that were created or removed, or whose leader or ISR has changed.
     pub(super) roles: ChangedPartitions,
+    /// Partitions to which the current metadata has to be applied again.
+    pub(super) reapplied: ChangedPartitions,
     /// Partitions with a proposal for their ISR that is not on its way to the controller.
     pub(super) isr_proposals: ChangedPartitions,
     /// Led partitions with a follower that may lag.
@@ -78,7 +80,7 @@ impl DirAssignments {
 pub(crate) enum PendingDeletion {
     Dir(DeletedDir),
     /// Segments that retention, compaction or DeleteRecords replaced or deleted.
-    Files(DeletedFiles),
+    Files(DirectoryId, DeletedFiles),
 }
 
 impl PendingDeletion {
@@ -86,7 +88,7 @@ impl PendingDeletion {
     pub(crate) fn delete_files(&self) -> Result<(), Fault> {
         match self {
             Self::Dir(dir) => dir.remove(),
-            Self::Files(files) => files.remove(),
+            Self::Files(_, files) => files.remove(),
         }
     }
 }

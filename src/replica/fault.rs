@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use barnabas_log::copied_batches::FollowerAppendError;
 use barnabas_log::fault::Fault;
+use barnabas_os::disk_watch::JobError;
 
 /// Why an operation on a partition failed. The partition has already reported failed disk
 /// operations, which take its log directory offline if necessary.
@@ -12,6 +13,7 @@ use barnabas_log::fault::Fault;
 pub enum PartitionFault {
     #[error("this node has no replica of the partition")]
     NoReplica,
+    /// The directory has failed, or its disk is stuck.
     #[error("the log directory of the partition is offline")]
     Offline,
     #[error("the partition is deleted")]
@@ -79,6 +81,15 @@ pub enum DirMoveFault {
     /// The cause has already been logged.
     #[error("the future log cannot be created")]
     NotStarted,
+}
+
+impl From<JobError> for PartitionFault {
+    fn from(error: JobError) -> Self {
+        match error {
+            JobError::Stuck => Self::Offline,
+            JobError::Panicked => Self::Panicked,
+        }
+    }
 }
 
 impl PartitionFault {

@@ -2,7 +2,9 @@
 //!
 //! - `partition`: one partition, with its log, its leader and its waiting requests.
 //! - `manager`: owns the log directories and the partitions.
-//! - `metadata_updates`: applies metadata changes to them.
+//! - `metadata_dispatch`: divides metadata changes among the log directories.
+//! - `pending_updates`: the changes that wait for each directory.
+//! - `metadata_updates`: applies them to its partitions.
 //! - `replication`: fetches from leaders, and reports changes of the ISR.
 //! - `dirs`: loads logs, moves them between log directories, and handles failed directories.
 //! - `background`: checkpoints, retention, compaction and the expiry of producers.
@@ -23,8 +25,10 @@ pub mod cleaner_stats;
 pub mod dirs;
 pub mod fault;
 pub mod manager;
+mod metadata_dispatch;
 mod metadata_updates;
 pub mod partition;
+mod pending_updates;
 pub mod quota;
 pub mod replication;
 mod throttler;

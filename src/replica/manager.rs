@@ -13,13 +13,14 @@ use super::fault::PartitionFault;
 use super::partition::Partition;
 use super::partition::config::{duration_from_ms, partition_config};
 use super::partition::replica_move::MoveQueue;
+use super::pending_updates::PendingUpdates;
 use super::quota::{ReplicationQuota, Side};
 use super::traffic::{DepartedTraffic, TrafficCounts};
 use barnabas_base::{FastMap, LeaderEpoch, NodeId, TopicId, TopicPartition};
 use barnabas_config::options::Options;
 use barnabas_log::config::LogConfig;
 use barnabas_log::dirs::LogDirs;
-use barnabas_log::dirs::log_dir::DeletedDir;
+use barnabas_log::dirs::log_dir::{DeletedDir, LogDir};
 use barnabas_log::recovery::RecoveryProgress;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::names;
@@ -49,9 +50,9 @@ pub struct ReplicaManager {
     pub(super) dirs: LogDirs,
     pub(super) partitions: ReadMostly<FastMap<(TopicId, i32), Arc<Partition>>>,
     pub(super) background: Arc<BackgroundWork>,
-    /// The last applied metadata image. It is locked while a newer image is being applied.
-    pub(super) applied_image: Mutex<Option<Arc<MetadataImage>>>,
-    /// The newest image that all partitions have applied. Reading it never waits for a disk.
+    /// The changes of the metadata that log directories have not finished.
+    pub(super) pending_updates: Mutex<PendingUpdates>,
+    /// The newest image that all partitions have applied, except those on a hanging disk.
     pub(super) effective_image: watch::Sender<Arc<MetadataImage>>,
     /// Partitions whose log could not be created. Creation is retried.
     pub(super) failed_creations: Mutex<HashSet<(TopicId, i32)>>,
@@ -87,7 +88,7 @@ impl ReplicaManager {
             dirs,
             partitions: ReadMostly::default(),
             background: Arc::default(),
-            applied_image: Mutex::default(),
+            pending_updates: Mutex::default(),
             effective_image: watch::Sender::default(),
             failed_creations: Mutex::default(),
             withdrawn_creations: Mutex::default(),
@@ -127,7 +128,9 @@ impl ReplicaManager {
     pub fn current_leader(&self, topic: TopicId, index: i32) -> Option<(NodeId, LeaderEpoch)> {
         if let Some(partition) = self.partition(topic, index) {
             let state = partition.leader_and_isr();
-            return Some((state.leader, state.leader_epoch));
+            if !partition.is_outdated(&state) {
+                return Some((state.leader, state.leader_epoch));
+            }
         }
         let image = self.effective_image.borrow();
         let registration = image.partition_by_id(topic, index)?;
@@ -149,6 +152,12 @@ impl ReplicaManager {
     /// All partitions that have a replica on this node.
     pub fn partitions(&self) -> Vec<Arc<Partition>> {
         self.partitions.read().values().cloned().collect()
+    }
+
+    pub(super) fn partitions_in(&self, dir: &Arc<LogDir>) -> Vec<Arc<Partition>> {
+        let mut partitions = self.partitions();
+        partitions.retain(|it| Arc::ptr_eq(&it.dir(), dir));
+        partitions
     }
 
     /// The traffic of each partition on this node, and of those that have left it.

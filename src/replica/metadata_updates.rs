@@ -1,9 +1,9 @@
 //! Applies metadata changes to the replicas of this node: creates, configures and removes
 //! partitions, and updates their leader and ISR.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use super::manager::{ReplicaManager, is_created_lazily};
@@ -11,16 +11,15 @@ use super::partition::config::{self, PartitionConfig};
 use super::partition::isr::LeaderAndIsr;
 use super::partition::{Partition, Removal};
 use crate::background_work::RETRY_DELAY;
+use crate::changed_partitions::PartitionKey;
+use crate::pending_updates::DirUpdate;
 use barnabas_base::logging::{debug, error, info};
-use barnabas_base::order::CollectTree;
-use barnabas_base::{DirectoryId, NodeId, TopicId, TopicPartition};
+use barnabas_base::{DirectoryId, NodeId, TopicPartition};
 use barnabas_log::dirs::Checkpoints;
 use barnabas_log::dirs::CreateLogError;
-use barnabas_log::dirs::log_dir::NewLog;
+use barnabas_log::dirs::log_dir::{LogDir, NewLog};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::brokers::{EMPTY, LOST};
-use barnabas_metadata::image::changes::Changes;
-use barnabas_metadata::image::configs::{Resource, ResourceType};
 use barnabas_metadata::image::topics::{self, Topic};
 use barnabas_os::{clock, tasks};
 
@@ -32,69 +31,48 @@ const THREADS_MAX: usize = 16;
 type RegisteredPartition<'a> = (&'a Arc<Topic>, i32, &'a Arc<topics::Partition>);
 
 impl ReplicaManager {
-    /// Applies the changes between the previous metadata image and `image`. Blocks on disk I/O.
-    pub fn apply_metadata_changes(&self, image: &Arc<MetadataImage>, changes: &Changes) {
-        let mut applied = self.applied_image.lock();
-        let before = applied.replace(image.clone()).unwrap_or_default();
-        for (id, name) in &changes.removed_topics {
-            self.delete_topic(*id, name, &before);
-        }
-        let changed = changes.partitions.iter().flat_map(|(id, indexes)| {
-            let topic = image.topics.topic_by_id(*id);
-            topic.into_iter().flat_map(|topic| {
-                let registered =
-                    move |index: &i32| Some((topic, *index, topic.partitions.get(index)?));
-                indexes.iter().filter_map(registered)
-            })
-        });
-        let (here, elsewhere): (Vec<_>, Vec<_>) =
-            changed.partition(|(_, _, it)| it.replicas.contains(&self.node));
-        let mut with_removals: BTreeSet<_> =
-            changes.removed_topics.values().cloned().collect_tree();
-        for (topic, index, _) in elsewhere {
-            if self.leave(topic, index) {
-                with_removals.insert(topic.name.clone());
+    /// Blocks on disk I/O.
+    pub(super) fn update_dir(&self, dir: &Arc<LogDir>, image: &MetadataImage, update: DirUpdate) {
+        // A replica that moves has files in two directories.
+        let mut with_removals = BTreeMap::from([(dir.id(), dir.clone())]);
+        for (key, removal) in update.removed {
+            let _operation = dir.watch.begin();
+            if let Some(partition) = self.take_partition(key, removal) {
+                for dir in self.remove_partition(&partition, removal) {
+                    with_removals.insert(dir.id(), dir);
+                }
             }
         }
-        with_removals.extend(self.forget_reported_logs(image));
-        if !with_removals.is_empty() {
-            let failed = self.dirs.sync();
-            self.handle_failed_dirs(failed);
-            self.rewrite_checkpoints(&with_removals);
+        for affected in with_removals
+            .values()
+            .filter(|_| !update.removed_names.is_empty())
+        {
+            let _operation = dir.watch.begin();
+            self.rewrite_checkpoints(affected, &update.removed_names);
         }
-        self.update_partitions(image, here);
-        self.apply_config_changes(image, changes);
-        if !changes.brokers.is_empty() {
-            for partition in self.partitions() {
-                partition.handle_event(|it, end| it.apply_brokers(&image.brokers, end));
-            }
+        let is_retry = |key| self.failed_creations.lock().contains(key);
+        if update.changed.iter().any(is_retry) {
+            let _operation = dir.watch.begin();
+            self.write_checkpoints(dir, Checkpoints::outdated(dir));
         }
-        self.effective_image.send_replace(image.clone());
+        let registered = |(id, index): &PartitionKey| {
+            let topic = image.topics.topic_by_id(*id)?;
+            let partition = topic.partitions.get(index)?;
+            let is_here = partition.replicas.contains(&self.node);
+            is_here.then_some((topic, *index, partition))
+        };
+        self.update_partitions(
+            image,
+            update.changed.iter().filter_map(registered).collect(),
+            Some(dir),
+        );
+        self.apply_configs(image, &update.reconfigured);
     }
 
-    /// Passes configuration changes on to the partitions of a topic, or to all for a broker's
-    /// change.
-    fn apply_config_changes(&self, image: &MetadataImage, changes: &Changes) {
-        if changes.configs.is_empty() {
-            return;
-        }
-        let is_broker = |resource: &Resource| resource.kind == ResourceType::Broker;
-        let affects_all = changes.configs.iter().any(is_broker);
-        self.leader_quota.apply_options(clock::now());
-        self.follower_quota.apply_options(clock::now());
+    fn apply_configs(&self, image: &MetadataImage, keys: &BTreeSet<PartitionKey>) {
         // The lists of throttled replicas grow with a topic, so each is parsed once.
         let mut configs = HashMap::new();
-        let partitions = if affects_all {
-            self.partitions()
-        } else {
-            let of_topics = changes.configs.iter();
-            let of_topics = of_topics.filter(|it| it.kind == ResourceType::Topic);
-            let topics = of_topics.filter_map(|it| image.topics.topic_by_name(&it.name));
-            let local = topics.flat_map(|topic| keys_of(topic));
-            local
-                .filter_map(|(id, index)| self.partition(id, index))
-                .collect()
-        };
+        let partitions = keys.iter().filter_map(|key| self.partition(key.0, key.1));
         for partition in partitions {
             let name = &*partition.name.topic;
             let config = configs
@@ -108,11 +86,12 @@ impl ReplicaManager {
         }
     }
 
-    /// Creates or updates partitions.
+    /// Creates or updates partitions. `dir` takes the new logs that may be in any directory.
     pub(super) fn update_partitions(
         &self,
         image: &MetadataImage,
         partitions: Vec<RegisteredPartition<'_>>,
+        dir: Option<&LogDir>,
     ) {
         let mut configs = HashMap::new();
         for (topic, _, _) in &partitions {
@@ -120,13 +99,20 @@ impl ReplicaManager {
                 .entry(topic.id)
                 .or_insert_with(|| config::partition_config(&self.options, image, &topic.name));
         }
-        let count_before = self.partitions.read().len();
+        let has_new_logs = AtomicBool::new(false);
         // A new log needs no sync, and more threads would only compete for the log directory.
         let threads = || thread::available_parallelism().map_or(1, |it| THREADS_MAX.min(it.get()));
         tasks::for_each_on_threads(&partitions, threads, |(topic, index, registration)| {
-            self.update_partition(image, topic, *index, registration, &configs[&topic.id]);
+            let (_operation, config) = (dir.map(|it| it.watch.begin()), &configs[&topic.id]);
+            let create = || {
+                has_new_logs.store(true, Ordering::Relaxed);
+                self.create_partition(topic, *index, registration, config, dir.map(LogDir::id))
+            };
+            if let Some(partition) = self.partition(topic.id, *index).or_else(create) {
+                self.update_partition(image, &partition, registration, config);
+            }
         });
-        if self.partitions.read().len() > count_before {
+        if has_new_logs.into_inner() {
             self.background.has_new_logs.notify_one();
         }
     }
@@ -134,18 +120,10 @@ impl ReplicaManager {
     fn update_partition(
         &self,
         image: &MetadataImage,
-        topic: &Topic,
-        index: i32,
+        partition: &Arc<Partition>,
         registration: &topics::Partition,
         topic_config: &PartitionConfig,
     ) {
-        let partition = match self.partition(topic.id, index) {
-            Some(partition) => partition,
-            None => match self.create_partition(topic, index, registration, topic_config) {
-                Some(partition) => partition,
-                None => return,
-            },
-        };
         partition.apply_throttles(topic_config, self.node);
         let role = LeaderAndIsr::from_registration(registration, topic_config.isr_limits);
         debug!(partition = %partition.name, leader = role.leader.0, epoch = role.leader_epoch.0, "applying leader and ISR");
@@ -157,9 +135,9 @@ impl ReplicaManager {
         if !registration.elr.contains(&self.node) {
             partition.set_eligible_copy(false);
         }
-        partition.set_assigned_dir(assigned_dir(registration, self.node));
-        self.confirm_move(&partition);
-        self.report_dir_assignment(&partition);
+        self.apply_assigned_dir(partition, registration);
+        self.confirm_move(partition);
+        self.report_dir_assignment(partition);
         partition.queue_for_cleanup();
     }
 
@@ -169,6 +147,7 @@ impl ReplicaManager {
         index: i32,
         registration: &topics::Partition,
         topic_config: &PartitionConfig,
+        default_dir: Option<DirectoryId>,
     ) -> Option<Arc<Partition>> {
         let topic_partition = TopicPartition::new(topic.name.clone(), index);
         let key = (topic.id, index);
@@ -198,7 +177,8 @@ impl ReplicaManager {
         let target_dir = self
             .moves
             .take_preferred_dir(&topic_partition)
-            .or(assigned_dir);
+            .or(assigned_dir)
+            .filter(|id| self.dirs.dir(*id).is_some());
         let new = NewLog {
             partition: &topic_partition,
             topic_id: Some(topic.id),
@@ -209,9 +189,16 @@ impl ReplicaManager {
             && self.dirs.log(&topic_partition).is_none()
             && self.has_other_leader(registration)
             && registration.elr.contains(&self.node);
-        let log = match is_created_lazily(&topic.name) {
-            true => self.dirs.create_lazily(new, target_dir),
-            false => self.dirs.create(new, target_dir),
+        let create = |dir| match is_created_lazily(&topic.name) {
+            true => self.dirs.create_lazily(new, dir),
+            false => self.dirs.create(new, dir),
+        };
+        let log = match create(target_dir.or(default_dir)) {
+            // Another log directory may have space.
+            Err(CreateLogError::Blocked(fault)) if fault.is_disk_full() && target_dir.is_none() => {
+                create(None)
+            }
+            log => log,
         };
         match log {
             Ok(log) => {
@@ -250,7 +237,7 @@ impl ReplicaManager {
                 self.background.retry_log_creation_at(clock::now());
                 // The failed directory is offline now, so the next attempt uses another one, unless
                 // the metadata assigns the partition to the failed one.
-                self.create_partition(topic, index, registration, topic_config)
+                self.create_partition(topic, index, registration, topic_config, None)
             }
             Err(CreateLogError::NoDir) => {
                 error!(partition = %topic_partition, "no log directory is available for the partition");
@@ -289,54 +276,31 @@ impl ReplicaManager {
         }
     }
 
-    /// `before` is the image with which the partitions of the topic were last updated.
-    fn delete_topic(&self, id: TopicId, name: &str, before: &MetadataImage) {
-        self.offline_partitions
-            .write()
-            .retain(|(topic, _)| *topic != id);
-        self.delete_damaged_logs(|partition| &*partition.topic == name);
-        let mut departed = self.departed_traffic.lock();
-        let mut partitions = self.partitions.write();
-        let keys = before
-            .topics
-            .topic_by_id(id)
-            .into_iter()
-            .flat_map(|it| keys_of(it));
-        let deleted: Vec<_> = keys.filter_map(|key| partitions.remove(&key)).collect();
-        departed.add_deleted(id, deleted.iter().map(|it| it.traffic.counts()));
-        drop((partitions, departed));
-        for partition in deleted {
-            self.remove_partition(&partition, Removal::TopicDeleted);
-        }
+    /// Forgets a replica that has no log. Returns whether it was offline.
+    pub(super) fn forget_missing_log(&self, key: PartitionKey) -> bool {
+        self.failed_creations.lock().remove(&key);
+        self.offline_partitions.write().remove(&key)
     }
 
-    /// Removes a partition whose replica was reassigned to another node (ReplicaManager.applyDelta).
-    /// Returns false if this node had no replica.
-    fn leave(&self, topic: &Topic, index: i32) -> bool {
-        let key = (topic.id, index);
-        self.failed_creations.lock().remove(&key);
-        let was_offline = self.offline_partitions.write().remove(&key);
+    /// Takes a partition out of `partitions` (ReplicaManager.applyDelta).
+    fn take_partition(&self, key: PartitionKey, removal: Removal) -> Option<Arc<Partition>> {
+        self.forget_missing_log(key);
         let mut departed = self.departed_traffic.lock();
-        let removed = self.partitions.write().remove(&key);
-        if let Some(partition) = &removed {
-            departed.add_reassigned(topic.id, &topic.name, &partition.traffic.counts());
+        let partition = self.partitions.write().remove(&key)?;
+        let (name, counts) = (&partition.name, partition.traffic.counts());
+        match removal {
+            Removal::TopicDeleted => departed.add_deleted(key.0, std::iter::once(counts)),
+            Removal::Reassigned => {
+                departed.add_reassigned(key.0, &name.topic, &counts);
+                info!(partition = %name, "the replica was reassigned to another node, its log is deleted");
+            }
         }
-        drop(departed);
-        if removed.is_none() && !was_offline {
-            return false;
-        }
-        self.delete_damaged_logs(|it| it.topic == topic.name && it.partition == index);
-        let Some(partition) = removed else {
-            return true;
-        };
-        info!(partition = %partition.name, "the replica was reassigned to another node, its log is deleted");
-        self.remove_partition(&partition, Removal::Reassigned);
-        true
+        Some(partition)
     }
 
     /// Ends the requests and the work of a partition that is no longer in `partitions`, and deletes
-    /// its log.
-    fn remove_partition(&self, partition: &Arc<Partition>, removal: Removal) {
+    /// its log. Returns the directories that had its files.
+    fn remove_partition(&self, partition: &Arc<Partition>, removal: Removal) -> Vec<Arc<LogDir>> {
         partition.mark_removed(removal);
         self.background.roles.insert(partition.key());
         let name = &partition.name;
@@ -344,7 +308,11 @@ impl ReplicaManager {
         // The next retention and expiry rounds find the partition removed and drop its timers.
         partition.queue_for_cleanup();
         partition.reschedule_producer_expiry();
-        self.cancel_move(partition, partition.current_move.lock().take());
+        let _transition = partition.transition.lock();
+        let current_move = partition.current_move.lock().take();
+        let mut dirs = vec![partition.dir()];
+        dirs.extend(current_move.as_ref().map(|it| it.future_log.dir.clone()));
+        self.cancel_move(partition, current_move);
         if let Err(fault) = partition.dir().set_cleaner_offset(name, None) {
             self.background.report_fault(name, &fault);
         }
@@ -353,65 +321,24 @@ impl ReplicaManager {
             Ok(None) => {}
             Err(fault) => self.background.report_fault(name, &fault),
         }
+        dirs
     }
 
-    fn delete_damaged_logs(&self, is_selected: impl Fn(&TopicPartition) -> bool) {
+    pub(super) fn delete_damaged_logs(&self, is_selected: impl Fn(&TopicPartition) -> bool) {
         for dir in self.dirs.delete_damaged(is_selected) {
             self.delete_dir_later(dir);
         }
-    }
-
-    /// Retries the creation of logs that failed before.
-    pub(super) fn retry_log_creation(&self) {
-        let applied = self.applied_image.lock();
-        let Some(image) = &*applied else {
-            return;
-        };
-        let failed_creations = self.failed_creations.lock().clone();
-        let registered = |(id, index): &(TopicId, i32)| {
-            let topic = image.topics.topic_by_id(*id)?;
-            let partition = topic.partitions.get(index)?;
-            let is_here = partition.replicas.contains(&self.node);
-            is_here.then_some((topic, *index, partition))
-        };
-        let open: Vec<_> = failed_creations.iter().filter_map(registered).collect();
-        self.failed_creations
-            .lock()
-            .retain(|key| registered(key).is_some());
-        if !open.is_empty() {
-            self.write_checkpoints(self.dirs.outdated_checkpoints());
-        }
-        self.update_partitions(image, open);
-        self.effective_image.send_replace(image.clone());
     }
 
     /// Rewrites the checkpoint files that have offsets of removed partitions of these topics. The
     /// files contain names and not topic ids: after a crash, a new topic with the same name must not
     /// get the offsets of the deleted one. An offset of 0 means the same as none, and can stay until
     /// the next round.
-    fn rewrite_checkpoints(&self, topics: &BTreeSet<Arc<str>>) {
-        let outdated = self.dirs.checkpoints_with(topics.iter().map(|it| &**it));
-        self.write_checkpoints(outdated);
+    fn rewrite_checkpoints(&self, dir: &Arc<LogDir>, topics: &BTreeSet<Arc<str>>) {
+        self.handle_failed_dirs(Vec::from_iter(self.dirs.sync(dir)));
+        self.write_checkpoints(dir, Checkpoints::with_topics(dir, topics));
         self.background.request_checkpoint();
     }
-
-    fn write_checkpoints(&self, outdated: Checkpoints) {
-        let mut failed = Vec::new();
-        if outdated.recovery_points {
-            failed.extend(self.dirs.checkpoint_points());
-        }
-        if outdated.log_start_offsets {
-            failed.extend(self.dirs.checkpoint_starts());
-        }
-        if outdated.high_watermarks {
-            failed.extend(self.checkpoint_high_watermarks());
-        }
-        self.handle_failed_dirs(failed);
-    }
-}
-
-fn keys_of(topic: &Topic) -> impl Iterator<Item = (TopicId, i32)> {
-    topic.partitions.keys().map(|index| (topic.id, *index))
 }
 
 /// The log directory that the metadata assigns to the replica on this node, if any.

@@ -59,7 +59,7 @@ pub(super) fn apply(
     manager: &ReplicaManager,
     records: impl IntoIterator<Item = Record>,
 ) -> Arc<MetadataImage> {
-    let before = manager.applied_image.lock().clone().unwrap();
+    let before = manager.effective_image.borrow().clone();
     let (mut after, mut changes) = (MetadataImage::clone(&before), Changes::default());
     for record in records {
         after.replay_and_track(&record, &mut changes).unwrap();
@@ -108,7 +108,8 @@ fn the_offsets_of_a_deleted_topic_leave_each_checkpoint_that_has_them() {
     });
     partition.flush_now().unwrap();
     assert!(node.manager.dirs().checkpoint().is_empty());
-    assert!(node.manager.checkpoint_high_watermarks().is_empty());
+    node.manager
+        .checkpoint_high_watermarks(&node.manager.dirs().dirs()[0]);
     let files_with_topic = || {
         let names = ["recovery-point", "log-start", "replication"].into_iter();
         let read = |name| Disk.read(&dir.path().join(format!("{name}-offset-checkpoint")));

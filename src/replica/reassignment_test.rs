@@ -23,7 +23,7 @@ const OTHER: NodeId = NodeId(2);
 
 /// Applies a reassignment to `replicas`, the first of which becomes the leader.
 fn reassign(node: &TestNode, replicas: &[NodeId]) {
-    let before = node.manager.applied_image.lock().clone().unwrap();
+    let before = node.manager.effective_image.borrow().clone();
     let mut after = MetadataImage::clone(&before);
     let change = PartitionChangeRecord {
         partition_id: 0,

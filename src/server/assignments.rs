@@ -15,8 +15,8 @@ use super::parts::NodeParts;
 use barnabas_base::logging::{debug, warn};
 use barnabas_base::{DirectoryId, TopicId};
 use barnabas_client::ControllerChannel;
-use barnabas_os::clock;
 use barnabas_os::node_denial::NodeDenialLog;
+use barnabas_os::{clock, tasks};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_replica::dirs::assignments::DirAssignmentReport;
 use barnabas_replica::manager::ReplicaManager;
@@ -47,10 +47,14 @@ pub(super) fn report_directories(
             let denial = NodeDenialLog::default();
             loop {
                 replicas.wait_for_dir_changes().await;
+                let manager = replicas.clone();
+                let report = tasks::spawn_blocking(move || {
+                    manager.take_dir_assignment_report(MAX_REPLICAS_PER_REQUEST)
+                });
                 let DirAssignmentReport {
                     replicas: moved,
                     failed_dirs: now,
-                } = replicas.take_dir_assignment_report(MAX_REPLICAS_PER_REQUEST);
+                } = report.await.expect("taking a report does not panic");
                 if !moved.is_empty()
                     && !assign_replicas(&channel, request.clone(), &moved, &denial).await
                 {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
+use super::cut_off::CutOff;
 use super::declared::Declarations;
 use super::fault::Fault;
 use super::lifecycle::Lifecycle;
@@ -12,7 +13,7 @@ use super::listeners::{BoundListeners, OpenListeners};
 use super::parts::NodeParts;
 use super::publish::Publisher;
 use super::{
-    assignments, authorization, broker_services, registration, security_hints, settings,
+    assignments, authorization, broker_services, disks, registration, security_hints, settings,
     unsupported,
 };
 use barnabas_api::ApiDispatcher;
@@ -82,11 +83,18 @@ impl Broker {
         );
         let (share_states, groups) = (parts.share_states.clone(), parts.groups.clone());
         let (publisher, updates) = Publisher::start(node, Some(parts)).await;
-        let mut lifecycle = Lifecycle::start(node, channel, epoch, replicas.clone());
+        let cut_off = CutOff {
+            node: node.id,
+            quorum: node.quorum.clone(),
+            replicas: replicas.clone(),
+        };
+        let mut lifecycle =
+            Lifecycle::start(node, channel, epoch, replicas.clone(), cut_off.clone());
 
         let image = node.applied.borrow().image.clone();
         warn_of_settings(node, route, &image);
         load_logs(&replicas, image.clone()).await?;
+        disks::watch_log_dirs(node, &replicas);
         replicas.start_background_tasks(&node.tasks);
         replicas.start_replication(epoch, brokers, route.channel(), &node.tasks);
         share_states.start(&image);
@@ -109,6 +117,8 @@ impl Broker {
         if let Some(topics) = pending_topics {
             topics.create().await?;
         }
+        let cut_off = cut_off.run(route.clone(), epoch, listeners.connections.clone());
+        node.tasks.spawn_until_stopped("cut-off", cut_off);
         serve_clients(node, Arc::new(services), listeners, &listener_tasks);
         Ok(Self {
             replicas,

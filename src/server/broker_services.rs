@@ -43,7 +43,7 @@ pub(super) fn create(
         config,
         replicas.clone(),
         newest_image.clone(),
-        node.tasks.clone(),
+        node.tasks.on_workers(&node.workers),
     ));
     let persister = Arc::new(Persister::new(
         config,
@@ -62,7 +62,7 @@ pub(super) fn create(
         newest_image.clone(),
         persister.clone(),
         dead_letters.clone(),
-        node.tasks.clone(),
+        node.tasks.on_workers(&node.workers),
     );
     let groups = new_group_coordinator(node, &replicas, persister.clone());
     let transactions = Arc::new(TxnCoordinator::new(
@@ -71,7 +71,7 @@ pub(super) fn create(
         groups.clone(),
         brokers,
         newest_image,
-        node.tasks.clone(),
+        node.tasks.on_workers(&node.workers),
     ));
     let parts = BrokerParts {
         replicas: replicas.clone(),
@@ -126,6 +126,6 @@ fn new_group_coordinator(
         replicas.clone(),
         metadata,
         persister,
-        node.tasks.clone(),
+        node.tasks.on_workers(&node.workers),
     ))
 }

@@ -24,6 +24,8 @@
 //! - `membership`: decides whether the node is alone or a member of a cluster.
 //! - `cluster_levels`: asks the controllers whether this release supports their cluster.
 //! - `dirs`: opens the data directories at the start.
+//! - `disks`: watches their disks, and reacts to one that is slow or hangs.
+//! - `cut_off`: sends clients away from a broker that can no longer follow the metadata.
 //! - `unsupported`: warnings about requested features that this release does not support.
 //! - `security_hints`: warnings about options that seem to protect a node, but do not.
 //! - `settings`: derives the settings of the quorum and the controller from the options.
@@ -36,8 +38,10 @@ mod broker_services;
 mod cluster_levels;
 mod controller;
 mod credentials;
+mod cut_off;
 mod declared;
 mod dirs;
+mod disks;
 mod event_log;
 mod exit_watch;
 mod fault;

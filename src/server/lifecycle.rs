@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
+use super::cut_off::CutOff;
 use super::parts::NodeParts;
 use super::settings::duration_from_ms;
 use barnabas_base::logging::{error, info, warn};
@@ -59,6 +60,7 @@ impl Lifecycle {
         channel: ControllerChannel,
         epoch: i64,
         replicas: Arc<ReplicaManager>,
+        cut_off: CutOff,
     ) -> Self {
         let config = node.options.startup_config();
         let responses = watch::Sender::default();
@@ -75,6 +77,7 @@ impl Lifecycle {
             interval: duration_from_ms(config.broker_heartbeat_interval_ms.into()),
             channel,
             replicas,
+            cut_off,
             wanted: lifecycle.wanted.subscribe(),
             failed_directories: lifecycle.failed_directories.subscribe(),
             metadata: node.applied.subscribe(),
@@ -145,6 +148,7 @@ struct Heartbeats {
     interval: Duration,
     channel: ControllerChannel,
     replicas: Arc<ReplicaManager>,
+    cut_off: CutOff,
     wanted: watch::Receiver<WantedState>,
     failed_directories: watch::Receiver<Vec<DirectoryId>>,
     metadata: watch::Receiver<PublishedImage>,
@@ -209,7 +213,7 @@ impl Heartbeats {
             broker_id: self.node_id,
             broker_epoch: self.epoch,
             current_metadata_offset: metadata.end_offset - 1,
-            want_fence: wanted == WantedState::Fenced,
+            want_fence: wanted == WantedState::Fenced || self.cut_off.is_due(),
             want_shut_down: wanted == WantedState::ShutDown,
             offline_log_dirs: failed.clone(),
             cordoned_log_dirs: cordoned_dirs(&self.replicas, &metadata),

@@ -17,7 +17,9 @@ pub use super::parts::DevParts;
 use super::parts::NodeParts;
 use super::preflight::StartPlan;
 use super::publish::Publisher;
-use super::{authorization, controller, dirs, preflight, registration, security_hints, settings};
+use super::{
+    authorization, controller, dirs, disks, preflight, registration, security_hints, settings,
+};
 use barnabas_api::stats::RequestStats;
 use barnabas_authentication::tls::TlsListeners;
 use barnabas_base::NodeId;
@@ -309,6 +311,7 @@ async fn join_quorum(
         tasks,
         dev,
     };
+    disks::watch_metadata_dir(&parts);
     let route = ControllerRoute {
         node_id: id,
         location: quorum.location(),

@@ -41,6 +41,7 @@ pub(super) struct Publisher {
     options: Arc<Options>,
     tls: TlsListeners,
     broker: Option<BrokerParts>,
+    tasks: Tasks,
     handler_metadata: watch::Sender<PublishedImage>,
 }
 
@@ -63,6 +64,7 @@ impl Publisher {
             node_id: node.id,
             options: node.options.clone(),
             tls: node.tls.clone(),
+            tasks: node.tasks.clone(),
             broker,
             handler_metadata: node.applied.clone(),
         };
@@ -83,6 +85,10 @@ impl Publisher {
                     biased;
                     () = group.stopped() => return,
                     update = updates.next() => update,
+                    changes = self.repeated_changes() => {
+                        let published = self.handler_metadata.borrow().clone();
+                        Some(ImageUpdate { published, changes })
+                    }
                 };
                 let Some(ImageUpdate { published, changes }) = update else {
                     return;
@@ -96,6 +102,13 @@ impl Publisher {
                 self.publish(published, changes).await;
             }
         });
+    }
+
+    async fn repeated_changes(&self) -> Changes {
+        match &self.broker {
+            Some(broker) => broker.replicas.wait_for_repeated_changes().await,
+            None => std::future::pending().await,
+        }
     }
 
     async fn publish(&self, published: PublishedImage, changes: Changes) {
@@ -130,9 +143,11 @@ impl Publisher {
             || !changes.configs.is_empty()
             || !changes.brokers.is_empty()
             || changes.features;
-        if touches_partitions
-            && let Some(changes) = broker.apply_to_partitions(image, changes).await
-        {
+        if touches_partitions {
+            let changes = broker
+                .replicas
+                .apply_metadata(image, changes, &self.tasks)
+                .await;
             broker.share_states.apply_metadata_change(image, &changes);
             broker.shares.apply_metadata_change(&changes);
             broker.groups.apply_metadata_change(image, &changes);
@@ -156,11 +171,13 @@ impl Publisher {
             .await;
         broker.share_states.remove_topics(&removals.removed_topics);
         broker.transactions.remove_topics(&removals.removed_topics);
-        if let Some(removals) = broker.apply_to_partitions(&image, removals).await {
-            broker
-                .shares
-                .remove_topics(removals.removed_topics.into_keys());
-        }
+        let removals = broker
+            .replicas
+            .apply_metadata(&image, removals, &self.tasks)
+            .await;
+        broker
+            .shares
+            .remove_topics(removals.removed_topics.into_keys());
     }
 
     /// Applies the options that were set at run time for this node and for all brokers. Listeners
@@ -232,26 +249,6 @@ impl Publisher {
             }
             Err(error) => warn!(%error, "ignoring all options that were set at run time"),
         }
-    }
-}
-
-impl BrokerParts {
-    /// Applies changes to the partitions and returns the changes; `None` if that panicked.
-    async fn apply_to_partitions(
-        &self,
-        image: &Arc<MetadataImage>,
-        changes: Changes,
-    ) -> Option<Changes> {
-        let (replicas, image) = (self.replicas.clone(), image.clone());
-        let work = tasks::spawn_blocking(move || {
-            replicas.apply_metadata_changes(&image, &changes);
-            changes
-        });
-        let done = work.await;
-        if done.is_err() {
-            error!("applying a metadata change crashed, which is a bug");
-        }
-        done.ok()
     }
 }
 

@@ -25,6 +25,7 @@ impl Node {
         };
         let handlers = watch::Sender::new(first);
         let publisher = Publisher {
+            tasks: Tasks::new(),
             node_id: NODE_ID,
             options: parts.options.clone(),
             tls: TlsListeners::default(),

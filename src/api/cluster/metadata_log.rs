@@ -27,7 +27,7 @@ use crate::serve::{Refuse, Reply};
 use barnabas_base::logging::error;
 use barnabas_base::{DirectoryId, NodeId, Uuid};
 use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
-use barnabas_os::{clock, tasks};
+use barnabas_os::clock;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::tags;
 use barnabas_protocol::voter::{VoterMessageRequest, VoterMessageResponse};
@@ -362,9 +362,15 @@ async fn read_from_disk<T: Send + 'static>(
     read: impl FnOnce(&QuorumView) -> Result<T, barnabas_quorum::Fault> + Send + 'static,
 ) -> Result<T, ErrorCode> {
     let quorum = ctx.node.quorum.clone();
-    let result = tasks::spawn_blocking(move || read(&quorum)).await;
+    let result = ctx
+        .node
+        .quorum
+        .disk_watch()
+        .read(move || read(&quorum))
+        .await;
+    // Both a stuck disk and a panic are logged already.
     result
-        .unwrap_or(Err(barnabas_quorum::Fault::Ended))
+        .map_err(|_| ErrorCode::UnknownServerError)?
         .map_err(|fault| {
             error!(%fault, "the metadata log cannot be read for a broker");
             ErrorCode::UnknownServerError

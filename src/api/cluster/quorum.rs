@@ -25,7 +25,6 @@ use crate::text::{error_message, to_str_bytes};
 use barnabas_base::NodeId;
 use barnabas_controller::requests::{FeatureUpdate, UnregisterBroker, UpdateFeatures, UpgradeType};
 use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
-use barnabas_os::tasks;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_quorum::{QuorumDescription, ReplicaProgress};
 use barnabas_security::acl::{Operation, Resource};
@@ -68,9 +67,9 @@ pub async fn describe_quorum(
     ctx.authorize(Operation::Describe, Resource::Cluster)?;
     // If a request names any partition besides `__cluster_metadata-0`, all of them fail.
     let known = request.topics.iter().all(is_metadata_log);
-    let quorum = ctx.node.quorum.clone();
-    let description = tasks::spawn_blocking(move || quorum.describe()).await;
-    let description = description.map_err(|_| ErrorCode::UnknownServerError)?;
+
+    let description = ctx.node.quorum.describe_in_pool().await;
+
     if description.is_none() && matches!(ctx.origin, RequestOrigin::Forwarded { .. }) {
         return Err(ctx.not_controller());
     }

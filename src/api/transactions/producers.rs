@@ -30,7 +30,7 @@ use barnabas_coordinator::txn::requests::{InitProducer, NotBumped, ProducerEpoch
 use barnabas_log::producers::ActiveProducer;
 use barnabas_machine::request::Request;
 use barnabas_metadata::names;
-use barnabas_os::{clock, tasks};
+use barnabas_os::clock;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::{Operation, Resource};
 
@@ -258,9 +258,8 @@ async fn active_producers(
 ) -> Result<Vec<ActiveProducer>, ErrorCode> {
     let partition = ctx.hosted_partition(topic, index)?;
     partition.check_leader_epoch(-1).map_err(partition_error)?;
-    // An append may hold the lock of the log while it waits for the disk.
-    let producers = tasks::spawn_blocking(move || partition.with_log(|log| log.active_producers()));
-    producers.await.map_err(|_| ErrorCode::UnknownServerError)
+    let producers = partition.with_log_async(|log| log.active_producers());
+    producers.await.map_err(partition_error)
 }
 
 fn described_partition(

@@ -15,6 +15,7 @@ use crate::view::NodeView;
 use barnabas_api::context::BrokerServices;
 use barnabas_log::dirs::LogDirs;
 use barnabas_os::disk::Disk;
+use barnabas_os::disk_watch::DiskState;
 use barnabas_os::{clock, tasks};
 use barnabas_quorum::{LeaderContact, QuorumView};
 use barnabas_replica::manager::ReplicaManager;
@@ -57,6 +58,13 @@ impl ReadinessCheck {
                  leads a quorum that counts on it; `barnabas quorum describe` compares the two"
             )
         }));
+        let stuck = node
+            .disk_states()
+            .into_iter()
+            .filter(|it| it.1 == DiskState::Stuck);
+        reasons.extend(
+            stuck.map(|(path, _)| format!("disk: the directory {} is stuck", path.display())),
+        );
         let (metadata_dir, replicas) =
             (quorum.data_directory().into(), node.replicas.get().cloned());
         reasons.extend(self.check_directories(metadata_dir, replicas).await);

@@ -14,7 +14,7 @@ use barnabas_base::{DirectoryId, NodeId};
 use barnabas_client::{ClientError, ControllerChannel};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
-use barnabas_os::{clock, tasks};
+use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_quorum::{QuorumView, ReplicaProgress};
 
@@ -133,9 +133,7 @@ async fn describe(
     quorum: &QuorumView,
     controller: &ControllerChannel,
 ) -> Result<Description, Unknown> {
-    let quorum = quorum.clone();
-    let own = tasks::spawn_blocking(move || quorum.describe());
-    if let Ok(Ok(Some(own))) = clock::timeout(REQUEST_TIMEOUT, own).await {
+    if let Ok(Some(own)) = clock::timeout(REQUEST_TIMEOUT, quorum.describe_in_pool()).await {
         return Ok(Description {
             leader: own.leadership.leader.ok_or(Unknown::Election)?,
             high_watermark: own.high_watermark,

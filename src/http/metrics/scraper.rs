@@ -98,7 +98,7 @@ impl History {
         }
 
         let replicas = node.replicas.get();
-        storage::collect_space(out, quorum.data_directory(), replicas.map(|it| it.dirs()));
+        storage::collect_disks(out, node);
         if let Some(replicas) = replicas {
             storage::collect_failures(out, replicas.dirs());
             storage::collect_compaction(out, &replicas.cleaner_stats());

@@ -1,21 +1,21 @@
 //! The metrics of directories and of compaction.
 
-use std::collections::BTreeSet;
-use std::path::Path;
-
 use super::exposition::{Exposition, Sample};
 use super::table::Metric;
-use barnabas_base::order::CollectTree;
+use crate::view::NodeView;
 use barnabas_log::dirs::LogDirs;
 use barnabas_os::disk::Disk;
+use barnabas_os::disk_watch::DiskState;
 use barnabas_replica::cleaner_stats::CleanerStats;
 
-/// Reports the space of the metadata directory and of the log directories that have not failed.
-pub(super) fn collect_space(out: &mut Exposition, metadata_dir: &Path, dirs: Option<&LogDirs>) {
-    let dirs = dirs.map(LogDirs::dirs).unwrap_or_default();
-    let paths = dirs.iter().map(|dir| dir.path()).chain([metadata_dir]);
-    for path in paths.collect_tree::<BTreeSet<_>>() {
-        if let Ok(space) = Disk.space(path) {
+/// Reports the metadata directory and the log directories that have not failed.
+pub(super) fn collect_disks(out: &mut Exposition, node: &NodeView) {
+    for (path, state) in node.disk_states() {
+        let path = path.as_path();
+        out.add(Metric::DirectoryState, &[&path.into()], state as usize);
+        if state < DiskState::Hanging
+            && let Ok(space) = Disk.space(path)
+        {
             let samples = [
                 (Metric::DirectoryFree, space.usable.value()),
                 (Metric::DirectoryCapacity, space.total.value()),

@@ -297,6 +297,8 @@ metrics! {
         DirectoryFree: Gauge "barnabas_directory_free_bytes" [logDirectory];
         /// Size of that file system.
         DirectoryCapacity: Gauge "barnabas_directory_capacity_bytes" [logDirectory];
+        /// The disk of a directory: 0 working, 1 slow, 2 hanging, 3 stuck.
+        DirectoryState: Gauge "barnabas_directory_state" [logDirectory];
         /// 1 if a log directory has failed.
         IsDirectoryOffline: Gauge "kafka_log_logmanager_logdirectoryoffline" [logDirectory];
         /// Log directories that have failed.

@@ -23,6 +23,7 @@ use crate::recovery::{self, LogOpenOptions, RecoveryProgress};
 use barnabas_base::logging::warn;
 use barnabas_base::{DirectoryId, TopicId, TopicPartition};
 use barnabas_os::disk::{Disk, DiskSpace, FileLock};
+use barnabas_os::disk_watch::DiskWatch;
 use barnabas_os::node_threads;
 use barnabas_os::random;
 
@@ -46,6 +47,7 @@ pub struct LogDir {
     cache: Arc<FileCache>,
     lock: Mutex<Option<FileLock>>,
     pub(super) group_sync: GroupSync,
+    pub watch: Arc<DiskWatch>,
     is_cordoned: AtomicBool,
     /// The broker epoch of the process that closed it in order, if one did.
     clean_broker_epoch: Option<i64>,
@@ -122,8 +124,7 @@ pub struct DeletedDir {
 
 impl DeletedDir {
     /// The path of the deleted directory.
-    #[cfg(test)]
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.path
     }
 
@@ -167,6 +168,7 @@ impl LogDir {
             cache: Arc::clone(cache),
             lock: Mutex::new(Some(lock)),
             group_sync: GroupSync::open(path),
+            watch: DiskWatch::new(),
             is_cordoned: AtomicBool::new(false),
             clean_broker_epoch,
             topics_with_offsets: Mutex::new(previous.topics_with_offsets()),

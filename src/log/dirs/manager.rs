@@ -3,7 +3,7 @@
 //! If a log directory fails, only its own logs become unavailable. The caller decides which
 //! partitions belong on this node.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -62,6 +62,34 @@ pub struct Checkpoints {
     pub high_watermarks: bool,
     pub recovery_points: bool,
     pub log_start_offsets: bool,
+}
+
+impl Checkpoints {
+    /// Those in which these topics have offsets. Waits for a checkpoint that is being written, which
+    /// may contain logs that were just removed.
+    pub fn with_topics(dir: &LogDir, topics: &BTreeSet<Arc<str>>) -> Self {
+        let _turn = dir.checkpoints.lock();
+        Self::select(&|file| topics.iter().any(|it| dir.has_offsets_in(file, it)))
+    }
+
+    /// Those whose last write has failed.
+    pub fn outdated(dir: &LogDir) -> Self {
+        Self::select(&|file| dir.is_outdated(file))
+    }
+
+    pub fn add(&mut self, others: Self) {
+        self.high_watermarks |= others.high_watermarks;
+        self.recovery_points |= others.recovery_points;
+        self.log_start_offsets |= others.log_start_offsets;
+    }
+
+    fn select(is_selected: &dyn Fn(&str) -> bool) -> Self {
+        Self {
+            high_watermarks: is_selected(HIGH_WATERMARKS),
+            recovery_points: is_selected(RECOVERY_POINTS),
+            log_start_offsets: is_selected(LOG_STARTS),
+        }
+    }
 }
 
 /// A log directory that failed, with the cause.
@@ -345,7 +373,7 @@ impl LogDirs {
         }
         let dirs = match wanted.and_then(|id| self.dir(id)) {
             Some(dir) => vec![dir],
-            None => self.emptiest_first(),
+            None => self.emptiest_first(&|_| 0),
         };
         let mut result = Err(CreateLogError::NoDir);
         for dir in dirs {
@@ -377,15 +405,18 @@ impl LogDirs {
     }
 
     /// The directories for a new log. If all are cordoned, the controller has assigned the replica
-    /// before it knew that, and the first directory takes it.
-    fn emptiest_first(&self) -> Vec<Arc<LogDir>> {
+    /// before it knew that, and the first directory takes it. `planned` is the number of logs that a
+    /// directory is about to get.
+    pub fn emptiest_first(&self, planned: &dyn Fn(&LogDir) -> usize) -> Vec<Arc<LogDir>> {
         let (logs, futures) = (self.logs.read(), self.futures.read());
         let mut dirs = self.dirs();
-        if dirs.iter().all(|dir| dir.is_cordoned()) {
-            return dirs;
+        if !dirs.iter().all(|dir| dir.is_cordoned()) {
+            dirs.retain(|dir| !dir.is_cordoned());
+            dirs.order_by_key(|dir| logs.count_in(dir) + futures.count_in(dir) + planned(dir));
         }
-        dirs.retain(|dir| !dir.is_cordoned());
-        dirs.order_by_key(|dir| logs.count_in(dir) + futures.count_in(dir));
+        if !dirs.iter().all(|dir| dir.watch.is_hanging()) {
+            dirs.retain(|dir| !dir.watch.is_hanging());
+        }
         dirs
     }
 
@@ -415,13 +446,13 @@ impl LogDirs {
     }
 
     /// Makes renamed and created partition directories durable.
-    pub fn sync(&self) -> Vec<FailedDir> {
-        self.for_each_dir(|dir| dir.sync())
+    pub fn sync(&self, dir: &Arc<LogDir>) -> Option<FailedDir> {
+        self.write_in(dir, &|| dir.sync())
     }
 
     /// Makes new logs durable together if they are many, which saves the syncs of their first appends.
     pub fn sync_new_logs(&self) {
-        for dir in self.dirs() {
+        for dir in self.dirs().iter().filter(|it| !it.watch.is_hanging()) {
             dir.group_sync.sync_new_logs();
         }
     }
@@ -446,46 +477,19 @@ impl LogDirs {
         }
     }
 
-    /// The checkpoints in which these topics have offsets. Waits for those that are being
-    /// written, which may contain logs that were just removed.
-    pub fn checkpoints_with<'a>(
-        &self,
-        topics: impl Iterator<Item = &'a str> + Clone,
-    ) -> Checkpoints {
-        let mut found = Checkpoints::default();
-        for dir in self.dirs() {
-            let _turn = dir.checkpoints.lock();
-            let is_in = |file| topics.clone().any(|it| dir.has_offsets_in(file, it));
-            found.high_watermarks |= is_in(HIGH_WATERMARKS);
-            found.recovery_points |= is_in(RECOVERY_POINTS);
-            found.log_start_offsets |= is_in(LOG_STARTS);
-        }
-        found
-    }
-
-    /// The checkpoints whose last write has failed in a log directory.
-    pub fn outdated_checkpoints(&self) -> Checkpoints {
-        let dirs = self.dirs();
-        let is_outdated = |file| dirs.iter().any(|dir| dir.is_outdated(file));
-        Checkpoints {
-            high_watermarks: is_outdated(HIGH_WATERMARKS),
-            recovery_points: is_outdated(RECOVERY_POINTS),
-            log_start_offsets: is_outdated(LOG_STARTS),
-        }
-    }
-
     /// Writes the recovery points and log start offsets of all log directories.
     #[cfg(any(test, feature = "sim"))]
     pub fn checkpoint(&self) -> Vec<FailedDir> {
-        self.for_each_dir(|dir| checkpoint_dir(dir, &self.logs_in_dir(dir)))
+        let write = |dir| self.write_in(&dir, &|| checkpoint_dir(&dir, &self.logs_in_dir(&dir)));
+        self.dirs().into_iter().filter_map(write).collect()
     }
 
-    pub fn checkpoint_points(&self) -> Vec<FailedDir> {
-        self.for_each_dir(|dir| write_points(dir, &self.logs_in_dir(dir)))
+    pub fn checkpoint_points(&self, dir: &Arc<LogDir>) -> Option<FailedDir> {
+        self.write_in(dir, &|| write_points(dir, &self.logs_in_dir(dir)))
     }
 
-    pub fn checkpoint_starts(&self) -> Vec<FailedDir> {
-        self.for_each_dir(|dir| write_starts(dir, &self.logs_in_dir(dir)))
+    pub fn checkpoint_starts(&self, dir: &Arc<LogDir>) -> Option<FailedDir> {
+        self.write_in(dir, &|| write_starts(dir, &self.logs_in_dir(dir)))
     }
 
     /// Rewrites checkpoints with offsets beyond those of the loaded logs, left by a crash between a
@@ -545,12 +549,12 @@ impl LogDirs {
             .collect()
     }
 
-    /// Writes the high watermarks of all log directories.
     pub fn checkpoint_high_watermarks(
         &self,
+        dir: &Arc<LogDir>,
         high_watermark_of: &dyn Fn(TopicId, i32) -> Option<i64>,
-    ) -> Vec<FailedDir> {
-        self.for_each_dir(|dir| {
+    ) -> Option<FailedDir> {
+        self.write_in(dir, &|| {
             let mut logs = Vec::new();
             for map in [&self.logs, &self.futures] {
                 let map = map.read();
@@ -585,24 +589,24 @@ impl LogDirs {
         failed
     }
 
-    /// Writes a checkpoint in each log directory. If a disk is full, the old checkpoint stays and
-    /// the next attempt may succeed.
-    fn for_each_dir(&self, work: impl Fn(&Arc<LogDir>) -> Result<(), Fault>) -> Vec<FailedDir> {
-        let mut failed = Vec::new();
-        for dir in self.dirs() {
-            let _turn = dir.checkpoints.lock();
-            let files = [HIGH_WATERMARKS, RECOVERY_POINTS, LOG_STARTS];
-            let is_logged = files.iter().any(|file| dir.is_outdated(file));
-            match work(&dir) {
-                Err(fault) if fault.is_transient() && is_logged => {}
-                Err(fault) if fault.is_transient() => {
-                    warn!(dir = %dir.path().display(), %fault, "writing a checkpoint failed, will retry");
-                }
-                Err(fault) => failed.push(self.take_dir_offline(&dir, fault)),
-                Ok(()) => {}
-            }
+    /// Writes a checkpoint, unless the log directory is offline. If its disk is full, the old
+    /// checkpoint stays and the next attempt may succeed.
+    fn write_in(
+        &self,
+        dir: &Arc<LogDir>,
+        write: &dyn Fn() -> Result<(), Fault>,
+    ) -> Option<FailedDir> {
+        let _turn = dir.checkpoints.lock();
+        self.dir(dir.id())?;
+        let is_logged = Checkpoints::outdated(dir) != Checkpoints::default();
+        let fault = write().err()?;
+        if !fault.is_transient() {
+            return Some(self.take_dir_offline(dir, fault));
         }
-        failed
+        if !is_logged {
+            warn!(dir = %dir.path().display(), %fault, "writing a checkpoint failed, will retry");
+        }
+        None
     }
 }
 
@@ -794,7 +798,7 @@ mod tests {
         let id = Some(TopicId(Uuid([1; 16])));
         let handle = create_log(&dirs, &partition, id);
         let deleted = dirs.delete(&partition).unwrap().unwrap();
-        assert!(dirs.sync().is_empty());
+        assert!(dirs.sync(&handle.dir).is_none());
         assert!(dirs.log(&partition).is_none());
         assert!(Disk.exists(deleted.path()));
         let range = ReadRange::new(0..3, 1000);
@@ -914,7 +918,12 @@ mod tests {
                 scope.spawn(|| {
                     for _ in 0..50 {
                         assert!(dirs.checkpoint().is_empty());
-                        assert!(dirs.checkpoint_high_watermarks(&|_, _| Some(3)).is_empty());
+                        for dir in dirs.dirs() {
+                            assert!(
+                                dirs.checkpoint_high_watermarks(&dir, &|_, _| Some(3))
+                                    .is_none()
+                            );
+                        }
                     }
                 });
             }

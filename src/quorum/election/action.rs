@@ -37,6 +37,7 @@ pub(crate) enum ElectionAction {
 pub(crate) enum ResignationCause {
     NoMajorityResponds,
     MajorityCannotConnect,
+    HangingDisk,
     /// The leader is to be removed from the voters, which its successor does.
     Removal,
     /// A controller that is no voter has a later epoch, and cannot follow this leader.

@@ -282,7 +282,9 @@ impl VoterRole {
         self.state = RoleState::Undecided;
         if matches!(
             cause,
-            ResignationCause::MajorityCannotConnect | ResignationCause::Removal
+            ResignationCause::MajorityCannotConnect
+                | ResignationCause::HangingDisk
+                | ResignationCause::Removal
         ) {
             // The others notice the resignation within the fetch timeout, and then elect one of them.
             self.yields_until = now + 2 * self.timeouts.fetch;

@@ -54,6 +54,7 @@ impl ObserverLog {
         high_watermark: i64,
     ) -> Result<(), Fault> {
         for batch in batches {
+            let _operation = self.shared.watch.begin();
             let mut log = self.shared.log.lock();
             log.append(batch.bytes())?;
             self.shared.publish_voters(&log);
@@ -64,6 +65,7 @@ impl ObserverLog {
         }
         self.apply_until(high_watermark)?;
         if !batches.is_empty() {
+            let _operation = self.shared.watch.begin();
             // A start accepts damage only in the last append.
             self.shared.log.lock().sync()?;
         }

@@ -300,6 +300,7 @@ impl Elections {
     async fn resign(&self, epoch: i32, cause: ResignationCause) -> Result<(), Fault> {
         let reason = match cause {
             ResignationCause::Removal => "it is to be removed from the voters",
+            ResignationCause::HangingDisk => "its disk has not responded",
             ResignationCause::LaterEpoch => "a former voter has a later epoch",
             ResignationCause::NoMajorityResponds => "no majority of the controllers responds",
             ResignationCause::MajorityCannotConnect => {

@@ -247,6 +247,7 @@ impl RaftLogStorage<RaftTypes> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote<i32>) -> Result<(), StorageError> {
+        let _operation = self.shared.watch.begin();
         storage_result(&self.shared, self.write_vote(vote))
     }
 
@@ -264,6 +265,7 @@ impl RaftLogStorage<RaftTypes> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
+        let operation = self.shared.watch.begin_owned();
         let appended = self.append_entries(entries.into_iter());
         storage_result(&self.shared, appended)?;
         let file = self.shared.log.lock().newest_file();
@@ -274,6 +276,7 @@ impl RaftLogStorage<RaftTypes> for LogStore {
                 let synced: Result<(), Fault> = Err(error).context("sync", &shared.dir);
                 synced.unwrap_or_else(|fault| shared.report_fault(fault));
             }
+            drop(operation);
             callback.log_io_completed(result);
         });
         self.shared.flusher.sync_later(file, done);
@@ -282,6 +285,7 @@ impl RaftLogStorage<RaftTypes> for LogStore {
     }
 
     async fn truncate(&mut self, from: EntryId) -> Result<(), StorageError> {
+        let _operation = self.shared.watch.begin();
         let mut log = self.shared.log.lock();
         let truncated = log.truncate(from.index);
         self.shared.publish_voters(&log);
@@ -289,6 +293,7 @@ impl RaftLogStorage<RaftTypes> for LogStore {
     }
 
     async fn purge(&mut self, until: EntryId) -> Result<(), StorageError> {
+        let _operation = self.shared.watch.begin();
         storage_result(&self.shared, self.purge_until(until))
     }
 }

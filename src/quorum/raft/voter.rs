@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use openraft::{Config, Raft, ServerState, SnapshotPolicy};
 use tokio::sync::{mpsc, oneshot};
@@ -255,7 +256,8 @@ async fn publish_leadership(running: &RunningVoter) -> Result<(), Fault> {
     if next.leader == Some(this_node) && *running.shared.leadership.borrow() != next {
         let leader = this_node.0;
         let applied = *running.shared.applied_leader.borrow();
-        if applied == (ElectedLeader { leader, epoch }) {
+        let is_abandoned = epoch <= running.shared.abandoned_epoch.load(Ordering::SeqCst);
+        if applied == (ElectedLeader { leader, epoch }) && !is_abandoned {
             open_proposal_queue(running, epoch).await?;
             let committed = *running.shared.high_watermark.borrow();
             running.shared.record_leader_commit(committed);

@@ -3,13 +3,15 @@
 //! enough. The log with the highest ratio of dirty bytes comes first.
 
 use std::collections::HashSet;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 
-use crate::changed_partitions::{PartitionKey, VisitTimers, WallClockMs};
+use crate::changed_partitions::{PartitionKey, WallClockMs};
 use crate::cleaner_stats::{CleanerStats, UncleanableLogs, as_percent, recopy_percent};
 use crate::manager::ReplicaManager;
 use crate::partition::config::duration_from_ms;
@@ -26,6 +28,7 @@ use barnabas_log::dirs::log_dir::LogDir;
 use barnabas_log::fault::Fault;
 use barnabas_log::record_ages::RecordAges;
 use barnabas_os::clock;
+use barnabas_os::disk_watch::DiskWatch;
 use barnabas_os::tasks::{self, Tasks};
 
 const LOGGER: &str = "barnabas::replica::background::log_cleaner";
@@ -180,29 +183,32 @@ impl ReplicaManager {
     }
 
     async fn run_log_cleaner(self: Arc<Self>, tasks: &Tasks) {
-        let mut due = VisitTimers::default();
-        loop {
-            tokio::select! {
-                biased;
-                () = tasks.stopped() => return,
-                () = self.background.cleaning.wait_until_not_empty() => {}
-                () = due.wait_for_next() => {}
-            }
-            let now = clock::now();
-            let keys = due.take_due(&self.background.cleaning, now);
-            let at = (now, clock::wall_ms());
-            // A shutdown waits for this, because logs must not be closed while segments are
-            // replaced.
-            for (key, next_ms) in self.clean_partitions(keys, tasks).await {
-                due.set_timer(key, next_ms, at);
-            }
-            let pause = self.options.current().config.log_cleaner_backoff_ms;
-            tokio::select! {
-                biased;
-                () = tasks.stopped() => return,
-                () = clock::sleep(duration_from_ms(pause)) => {}
-            }
-        }
+        // Directories take turns, since the options limit the threads, memory and I/O of the whole node.
+        let turns = Arc::new(tokio::sync::Mutex::new(()));
+        let job = |dir, keys| -> BoxFuture<'static, _> {
+            let (this, tasks, turns) = (self.clone(), tasks.clone(), turns.clone());
+            Box::pin(async move {
+                let Some(dir) = this.dirs.dir(dir) else {
+                    return Vec::new();
+                };
+                let turn = turns.lock().await;
+                let mut cleaning = pin!(this.clean_partitions(keys, &tasks));
+                tokio::select! {
+                    biased;
+                    visits = &mut cleaning => return visits,
+                    () = dir.watch.wait_until(DiskWatch::is_hanging) => drop(turn),
+                }
+                cleaning.await
+            })
+        };
+        let pause = || duration_from_ms(self.options.current().config.log_cleaner_backoff_ms);
+        self.run_job_rounds(
+            &self.background.cleaning,
+            tasks,
+            (Duration::ZERO, &pause),
+            &job,
+        )
+        .await;
     }
 
     /// Compacts the partitions that need it. Returns the partitions to check again without a

@@ -1,18 +1,25 @@
 //! Background maintenance: checkpoints, flushes, removal of deleted files, and retries of failed
 //! log creations. It sleeps until one of them is due.
 
+use std::collections::HashSet;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::background_work::RETRY_DELAY;
+use futures_util::future::BoxFuture;
+
+use super::dir_jobs::DirJobs;
+use crate::background_work::{DueWork, FailedOperation, PendingDeletion, RETRY_DELAY};
 use crate::dirs::failures::log_failed_dir;
 use crate::manager::ReplicaManager;
 use crate::partition::config::duration_from_ms;
-use barnabas_base::TopicPartition;
 use barnabas_base::logging::warn;
+use barnabas_base::{DirectoryId, TopicPartition};
 use barnabas_config::options::Options;
-use barnabas_log::dirs::{Checkpoints, FailedDir};
+use barnabas_log::dirs::Checkpoints;
+use barnabas_log::dirs::log_dir::LogDir;
 use barnabas_log::log::Log;
+use barnabas_metadata::image::brokers::LOST;
 use barnabas_os::clock;
 use barnabas_os::tasks::{self, Tasks};
 
@@ -21,7 +28,9 @@ const LOGGER: &str = "barnabas::replica::background::maintenance";
 impl ReplicaManager {
     /// Writes the checkpoints and closes all logs. Nothing may be appended afterwards.
     pub fn close_logs(&self, broker_epoch: i64) {
-        self.handle_failed_dirs(self.checkpoint_high_watermarks());
+        for dir in self.dirs.dirs() {
+            self.checkpoint_high_watermarks(&dir);
+        }
         let failed = self.dirs.close(self.epoch_of_clean_shutdown(broker_epoch));
         failed.iter().for_each(log_failed_dir);
     }
@@ -53,8 +62,19 @@ impl ReplicaManager {
     }
 
     async fn run_maintenance(self: &Arc<Self>, tasks: &Tasks) {
-        let mut rounds = CheckpointTimers::default();
+        let (mut rounds, mut jobs) = (CheckpointTimers::default(), DirJobs::default());
+        let job = |dir, work| -> BoxFuture<'static, _> {
+            let (this, tasks) = (self.clone(), tasks.clone());
+            let has_dirs = tasks::spawn_blocking(move || this.maintain_dir(dir, work));
+            Box::pin(async move {
+                if !has_dirs.await.unwrap_or(false) {
+                    tasks.stop();
+                }
+                Vec::new()
+            })
+        };
         loop {
+            jobs.start(&job);
             let next = [
                 rounds.high_watermarks,
                 rounds.recovery_points,
@@ -64,7 +84,8 @@ impl ReplicaManager {
             let next = next.into_iter().flatten().min();
             tokio::select! {
                 biased;
-                () = tasks.stopped() => return,
+                () = tasks.stopped() => return jobs.finish().await,
+                Some(_) = jobs.next() => {}
                 () = self.background.wait_for_new_work() => {}
                 () = sleep_until(next) => {}
             }
@@ -77,21 +98,52 @@ impl ReplicaManager {
             } else if self.background.needs_checkpoint() {
                 rounds.start_timers(now, &self.options);
             }
-            if !is_any_due && !self.background.has_due_work(now) {
-                continue;
+            for dir in self.dirs.dirs().iter().filter(|_| is_any_due) {
+                jobs.work_for(dir.id()).checkpoints.add(due);
             }
-            let this = self.clone();
-            let work = tasks::spawn_blocking(move || this.do_due_maintenance(now, due));
-            if !work.await.unwrap_or(false) {
-                tasks.stop();
-                return;
+            if self.background.has_due_work(now) {
+                self.divide_work(self.background.take_due_work(now), &mut jobs);
             }
         }
     }
 
+    fn divide_work(&self, due: DueWork, jobs: &mut DirJobs<Maintenance>) {
+        // Files in offline directories share a job.
+        let dir_of = |path: &Path| self.dirs.dir_containing(path).map_or(LOST, |it| it.id());
+        for name in due.flushes {
+            if let Some(log) = self.dirs.log(&name) {
+                jobs.work_for(log.dir.id()).flushes.insert(name);
+            }
+        }
+        for deletion in due.deletions {
+            let dir = match &deletion {
+                PendingDeletion::Dir(deleted) => dir_of(deleted.path()),
+                PendingDeletion::Files(dir, _) => *dir,
+            };
+            jobs.work_for(dir).deletions.push(deletion);
+        }
+        for failed in due.failed {
+            jobs.work_for(dir_of(&failed.1.path)).failed.push(failed);
+        }
+        for dir in self
+            .dirs
+            .dirs()
+            .iter()
+            .filter(|_| due.checkpoint_high_watermarks)
+        {
+            jobs.work_for(dir.id()).checkpoints.high_watermarks = true;
+        }
+        if due.retry_log_creation {
+            for key in self.failed_creations.lock().iter() {
+                self.background.reapplied.insert(*key);
+            }
+            // A failed directory also causes a retry, and even an empty job checks those that are left.
+            jobs.work_for(DirectoryId::UNASSIGNED);
+        }
+    }
+
     /// Returns whether the node still has the log directories that it needs.
-    fn do_due_maintenance(&self, now: Instant, due_checkpoints: Checkpoints) -> bool {
-        let due = self.background.take_due_work(now);
+    fn maintain_dir(&self, dir: DirectoryId, due: Maintenance) -> bool {
         for topic_partition in due.flushes {
             self.flush_partition(&topic_partition);
         }
@@ -99,7 +151,7 @@ impl ReplicaManager {
             match deletion.delete_files() {
                 Err(fault) if fault.is_transient() => self
                     .background
-                    .schedule_deletion(now + RETRY_DELAY, deletion),
+                    .schedule_deletion(clock::now() + RETRY_DELAY, deletion),
                 Err(fault) => warn!(%fault, "cannot remove deleted files from the disk"),
                 Ok(()) => {}
             }
@@ -107,34 +159,27 @@ impl ReplicaManager {
         for (topic_partition, failure) in due.failed {
             self.handle_failed_operation(&topic_partition, &failure);
         }
-        if due.retry_log_creation {
-            self.retry_log_creation();
-        }
-        let mut failed = Vec::new();
-        if due_checkpoints.high_watermarks || due.checkpoint_high_watermarks {
-            failed.extend(self.checkpoint_high_watermarks());
-        }
-        if due_checkpoints.recovery_points {
-            for partition in self.partitions() {
-                partition.checkpoint_active_segment();
-            }
-            failed.extend(self.dirs.checkpoint_points());
-            self.close_idle_files();
-        }
-        if due_checkpoints.log_start_offsets {
-            failed.extend(self.dirs.checkpoint_starts());
-        }
-        self.handle_failed_dirs(failed);
-        if self.dirs.outdated_checkpoints() != Checkpoints::default() {
-            self.background.request_checkpoint();
+        if let Some(dir) = self.dirs.dir(dir) {
+            self.checkpoint_dir(&dir, due.checkpoints);
         }
         self.has_required_dirs()
     }
 
-    /// Closes the files of logs that were not appended to recently.
-    fn close_idle_files(&self) {
-        for partition in self.partitions().iter().filter(|one| !one.is_offline()) {
+    fn checkpoint_dir(&self, dir: &Arc<LogDir>, mut due: Checkpoints) {
+        // The high watermarks must not wait for the flushes.
+        if std::mem::take(&mut due.high_watermarks) {
+            self.checkpoint_high_watermarks(dir);
+        }
+        let partitions = due.recovery_points.then(|| self.partitions_in(dir));
+        for partition in partitions.iter().flatten() {
+            partition.checkpoint_active_segment();
+        }
+        self.write_checkpoints(dir, due);
+        for partition in partitions.iter().flatten().filter(|it| !it.is_offline()) {
             partition.with_log(Log::close_idle_files);
+        }
+        if Checkpoints::outdated(dir) != Checkpoints::default() {
+            self.background.request_checkpoint();
         }
     }
 
@@ -147,12 +192,36 @@ impl ReplicaManager {
         }
     }
 
-    pub(crate) fn checkpoint_high_watermarks(&self) -> Vec<FailedDir> {
-        self.dirs.checkpoint_high_watermarks(&|topic, index| {
+    pub(crate) fn write_checkpoints(&self, dir: &Arc<LogDir>, files: Checkpoints) {
+        let mut failed = Vec::new();
+        if files.recovery_points {
+            failed.extend(self.dirs.checkpoint_points(dir));
+        }
+        if files.log_start_offsets {
+            failed.extend(self.dirs.checkpoint_starts(dir));
+        }
+        self.handle_failed_dirs(failed);
+        if files.high_watermarks {
+            self.checkpoint_high_watermarks(dir);
+        }
+    }
+
+    pub(crate) fn checkpoint_high_watermarks(&self, dir: &Arc<LogDir>) {
+        let failed = self.dirs.checkpoint_high_watermarks(dir, &|topic, index| {
             let partitions = self.partitions.read();
             Some(partitions.get(&(topic, index))?.high_watermark())
-        })
+        });
+        self.handle_failed_dirs(Vec::from_iter(failed));
     }
+}
+
+/// The due work in one log directory.
+#[derive(Default)]
+struct Maintenance {
+    flushes: HashSet<TopicPartition>,
+    deletions: Vec<PendingDeletion>,
+    failed: Vec<(TopicPartition, FailedOperation)>,
+    checkpoints: Checkpoints,
 }
 
 /// When each kind of checkpoint file is due; `None` while nothing new was appended.

@@ -1,6 +1,7 @@
 //! Work on logs that no request waits for.
 //!
 //! - `maintenance`: checkpoints, flushes and the removal of files.
+//! - `dir_jobs`: keeps the work of each log directory apart.
 //! - `rounds`: visits the partitions that need periodic work.
 //! - `retention`: deletes old segments.
 //! - `log_cleaner`: compacts logs.
@@ -8,6 +9,7 @@
 //! - `on_demand`: these three at once, after a jump of the clock.
 //! - `late_transactions`: warns of transactions that hang.
 
+mod dir_jobs;
 mod late_transactions;
 mod log_cleaner;
 mod maintenance;

@@ -5,11 +5,18 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
+
+use super::dir_jobs::{DirJobs, NextVisits};
 use crate::changed_partitions::{ChangedPartitions, PartitionKey, VisitTimers, WallClockMs};
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
+use barnabas_base::DirectoryId;
 use barnabas_os::clock;
 use barnabas_os::tasks::{self, Tasks};
+
+type RoundJob<'a> =
+    dyn Fn(DirectoryId, HashSet<PartitionKey>) -> BoxFuture<'static, NextVisits> + Sync + 'a;
 
 impl ReplicaManager {
     /// Visits partitions in rounds until the task group stops, but none while no partition has
@@ -23,28 +30,53 @@ impl ReplicaManager {
         (first_delay, interval): (Duration, Duration),
         visit: fn(&Partition) -> Option<WallClockMs>,
     ) {
-        let mut round_at = clock::now() + first_delay;
-        let mut due = VisitTimers::default();
-        loop {
-            tokio::select! {
-                biased;
-                () = tasks.stopped() => return,
-                () = changed.wait_until_not_empty() => {}
-                () = due.wait_for_next() => {}
-            }
-            tokio::select! {
-                biased;
-                () = tasks.stopped() => return,
-                () = clock::sleep_until(round_at) => {}
-            }
-            let now = clock::now();
-            round_at = now + interval;
-            let keys = due.take_due(changed, now);
+        let job = |_, keys| -> BoxFuture<'static, _> {
             let this = self.clone();
-            let visited = tasks::spawn_blocking(move || this.visit_partitions(keys, visit)).await;
-            let at = (now, clock::wall_ms());
-            for (key, next_ms) in visited.unwrap_or_default() {
-                due.set_timer(key, next_ms, at);
+            let visited = tasks::spawn_blocking(move || this.visit_partitions(keys, visit));
+            Box::pin(async { visited.await.unwrap_or_default() })
+        };
+        self.run_job_rounds(changed, tasks, (first_delay, &|| interval), &job)
+            .await;
+    }
+
+    /// The same with a job for the partitions of each directory.
+    pub(super) async fn run_job_rounds(
+        &self,
+        changed: &ChangedPartitions,
+        tasks: &Tasks,
+        (first_delay, interval): (Duration, &(dyn Fn() -> Duration + Sync)),
+        job: &RoundJob<'_>,
+    ) {
+        let mut round_at = clock::now() + first_delay;
+        let (mut due, mut jobs) = (VisitTimers::default(), DirJobs::default());
+        loop {
+            let has_leftovers = jobs.can_start();
+            let round = async {
+                tokio::select! {
+                    biased;
+                    () = async {}, if has_leftovers => {}
+                    () = changed.wait_until_not_empty() => {}
+                    () = due.wait_for_next() => {}
+                }
+                clock::sleep_until(round_at).await;
+            };
+            tokio::select! {
+                biased;
+                () = tasks.stopped() => return jobs.finish().await,
+                Some(visits) = jobs.next() => {
+                    let at = (clock::now(), clock::wall_ms());
+                    // A round during the job may have dropped the timer of a removed partition.
+                    for (key, next_ms) in visits {
+                        if self.partition(key.0, key.1).is_some() {
+                            due.set_timer(key, next_ms, at);
+                        }
+                    }
+                }
+                () = round => {
+                    round_at = clock::now() + interval();
+                    jobs.add_partitions(self, due.take_due(changed, clock::now()));
+                    jobs.start(job);
+                }
             }
         }
     }

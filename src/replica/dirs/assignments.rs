@@ -11,6 +11,7 @@ use crate::partition::Partition;
 use crate::partition::isr::LeaderAndIsr;
 use barnabas_base::{DirectoryId, TopicId};
 use barnabas_metadata::image::brokers::{EMPTY, LOST};
+use barnabas_metadata::record::NO_LEADER;
 
 /// The log directories of replicas and the failed log directories to report to the controller.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -43,7 +44,8 @@ impl ReplicaManager {
         self.background.dir_assignments.wake.notified().await;
     }
 
-    /// Takes the next report for the controller, with a limited number of replicas.
+    /// Takes the next report for the controller, with a limited number of replicas. May block while
+    /// a replica moves.
     pub fn take_dir_assignment_report(&self, replicas_max: usize) -> DirAssignmentReport {
         let mut unreported = self.background.dir_assignments.unreported.lock();
         let keys: Vec<PartitionKey> = unreported.iter().copied().take(replicas_max).collect();
@@ -64,7 +66,8 @@ impl ReplicaManager {
             };
             let belongs_in = partition.dir_to_register();
             let has_changed = partition.assigned_dir() != Some(belongs_in);
-            has_changed.then_some((key.0, key.1, belongs_in))
+            let needs_election = std::mem::take(&mut partition.withdrawal.lock().needs_election);
+            (has_changed || needs_election).then_some((key.0, key.1, belongs_in))
         };
         DirAssignmentReport {
             replicas: keys.into_iter().filter_map(assignment).collect(),
@@ -75,6 +78,10 @@ impl ReplicaManager {
     /// Queues replicas again after their report could not be sent.
     pub fn requeue_dir_assignments(&self, replicas: &[(TopicId, i32, DirectoryId)]) {
         let keys = replicas.iter().map(|(topic, index, _)| (*topic, *index));
+        for partition in keys.clone().filter_map(|key| self.partition(key.0, key.1)) {
+            let has_leader = partition.leader_and_isr().leader != NO_LEADER;
+            partition.withdrawal.lock().needs_election |= !has_leader;
+        }
         self.background
             .dir_assignments
             .unreported

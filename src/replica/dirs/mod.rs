@@ -6,11 +6,13 @@
 //! - `moves`: moves replicas between log directories.
 //! - `cordoning`: directories that get no new replicas.
 //! - `failures`: takes failed log directories offline.
+//! - `hanging`: takes replicas on a hanging disk out of service until it responds.
 //! - `lost_logs`: keeps replicas that have lost their log from leading.
 
 pub mod assignments;
 mod cordoning;
 pub(super) mod failures;
+mod hanging;
 mod lost_logs;
 mod moves;
 mod recovery_progress;

@@ -93,8 +93,7 @@ impl ReplicaManager {
         &self,
         requests: &[(TopicPartition, String)],
     ) -> Vec<Result<(), DirMoveFault>> {
-        let applied = self.applied_image.lock();
-        let image = applied.clone().unwrap_or_default();
+        let image = self.effective_image.borrow().clone();
         let alter = |(name, path): &(TopicPartition, String)| {
             self.alter_replica_log_dir(&image, name, path)
         };
@@ -112,6 +111,7 @@ impl ReplicaManager {
         }
         let dir = match self.dirs().dir_at_path(path) {
             DirLookup::Online(dir) if dir.is_cordoned() => return Err(DirMoveFault::Cordoned),
+            DirLookup::Online(dir) if dir.watch.is_hanging() => return Err(DirMoveFault::Offline),
             DirLookup::Online(dir) => dir,
             DirLookup::Offline => return Err(DirMoveFault::Offline),
             DirLookup::Unknown => return Err(DirMoveFault::UnknownDir),
@@ -119,7 +119,9 @@ impl ReplicaManager {
         let topic = image.topics.topic_by_name(&topic_partition.topic);
         let found = topic.map(|topic| self.hosted_partition(topic.id, topic_partition.partition));
         match found {
-            Some(Ok(partition)) if partition.is_offline() => Err(DirMoveFault::Offline),
+            Some(Ok(partition)) if partition.is_offline() || partition.dir().watch.is_hanging() => {
+                Err(DirMoveFault::Offline)
+            }
             Some(Ok(partition)) => self.start_move(&partition, &dir),
             Some(Err(PartitionFault::Offline)) => Err(DirMoveFault::Offline),
             Some(Err(_)) | None => {
@@ -139,6 +141,10 @@ impl ReplicaManager {
         partition: &Arc<Partition>,
         dir: &Arc<LogDir>,
     ) -> Result<(), DirMoveFault> {
+        let _transition = partition.transition.lock();
+        if partition.is_removed() {
+            return Err(DirMoveFault::NoReplica);
+        }
         let mut moving = partition.current_move.lock();
         let is_elsewhere = |current: &Arc<ReplicaMove>| current.future_log.dir.id() != dir.id();
         if moving.as_ref().is_some_and(is_elsewhere) {
@@ -178,6 +184,7 @@ impl ReplicaManager {
             self.dirs()
                 .move_unwritten_log(topic_partition, &mut log, dir, now_ms)?;
             partition.set_dir(dir.clone());
+            self.background.reapplied.insert(partition.key());
             return Ok(());
         }
         let new = NewLog {
@@ -398,6 +405,7 @@ impl ReplicaManager {
         };
         let promoted = promoted?;
         partition.set_dir(promoted.dir.clone());
+        self.background.reapplied.insert(partition.key());
         replica_move.mark_ended();
         *moving = None;
         drop(log);

@@ -27,8 +27,6 @@ impl ReplicaManager {
     /// Opens all existing logs and creates the partitions of this node. Other logs are set aside as
     /// stray. Blocks on disk I/O.
     pub fn load_logs(&self, image: &Arc<MetadataImage>) {
-        let mut applied = self.applied_image.lock();
-        *applied = Some(image.clone());
         let started = clock::now();
         let configs = Mutex::new(HashMap::new());
         let log_config = |name: &TopicPartition| {
@@ -67,7 +65,7 @@ impl ReplicaManager {
         let resumable_moves = self.open_future_logs(image, loaded.futures);
         let strays = self.set_aside_stray_logs(image);
         self.find_lost_logs(image, &strays);
-        self.update_partitions(image, image.partitions_on_broker(self.node).collect());
+        self.update_partitions(image, image.partitions_on_broker(self.node).collect(), None);
         self.handle_failed_dirs(self.dirs.correct_checkpoints());
         self.dirs.forget_previous();
         for (topic, topic_partition) in resumable_moves {

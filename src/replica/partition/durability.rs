@@ -16,7 +16,7 @@ use barnabas_log::fault::Fault;
 use barnabas_log::flush_state::{Flush, FlushDeadline};
 use barnabas_log::log::{Log, LogAppendInfo};
 use barnabas_metadata::names::SHARE_GROUP_STATE_TOPIC;
-use barnabas_os::{clock, tasks};
+use barnabas_os::clock;
 
 /// Maximum number of flushed bytes that a recovery has to scan again, by their batch headers.
 const UNCHECKPOINTED_BYTES_MAX: u64 = 4 << 20;
@@ -76,14 +76,30 @@ impl Partition {
         if !self.needs_flush_before_response(end_offset) {
             return Ok(());
         }
+        let dir = self.dir();
+        let flushed = Box::pin(dir.watch.unless_stuck(self.flush_in_turn(end_offset))).await;
+        flushed
+            .unwrap_or(Err(PartitionFault::Offline))
+            .inspect_err(|fault| {
+                if matches!(fault, PartitionFault::Offline) {
+                    // The records stay hidden until a stuck disk has flushed them.
+                    self.flush_in_background();
+                }
+            })
+    }
+
+    async fn flush_in_turn(self: &Arc<Self>, end_offset: i64) -> Result<(), PartitionFault> {
         let _turn = self.durability.flush_lock.lock().await;
         if !self.needs_flush_before_response(end_offset) {
             // The flush of another request has covered these records.
             return Ok(());
         }
-        let this = self.clone();
-        let flushed = tasks::spawn_blocking(move || this.flush_now()).await;
-        flushed.unwrap_or(Err(PartitionFault::Panicked))
+        let (this, dir) = (self.clone(), self.dir());
+        let flush = move || {
+            let _operation = dir.watch.begin();
+            this.flush_now()
+        };
+        self.run_blocking_write(flush).await?
     }
 
     /// Flushes everything that was appended so far. Blocks on disk I/O.

@@ -58,8 +58,7 @@ impl Partition {
             };
         }
         let has_producer = valid.iter().any(|it| it.header.has_producer_id());
-        let mut log = self.try_lock_log().filter(|_| !valid.is_empty())?;
-        if !self.still_leads(&role) {
+        if valid.is_empty() {
             return None;
         }
         let context = AppendContext {
@@ -69,13 +68,15 @@ impl Partition {
             verification: TransactionVerification::NotRequired,
         };
         // Without a response, an error closes the connection before its next request.
-        let results = log.append_all(&valid, context, acks == 0);
-        drop(log);
+        let results = self.write_inline(|mut log| {
+            self.still_leads(&role)
+                .then(|| log.append_all(&valid, context, acks == 0))
+        })??;
         if has_producer {
             self.schedule_producer_expiry();
         }
         self.after_appends(results.iter().flatten());
-        let explained = |result: Result<_, _>| result.map_err(|error| self.append_failed(error));
+        let explained = |result| self.append_result(result, &role);
         Some(ImmediateAppends {
             leader_epoch: role.leader_epoch,
             results: results.into_iter().map(explained).collect(),

@@ -2,6 +2,7 @@
 //!
 //! - `partition`: appends, reads and offsets.
 //! - `immediate_append`: appends that need no other thread.
+//! - `disk_access`: on which thread files are used.
 //! - `config`: the configuration of a topic's partitions.
 //! - `isr`: the leader and the in-sync replicas.
 //! - `leadership`: decides the role, the high watermark and changes of the ISR.
@@ -24,6 +25,7 @@
 pub mod commit;
 mod compaction_lock;
 pub(super) mod config;
+mod disk_access;
 pub(crate) mod durability;
 pub mod follower_progress;
 mod follower_reads;

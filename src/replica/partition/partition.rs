@@ -5,7 +5,7 @@
 //! the log. [`Leadership`] makes the decisions about replication, which this file carries out.
 
 use std::ops::Deref;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, Ordering, fence};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU8, Ordering, fence};
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
@@ -37,8 +37,8 @@ use barnabas_log::producers::{AppendOrigin, TransactionVerification};
 use barnabas_log::read::{LogReader, LogSlice, LookupResult, ReadRange};
 use barnabas_log::rejection::Rejection;
 use barnabas_log::validator::{self, ValidatedBatch, ValidationContext};
-use barnabas_metadata::image::brokers::Brokers;
-use barnabas_os::{clock, disk, tasks};
+use barnabas_metadata::image::brokers::{Brokers, LOST};
+use barnabas_os::{clock, disk};
 use barnabas_protocol::records::batch;
 
 /// Maximum size of an append on the current thread: it costs as much as a move to the blocking
@@ -113,10 +113,15 @@ pub struct Partition {
     pub name: TopicPartition,
     pub topic_id: TopicId,
     pub local_node: NodeId,
-    dir: RwLock<Arc<LogDir>>,
+    pub(super) dir: RwLock<Arc<LogDir>>,
     /// The log directory that the metadata names for this replica.
     assigned_dir: Mutex<Option<DirectoryId>>,
     is_eligible_copy: AtomicBool,
+    /// Held during a change of the role, a truncation, the start of a move and the removal. This lock is
+    /// taken before that of `current_move`.
+    pub(crate) transition: Mutex<()>,
+    /// The newest leader epoch in the metadata, if a hanging disk has delayed the change of the role.
+    announced_epoch: AtomicI32,
     /// The current move to another log directory. This lock is taken before the lock of `log`.
     pub(crate) current_move: Mutex<Option<Arc<ReplicaMove>>>,
     reader: LogReader,
@@ -172,6 +177,8 @@ impl Partition {
             dir: RwLock::new(log.dir),
             is_eligible_copy: AtomicBool::new(false),
             assigned_dir: Mutex::default(),
+            transition: Mutex::default(),
+            announced_epoch: AtomicI32::new(i32::MIN),
             current_move: Mutex::default(),
             leadership: Mutex::new(Leadership::new(node, high_watermark)),
             high_watermark: AtomicI64::new(high_watermark),
@@ -205,7 +212,8 @@ impl Partition {
     }
 
     pub fn dir(&self) -> Arc<LogDir> {
-        self.dir.read().clone()
+        // An inline append holds this lock already.
+        self.dir.read_recursive().clone()
     }
 
     /// Changes the log directory after a move. The caller holds the lock of the log.
@@ -218,8 +226,23 @@ impl Partition {
         *self.assigned_dir.lock()
     }
 
-    pub(crate) fn set_assigned_dir(&self, dir: Option<DirectoryId>) {
-        *self.assigned_dir.lock() = dir;
+    pub(crate) fn set_assigned_dir(&self, dir: Option<DirectoryId>, has_leader: bool) {
+        let before = std::mem::replace(&mut *self.assigned_dir.lock(), dir);
+        if before == Some(LOST) && dir != before && !has_leader {
+            self.withdrawal.lock().needs_election = true;
+            self.background.dir_assignments.insert(self.key());
+        }
+    }
+
+    /// Ends the current role before a hanging disk lets the replica take that of `epoch`.
+    pub(crate) fn announce_epoch(&self, epoch: LeaderEpoch) {
+        if self.announced_epoch.fetch_max(epoch.0, Ordering::SeqCst) < epoch.0 {
+            self.wake_all();
+        }
+    }
+
+    pub(crate) fn is_outdated(&self, role: &LeaderAndIsr) -> bool {
+        role.leader_epoch.0 < self.announced_epoch.load(Ordering::SeqCst)
     }
 
     /// Whether the log replaces a lost one, and must not be elected in its place (see `lost_logs`).
@@ -309,7 +332,11 @@ impl Partition {
         epoch: LeaderEpoch,
     ) -> Result<bool, PartitionFault> {
         self.check_online()?;
-        self.leadership().is_committed(end_offset, epoch)
+        let leadership = self.leadership();
+        match self.is_outdated(leadership.state()) {
+            true => Err(PartitionFault::NotLeader),
+            false => leadership.is_committed(end_offset, epoch),
+        }
     }
 
     /// Whether the previous leader may have reported a greater high watermark (KIP-207).
@@ -393,14 +420,13 @@ impl Partition {
         brokers: &Brokers,
     ) -> Result<(), Fault> {
         let old = self.leader_and_isr();
-        if (new.leader, new.leader_epoch) == (old.leader, old.leader_epoch)
-            && new.leader != self.local_node
-        {
-            // A follower whose write hangs leaves the ISR, which must not hold up later metadata.
+        if (new.leader, new.leader_epoch) == (old.leader, old.leader_epoch) {
+            // A change of the ISR must not wait for a write that hangs.
             self.handle_event(|it, end| it.apply_metadata(new, brokers, end, clock::now()));
             self.wake_all();
             return Ok(());
         }
+        let transition = self.transition.lock();
         // The log stays locked for both changes, so that appends see one leader epoch everywhere.
         let mut log = self.log.lock();
         let end = log.log_end_offset();
@@ -417,7 +443,7 @@ impl Partition {
             false => Ok(()),
         };
         self.handle_event(|it, end| it.apply_metadata(new, brokers, end, clock::now()));
-        drop(log);
+        drop((log, transition));
         if self.visible_end_offset() < self.reader.log_end_offset() {
             // Records that were recovered after a crash are flushed now, because no produce request
             // will.
@@ -481,6 +507,7 @@ impl Partition {
         self.check_online()?;
         let role = self.leader_and_isr();
         match expected_epoch {
+            _ if self.is_outdated(&role) => Err(PartitionFault::NotLeader),
             epoch if epoch < 0 || epoch == role.leader_epoch.0 => Ok(role),
             epoch if epoch < role.leader_epoch.0 => Err(PartitionFault::FencedLeaderEpoch),
             _ => Err(PartitionFault::UnknownLeaderEpoch),
@@ -540,19 +567,12 @@ impl Partition {
         if records.len() > INLINE_BYTES {
             return None;
         }
-        let log = self.try_lock_log()?;
-        let appended = self
-            .validate_batch(records, AppendOrigin::Coordinator)
-            .and_then(|checked| {
-                self.append_locked(log, checked, AppendOrigin::Coordinator, verification, &role)
-            });
-        Some(appended.map(|_| ()))
-    }
-
-    /// Locks the log if an append need not wait for the lock or a sync.
-    pub(crate) fn try_lock_log(&self) -> Option<MutexGuard<'_, Log>> {
-        let mut log = self.log.try_lock()?;
-        log.appends_without_sync(clock::wall_ms).then_some(log)
+        self.write_inline(|log| {
+            let origin = AppendOrigin::Coordinator;
+            let checked = self.validate_batch(records, origin)?;
+            self.append_locked(log, checked, origin, verification, &role)
+                .map(drop)
+        })
     }
 
     async fn append_as_leader(
@@ -577,10 +597,11 @@ impl Partition {
             None
         };
         if checked.is_some()
-            && let Some(log) = self.try_lock_log()
-            && let Some(batch) = checked.take()
+            && let Some(Some(appended)) = self.write_inline(|log| {
+                Some(self.append_locked(log, checked.take()?, origin, verification, &role))
+            })
         {
-            return self.append_locked(log, batch, origin, verification, &role);
+            return appended;
         }
         let this = self.clone();
         let work = move || {
@@ -588,10 +609,9 @@ impl Partition {
                 Some(batch) => batch,
                 None => this.validate_batch(&records, origin)?,
             };
-            this.append_locked(this.log.lock(), batch, origin, verification, &role)
+            this.write_locked(|log| this.append_locked(log, batch, origin, verification, &role))?
         };
-        let appended = tasks::spawn_blocking(work).await;
-        appended.unwrap_or_else(|_| Err(PartitionFault::Panicked.into()))
+        Box::pin(self.run_blocking_write(work)).await?
     }
 
     fn validate_batch(
@@ -620,7 +640,9 @@ impl Partition {
 
     /// The leader may change while an append waits for the lock of the log, which the caller holds.
     pub(super) fn still_leads(&self, role: &LeaderAndIsr) -> bool {
-        self.leadership().state().leader_epoch == role.leader_epoch && !self.is_removed()
+        self.leadership().state().leader_epoch == role.leader_epoch
+            && !self.is_removed()
+            && !self.is_outdated(role)
     }
 
     fn append_locked(
@@ -648,13 +670,20 @@ impl Partition {
             self.watch_open_transaction();
         }
         self.after_appends(&appended);
-        appended.map_err(|error| self.append_failed(error))
+        self.append_result(appended, role)
     }
 
-    pub(super) fn append_failed(&self, error: AppendError) -> LeaderAppendError {
-        match error {
-            AppendError::Rejected(rejection) => LeaderAppendError::Rejected(rejection),
-            AppendError::Fault(fault) => self.write_failed(fault).into(),
+    pub(super) fn append_result(
+        &self,
+        appended: Result<LogAppendInfo, AppendError>,
+        role: &LeaderAndIsr,
+    ) -> Result<LogAppendInfo, LeaderAppendError> {
+        match appended {
+            // The write has hung until another replica took over, which lacks the batch.
+            Ok(_) if self.is_outdated(role) => Err(PartitionFault::NotLeader.into()),
+            Ok(appended) => Ok(appended),
+            Err(AppendError::Rejected(rejection)) => Err(LeaderAppendError::Rejected(rejection)),
+            Err(AppendError::Fault(fault)) => Err(self.write_failed(fault).into()),
         }
     }
 
@@ -662,20 +691,21 @@ impl Partition {
     /// the offset that this stands for.
     pub async fn delete_records(self: &Arc<Self>, offset: i64) -> Result<i64, PartitionFault> {
         let this = self.clone();
-        let work = tasks::spawn_blocking(move || this.delete_records_locked(offset));
-        work.await.unwrap_or(Err(PartitionFault::Panicked))
+        self.run_blocking_write(move || this.delete_records_locked(offset))
+            .await?
     }
 
     fn delete_records_locked(&self, offset: i64) -> Result<i64, PartitionFault> {
         self.flush_before_pruning()?;
-        let log = self.log.lock();
-        self.check_leader(-1)?;
-        let high_watermark = self.high_watermark();
-        let offset = if offset == -1 { high_watermark } else { offset };
-        if !(0..=high_watermark).contains(&offset) {
-            return Err(PartitionFault::OffsetOutOfRange);
-        }
-        self.raise_log_start(log, offset).map(|()| offset)
+        self.write_locked(|log| {
+            self.check_leader(-1)?;
+            let high_watermark = self.high_watermark();
+            let offset = if offset == -1 { high_watermark } else { offset };
+            if !(0..=high_watermark).contains(&offset) {
+                return Err(PartitionFault::OffsetOutOfRange);
+            }
+            self.raise_log_start(log, offset).map(|()| offset)
+        })?
     }
 
     /// Raises the log start offset and deletes the segments below it. Blocks on disk I/O.
@@ -750,12 +780,21 @@ impl Partition {
         if let Some(located) = self.locate_immediately(&range) {
             return Ok(located);
         }
-        let reader = self.reader.clone();
-        self.run_blocking_read(move || reader.locate(&range)).await
+        let (reader, dir) = (self.reader.clone(), self.dir());
+        let locate = move || {
+            let _operation = dir.watch.begin();
+            reader.locate(&range)
+        };
+        self.run_blocking_read(locate).await
     }
 
     /// [`Self::locate_records`], if that needs no read from the disk.
     pub fn locate_immediately(&self, range: &ReadRange) -> Option<LookupResult> {
+        if !self.is_disk_working()
+            && (self.reader.log_start_offset()..range.end_offset).contains(&range.offset)
+        {
+            return None;
+        }
         // Indexes and headers are mostly in the page cache: a lookup is cheaper than another
         // thread.
         let in_page_cache = || disk::with_nonblocking_reads(|| self.reader.locate(range)).ok();
@@ -767,7 +806,7 @@ impl Partition {
         &self,
         range: BatchRange,
     ) -> Result<Option<BatchList>, PartitionFault> {
-        if let Ok(list) = disk::with_nonblocking_reads(|| self.reader.list_batches(&range)) {
+        if let Some(list) = self.read_inline(|| self.reader.list_batches(&range)) {
             return Ok(list);
         }
         let reader = self.reader.clone();
@@ -784,11 +823,9 @@ impl Partition {
         if self.reader.has_no_aborted_transactions_from(offset) {
             return Ok(Vec::new());
         }
-        let found = match disk::with_nonblocking_reads(|| {
-            self.reader.aborted_transactions(offset, slice)
-        }) {
-            Ok(found) => found,
-            Err(_) => {
+        let found = match self.read_inline(|| self.reader.aborted_transactions(offset, slice)) {
+            Some(found) => found,
+            None => {
                 let (reader, slice) = (self.reader.clone(), slice.clone());
                 self.run_blocking_read(move || reader.aborted_transactions(offset, &slice))
                     .await?
@@ -817,9 +854,9 @@ impl Partition {
             tokio::task::coop::consume_budget().await;
             let reader = self.reader.clone();
             let lookup = move || reader.first_timestamp_in(offset..end);
-            let timestamp = match disk::with_nonblocking_reads(&lookup) {
-                Ok(timestamp) => Ok(timestamp),
-                Err(_) => self.run_blocking_read(lookup).await,
+            let timestamp = match self.read_inline(&lookup) {
+                Some(timestamp) => Ok(timestamp),
+                None => self.run_blocking_read(lookup).await,
             };
             let Ok(timestamp) = timestamp else {
                 break;
@@ -836,48 +873,6 @@ impl Partition {
             return Ok(Bytes::new());
         };
         Ok(slice.read().with_path(self.dir().path())?.into())
-    }
-
-    /// Reads files on the blocking pool. A disk error takes the partition offline, but corrupt or
-    /// missing files only fail the requests that need them.
-    pub async fn run_blocking_read<T: Send + 'static>(
-        &self,
-        read: impl FnOnce() -> Result<T, Fault> + Send + 'static,
-    ) -> Result<T, PartitionFault> {
-        match tasks::spawn_blocking(read).await {
-            Ok(Ok(found)) => Ok(found),
-            Ok(Err(fault)) => {
-                self.report_read_fault(&fault);
-                Err(PartitionFault::read(fault))
-            }
-            Err(_) => Err(PartitionFault::Panicked),
-        }
-    }
-
-    fn report_read_fault(&self, fault: &Fault) {
-        match fault.is_not_found() {
-            true => self.background.report_missing_file(&self.name, fault),
-            false => self.report_fault(fault),
-        }
-    }
-
-    /// Runs `work` while holding the lock of the log, possibly blocking on disk I/O.
-    pub fn with_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> T {
-        work(&mut self.log.lock())
-    }
-
-    /// Runs `work`, which must not block, while holding the lock of the log. Another thread waits
-    /// for that lock if it is taken.
-    pub(super) async fn with_log_async<T: Send + 'static>(
-        self: &Arc<Self>,
-        work: impl FnOnce(&mut Log) -> T + Send + 'static,
-    ) -> Result<T, PartitionFault> {
-        if let Some(mut log) = self.log.try_lock() {
-            return Ok(work(&mut log));
-        }
-        let this = self.clone();
-        let done = tasks::spawn_blocking(move || this.with_log(work)).await;
-        done.map_err(|_| PartitionFault::Panicked)
     }
 
     /// See [`Log::has_predecessor_of`].

@@ -98,6 +98,10 @@ impl MoveQueue {
         }
     }
 
+    pub(crate) fn preferred_dir(&self, topic_partition: &TopicPartition) -> Option<DirectoryId> {
+        self.preferred_dirs.lock().get(topic_partition).copied()
+    }
+
     /// Removes and returns the log directory that was requested before the partition existed.
     pub(crate) fn take_preferred_dir(
         &self,

@@ -62,7 +62,7 @@ impl Partition {
     /// Deletes files after `file.delete.delay.ms`, so that current readers can finish.
     pub(crate) fn delete_files_later(&self, files: DeletedFiles) {
         let delay = duration_from_ms(self.reader().config().file_delete_delay_ms);
-        let files = PendingDeletion::Files(files);
+        let files = PendingDeletion::Files(self.dir().id(), files);
         self.background
             .schedule_deletion(clock::now() + delay, files);
     }

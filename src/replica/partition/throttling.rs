@@ -8,7 +8,6 @@ use crate::fault::PartitionFault;
 use crate::quota::Side;
 use barnabas_base::NodeId;
 use barnabas_log::read::{LookupResult, ReadRange};
-use barnabas_os::disk;
 
 impl Partition {
     /// Whether the topic lists the replica on this node as throttled in this role.
@@ -57,9 +56,9 @@ impl Partition {
         };
         let (reader, readable) = (self.reader().clone(), portion.readable);
         let lookup = move || reader.offset_after(&portion);
-        let end_offset = match disk::with_nonblocking_reads(&lookup) {
-            Ok(offset) => offset,
-            Err(_) => self.run_blocking_read(lookup).await?,
+        let end_offset = match self.read_inline(&lookup) {
+            Some(offset) => offset,
+            None => self.run_blocking_read(lookup).await?,
         };
         let whole_batches = ReadRange {
             end_offset,

@@ -23,9 +23,9 @@ use tokio::sync::watch;
 use super::assignment::{AssignedPartition, Difference, FetcherAssignment};
 use super::config::FetcherConfig;
 use super::fetch_state::{BACKOFF, FetchState, Truncation, has_become_lasting};
-use super::follower_append::run_blocking;
 use super::follower_throttle::{self, Admission, FollowerThrottle, Place};
 use super::leader_link::{Exchange, FetcherId, LeaderLink, Outcome};
+use crate::background_work::RETRY_DELAY;
 use crate::changed_partitions::PartitionKey;
 use crate::fault::FollowerFault;
 use crate::manager::ReplicaManager;
@@ -35,6 +35,7 @@ use crate::quota::{Grant, Peer, Side, Transfer};
 use barnabas_base::logging::{debug, warn};
 use barnabas_base::{Backoff, NodeId};
 use barnabas_client::NodeConnector;
+use barnabas_log::dirs::log_dir::LogDir;
 use barnabas_metadata::version::MetadataVersion;
 use barnabas_os::clock;
 use barnabas_os::node_denial::NodeDenialLog;
@@ -60,6 +61,8 @@ type Results = BTreeMap<PartitionKey, Fetched>;
 /// Copies partitions from one leader.
 pub(super) struct Fetcher {
     id: FetcherId,
+    /// The log directory of its partitions, unless that is offline.
+    dir: Option<Arc<LogDir>>,
     manager: Arc<ReplicaManager>,
     config: FetcherConfig,
     assignment: watch::Receiver<FetcherAssignment>,
@@ -144,6 +147,7 @@ impl Fetcher {
         assignment.mark_changed();
         Self {
             link: LeaderLink::new(id.clone(), config, connector),
+            dir: manager.dirs.dir(id.dir),
             id,
             manager,
             config,
@@ -177,6 +181,11 @@ impl Fetcher {
     async fn next_results(&mut self) -> Option<Results> {
         if let Some(outcome) = self.link.resume(&mut self.unsettled) {
             return self.read_response(outcome).await;
+        }
+        if self.dir.as_ref().is_some_and(|it| it.watch.is_stuck()) {
+            // A fetch would bring idle replicas back into the ISR.
+            self.pause(RETRY_DELAY).await;
+            return None;
         }
         self.find_offline_partitions();
         let wait_max = self.update_session(clock::now());
@@ -540,8 +549,10 @@ impl Fetcher {
         };
         let (followed, manager) = (&self.partitions[&key], self.manager.clone());
         let (partition, position) = (followed.partition.clone(), followed.position);
-        let truncated = run_blocking(move || manager.truncate(&partition, &position, truncation));
-        let truncated = truncated.await;
+        let truncated = followed
+            .partition
+            .run_blocking_write(move || manager.truncate(&partition, &position, truncation));
+        let truncated = truncated.await.unwrap_or_else(|fault| Err(fault.into()));
         // The session counts the high watermark of a diverging response as sent.
         self.link.refresh(key, &mut self.unsettled);
         self.record_result(key, truncated);

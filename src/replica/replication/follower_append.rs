@@ -7,13 +7,14 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use parking_lot::MutexGuard;
 
-use crate::fault::{FollowerFault, PartitionFault};
+use crate::fault::FollowerFault;
 use crate::partition::{INLINE_BYTES, Partition};
 use crate::traffic::Traffic;
 use barnabas_base::LeaderEpoch;
 use barnabas_log::copied_batches::FollowerAppendError;
 use barnabas_log::log::Log;
-use barnabas_os::{clock, tasks};
+use barnabas_os::clock;
+use barnabas_os::disk_watch::DiskWatch;
 use barnabas_protocol::follower_fetch::{FetchedRecords, FollowerPosition};
 use barnabas_protocol::records::any_batch::{AnyBatch, AnyBatches};
 
@@ -74,7 +75,8 @@ impl Partition {
             && (!self.is_pruned() || self.high_watermark() >= fetched.high_watermark)
         {
             let this = self.clone();
-            run_blocking(move || this.follow_log_start(start, epoch)).await?;
+            Box::pin(self.run_blocking_write(move || this.follow_log_start(start, epoch)))
+                .await??;
         }
         Ok(())
     }
@@ -91,14 +93,19 @@ impl Partition {
         batches: Bytes,
     ) -> Result<(), FollowerFault> {
         check_epochs(&batches, &position)?;
+        // The thread of a fetcher serves only this directory.
         if batches.len() <= INLINE_BYTES
             && self.continues_epochs(&batches, &position)
-            && let Some(log) = self.try_lock_log()
+            && let Some(appended) = self.write_inline_if(DiskWatch::is_working, |log| {
+                self.append_fetched_locked(log, &position, &batches)
+            })
         {
-            return self.append_fetched_locked(log, &position, &batches);
+            return appended;
         }
         let this = self.clone();
-        run_blocking(move || this.append_fetched_locked(this.log.lock(), &position, &batches)).await
+        let append =
+            move || this.write_locked(|log| this.append_fetched_locked(log, &position, &batches));
+        Box::pin(self.run_blocking_write(append)).await??
     }
 
     /// Whether the batches need no sync of the leader epochs. Epochs rise within a log, so that is
@@ -144,9 +151,10 @@ impl Partition {
 
     fn follow_log_start(&self, offset: i64, epoch: LeaderEpoch) -> Result<(), FollowerFault> {
         self.flush_before_pruning()?;
-        let log = self.log.lock();
-        self.check_leader_epoch(epoch.0)?;
-        Ok(self.raise_log_start(log, offset)?)
+        Ok(self.write_locked(|log| {
+            self.check_leader_epoch(epoch.0)?;
+            self.raise_log_start(log, offset)
+        })??)
     }
 }
 
@@ -161,12 +169,4 @@ fn check_epochs(batches: &[u8], position: &FollowerPosition) -> Result<(), Follo
         }
     }
     Ok(())
-}
-
-/// Runs an operation of a follower on the blocking pool.
-pub(super) async fn run_blocking(
-    work: impl FnOnce() -> Result<(), FollowerFault> + Send + 'static,
-) -> Result<(), FollowerFault> {
-    let done = tasks::spawn_blocking(work).await;
-    done.unwrap_or_else(|_| Err(PartitionFault::Panicked.into()))
 }

@@ -33,7 +33,7 @@ fn former_leader(root: &Path) -> TestNode {
 }
 
 fn elect(node: &TestNode, leader: NodeId) {
-    let before = node.manager.applied_image.lock().clone().unwrap();
+    let before = node.manager.effective_image.borrow().clone();
     let mut after = MetadataImage::clone(&before);
     let change = PartitionChangeRecord {
         partition_id: 0,
@@ -86,7 +86,8 @@ async fn fetch_and_checkpoint(node: &TestNode) {
     store(node, response(9, 1)).await.unwrap();
     node.partition().flush_now().unwrap();
     assert!(node.manager.dirs().checkpoint().is_empty());
-    assert!(node.manager.checkpoint_high_watermarks().is_empty());
+    node.manager
+        .checkpoint_high_watermarks(&node.manager.dirs().dirs()[0]);
 }
 
 #[tokio::test]

@@ -14,7 +14,7 @@ use kafka_protocol::messages::FetchResponse;
 
 use super::config::FetcherConfig;
 use crate::changed_partitions::PartitionKey;
-use barnabas_base::NodeId;
+use barnabas_base::{DirectoryId, NodeId};
 use barnabas_client::Callable;
 use barnabas_client::{ClientError, Connection, NodeConnector};
 use barnabas_protocol::follower_fetch::FollowerSession;
@@ -27,6 +27,7 @@ pub(super) struct FetcherId {
     pub(super) host: String,
     pub(super) port: u16,
     pub(super) index: u32,
+    pub(super) dir: DirectoryId,
 }
 
 /// A response, with the connection for the next request.

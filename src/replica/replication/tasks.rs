@@ -1,5 +1,5 @@
 //! Starts the tasks of replication, and assigns each partition that this node follows to a fetcher
-//! for its leader (ReplicaFetcherManager).
+//! for its leader (ReplicaFetcherManager). Each log directory has its own fetchers, since its disk may hang.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use super::leader_link::FetcherId;
 use crate::changed_partitions::PartitionKey;
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
-use barnabas_base::NodeId;
 use barnabas_base::logging::error;
+use barnabas_base::{DirectoryId, NodeId};
 use barnabas_client::{ControllerChannel, NodeConnector};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::brokers::Brokers;
@@ -87,7 +87,7 @@ impl Fetchers {
         // A fetcher without partitions stays, so that it replaces its fetch session later instead
         // of occupying another one.
         self.running.retain(|id, fetcher| {
-            let key = (id.leader, id.index);
+            let key = (id.leader, id.index, id.dir);
             let is_current = fetcher_id(key, listener, image).as_ref() == Some(id);
             if is_current {
                 fetcher.send_modify(|it| {
@@ -127,7 +127,7 @@ impl Fetchers {
         image: &MetadataImage,
         fetchers: i32,
         among: Option<&HashSet<PartitionKey>>,
-    ) -> BTreeMap<(NodeId, u32), AssignedPartitions> {
+    ) -> BTreeMap<(NodeId, u32, DirectoryId), AssignedPartitions> {
         let mut followed = BTreeMap::<_, AssignedPartitions>::new();
         let (node, brokers) = (self.manager.node, &image.brokers);
         if brokers.sorted().iter().all(|it| it.id == node) {
@@ -144,7 +144,13 @@ impl Fetchers {
             let state = partition.leader_and_isr();
             let has_leader = state.leader != node && brokers.registration(state.leader).is_some();
             if has_leader && (!is_stopping || state.isr.contains(&node)) {
-                let fetcher = (state.leader, fetcher_index(&partition, fetchers));
+                let dir = partition.dir();
+                let paths = self.manager.dirs.paths().iter();
+                let dirs_before: u32 = paths.take_while(|it| *it != dir.path()).map(|_| 1).sum();
+                let index = dirs_before
+                    .wrapping_mul(fetchers.max(1).unsigned_abs())
+                    .wrapping_add(fetcher_index(&partition, fetchers));
+                let fetcher = (state.leader, index, dir.id());
                 let assigned = followed.entry(fetcher).or_default();
                 assigned.insert(partition.key(), (partition, state.leader_epoch));
             }
@@ -154,7 +160,7 @@ impl Fetchers {
 }
 
 fn fetcher_id(
-    (leader, index): (NodeId, u32),
+    (leader, index, dir): (NodeId, u32, DirectoryId),
     listener: &str,
     image: &MetadataImage,
 ) -> Option<FetcherId> {
@@ -166,6 +172,7 @@ fn fetcher_id(
         host: endpoint.host.clone(),
         port: endpoint.port,
         index,
+        dir,
     })
 }
 
@@ -216,7 +223,12 @@ mod tests {
         let empty =
             FetcherAssignment::new(AssignedPartitions::new(), image.features.metadata_version());
         let (sender, assignment) = watch::channel(empty);
-        let id = fetcher_id((LEADER, 0), "PLAINTEXT", &image).unwrap();
+        let id = fetcher_id(
+            (LEADER, 0, manager.dirs.dirs()[0].id()),
+            "PLAINTEXT",
+            &image,
+        )
+        .unwrap();
         fetchers.running.insert(id, sender);
         fetchers.assign_partitions(&image);
         assert_eq!(assignment.borrow().take_changes().len(), 1000);

@@ -30,8 +30,11 @@ impl ReplicaManager {
     ) -> Result<(), FollowerFault> {
         let _no_compaction = partition.compaction.interrupt();
         // The replica must not become the leader and append before the checkpoints are written.
-        let _no_new_role = self.applied_image.lock();
-        let current_move = partition.current_move.lock();
+        let _no_new_role = partition.transition.lock();
+        let _operation = partition.dir().watch.begin_owned();
+        // No move can start now, so others need not wait to find that there is none.
+        let move_lock = Some(partition.current_move.lock()).filter(|it| it.is_some());
+        let current_move = move_lock.as_deref().cloned().flatten();
         let mut log = partition.log.lock();
         partition.check_position(&log, position)?;
         partition.keep_tail_after_rebuild(&log, position, truncation)?;
@@ -50,10 +53,10 @@ impl ReplicaManager {
         results.push((partition.dir(), truncated));
         let has_lost_commits = partition.after_truncation(position, truncation);
         drop((copy, log));
-        if let (Some(failed_move), Err(_)) = (&*current_move, &results[0].1) {
+        if let (Some(failed_move), Err(_)) = (&current_move, &results[0].1) {
             failed_move.mark_ended();
         }
-        drop(current_move);
+        drop(move_lock);
         for (dir, truncated) in results {
             let stored = truncated.and_then(|is_checkpoint_ahead| {
                 self.lower_checkpoints(partition, &dir, is_checkpoint_ahead)
@@ -61,9 +64,9 @@ impl ReplicaManager {
             if let Err(fault) = stored {
                 self.take_dir_offline(&dir, fault);
             }
-        }
-        if has_lost_commits {
-            self.handle_failed_dirs(self.checkpoint_high_watermarks());
+            if has_lost_commits {
+                self.checkpoint_high_watermarks(&dir);
+            }
         }
         match partition.is_offline() {
             true => Err(PartitionFault::Offline.into()),

@@ -1,0 +1,265 @@
+//! Divides a change of the metadata among the log directories. Each applies its part on a thread of
+//! its own, and the node goes on without a directory whose disk hangs.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use tokio::sync::oneshot;
+
+use crate::changed_partitions::PartitionKey;
+use crate::manager::ReplicaManager;
+use crate::metadata_updates::assigned_dir;
+use crate::partition::Removal;
+use crate::pending_updates::{DirUpdate, PendingUpdates};
+use barnabas_base::TopicPartition;
+use barnabas_base::order::CollectTree;
+use barnabas_log::dirs::log_dir::LogDir;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::changes::Changes;
+use barnabas_metadata::image::configs::ResourceType;
+use barnabas_metadata::image::topics::{self, Topic};
+use barnabas_os::clock;
+use barnabas_os::disk_watch::DiskWatch;
+use barnabas_os::tasks::{self, Tasks};
+
+/// How long the node waits for a directory that hangs. Many changes need no disk.
+const GRACE: Duration = Duration::from_millis(100);
+const NO_PANIC: &str = "applying metadata does not panic";
+
+impl ReplicaManager {
+    /// Applies the changes between the previous metadata image and `image`, and returns them. Calls
+    /// must not overlap.
+    pub async fn apply_metadata(
+        self: &Arc<Self>,
+        image: &Arc<MetadataImage>,
+        changes: Changes,
+        tasks: &Tasks,
+    ) -> Changes {
+        let (this, new) = (self.clone(), image.clone());
+        let divided = tasks::spawn_blocking(move || (this.divide_changes(&new, &changes), changes));
+        let (dirs, changes) = divided.await.expect(NO_PANIC);
+        let jobs: Vec<_> = dirs.iter().map(|dir| self.start_job(dir, tasks)).collect();
+        for (dir, ended) in dirs.iter().zip(jobs) {
+            tokio::select! {
+                biased;
+                _ = ended => {}
+                () = dir.watch.wait_until(DiskWatch::is_hanging).then(|()| clock::sleep(GRACE)) => {}
+            }
+        }
+        self.finish_changes(image);
+        changes
+    }
+
+    /// [`Self::apply_metadata`] on the current thread.
+    #[cfg(any(test, feature = "sim"))]
+    pub fn apply_metadata_changes(&self, image: &Arc<MetadataImage>, changes: &Changes) {
+        for dir in self.divide_changes(image, changes) {
+            self.drain_queue(&dir);
+        }
+        self.finish_changes(image);
+    }
+
+    /// Waits for partitions to which the current metadata has to be applied again.
+    pub async fn wait_for_repeated_changes(&self) -> Changes {
+        self.background.reapplied.wait_until_not_empty().await;
+        let mut changes = Changes::default();
+        for (topic, index) in self.background.reapplied.take_all() {
+            changes.partitions.entry(topic).or_default().insert(index);
+        }
+        changes
+    }
+
+    /// Returns the directories that need a job.
+    fn divide_changes(&self, image: &Arc<MetadataImage>, changes: &Changes) -> Vec<Arc<LogDir>> {
+        let before = self.effective_image.borrow().clone();
+        let mut pending = self.pending_updates.lock();
+        pending.image = image.clone();
+        let mut removed_names: BTreeSet<_> =
+            changes.removed_topics.values().cloned().collect_tree();
+        for (id, name) in &changes.removed_topics {
+            self.delete_damaged_logs(|partition| partition.topic == *name);
+            self.departed_traffic
+                .lock()
+                .add_deleted(*id, std::iter::empty());
+            if let Some(topic) = before.topics.topic_by_id(*id) {
+                for index in topic.partitions.keys() {
+                    self.queue_removal(&mut pending, topic, *index, Removal::TopicDeleted);
+                }
+            }
+        }
+        for (id, indexes) in &changes.partitions {
+            let Some(topic) = image.topics.topic_by_id(*id) else {
+                continue;
+            };
+            for &index in indexes {
+                let Some(registration) = topic.partitions.get(&index) else {
+                    continue;
+                };
+                if registration.replicas.contains(&self.node) {
+                    self.queue_change(&mut pending, topic, index, registration);
+                } else if self.queue_removal(&mut pending, topic, index, Removal::Reassigned) {
+                    self.delete_damaged_logs(|it| it.topic == topic.name && it.partition == index);
+                    removed_names.insert(topic.name.clone());
+                }
+            }
+        }
+        removed_names.extend(self.forget_reported_logs(image));
+        for dir in self
+            .dirs
+            .dirs()
+            .iter()
+            .filter(|_| !removed_names.is_empty())
+        {
+            let update = pending.queue_of(dir).waiting.get_or_insert_default();
+            update.removed_names.extend(removed_names.iter().cloned());
+        }
+        self.queue_config_changes(&mut pending, image, changes);
+        if !changes.brokers.is_empty() {
+            for partition in self.partitions() {
+                partition.handle_event(|it, end| it.apply_brokers(&image.brokers, end));
+            }
+        }
+        pending.claim_jobs()
+    }
+
+    /// The update of the directory that has the replica, or an unfinished change of its name.
+    fn update_for<'a>(
+        &self,
+        pending: &'a mut PendingUpdates,
+        topic: &Topic,
+        index: i32,
+    ) -> Option<&'a mut DirUpdate> {
+        let name = TopicPartition::new(topic.name.clone(), index);
+        let dir = pending
+            .dir_of(&name)
+            .or_else(|| Some(self.partition(topic.id, index)?.dir()))?;
+        Some(pending.queue_of(&dir).update_for((topic.id, index), name))
+    }
+
+    /// Returns false if this node had no replica.
+    fn queue_removal(
+        &self,
+        pending: &mut PendingUpdates,
+        topic: &Topic,
+        index: i32,
+        removal: Removal,
+    ) -> bool {
+        let key = (topic.id, index);
+        let was_offline = self.forget_missing_log(key);
+        if let Some(partition) = self.partition(topic.id, index) {
+            partition.mark_removed(removal);
+        }
+        let update = self.update_for(pending, topic, index);
+        update.map(|it| it.removed.insert(key, removal)).is_some() || was_offline
+    }
+
+    fn queue_change(
+        &self,
+        pending: &mut PendingUpdates,
+        topic: &Topic,
+        index: i32,
+        registration: &topics::Partition,
+    ) {
+        let key: PartitionKey = (topic.id, index);
+        if let Some(update) = self.update_for(pending, topic, index) {
+            update.changed.insert(key);
+            return;
+        }
+        let name = TopicPartition::new(topic.name.clone(), index);
+        let wanted = self
+            .moves
+            .preferred_dir(&name)
+            .or_else(|| assigned_dir(registration, self.node));
+        let planned = |dir: &LogDir| pending.queues.get(&dir.id()).map_or(0, |it| it.new_logs);
+        let emptiest = || self.dirs.emptiest_first(&planned).into_iter().next();
+        // Without any directory, the node is about to stop.
+        if let Some(dir) = wanted.and_then(|id| self.dirs.dir(id)).or_else(emptiest) {
+            let queue = pending.queue_of(&dir);
+            queue.new_logs += 1;
+            queue.update_for(key, name).changed.insert(key);
+        }
+    }
+
+    /// The options of a topic concern its partitions, and those of a broker all.
+    fn queue_config_changes(
+        &self,
+        pending: &mut PendingUpdates,
+        image: &MetadataImage,
+        changes: &Changes,
+    ) {
+        if changes.configs.is_empty() {
+            return;
+        }
+        self.leader_quota.apply_options(clock::now());
+        self.follower_quota.apply_options(clock::now());
+        let mut reconfigure = |topic: &Topic, index| {
+            if let Some(update) = self.update_for(pending, topic, index) {
+                update.reconfigured.insert((topic.id, index));
+            }
+        };
+        if changes
+            .configs
+            .iter()
+            .any(|it| it.kind == ResourceType::Broker)
+        {
+            let all = image.partitions_on_broker(self.node);
+            return all.for_each(|(topic, index, _)| reconfigure(topic, index));
+        }
+        let of_topics = changes
+            .configs
+            .iter()
+            .filter(|it| it.kind == ResourceType::Topic);
+        for topic in of_topics.filter_map(|it| image.topics.topic_by_name(&it.name)) {
+            topic
+                .partitions
+                .keys()
+                .for_each(|index| reconfigure(topic, *index));
+        }
+    }
+
+    /// The job is a task of the node, since logs must not be closed before its end.
+    fn start_job(self: &Arc<Self>, dir: &Arc<LogDir>, tasks: &Tasks) -> oneshot::Receiver<()> {
+        let (this, dir, (running, ended)) = (self.clone(), dir.clone(), oneshot::channel());
+        tasks.spawn("metadata-of-directory", async move {
+            #[cfg(any(test, feature = "sim"))]
+            dir.watch.simulate_hang().await;
+            tasks::spawn_blocking(move || this.drain_queue(&dir))
+                .await
+                .expect(NO_PANIC);
+            drop(running);
+        });
+        ended
+    }
+
+    /// Blocks on disk I/O.
+    fn drain_queue(&self, dir: &Arc<LogDir>) {
+        loop {
+            let mut pending = self.pending_updates.lock();
+            let Some(update) = pending.queue_of(dir).waiting.take() else {
+                // Fetchers and coordinators have missed the changes of such a queue. If the disk still
+                // hangs, `review_dir` follows.
+                let late = pending
+                    .queues
+                    .remove(&dir.id())
+                    .filter(|it| it.is_left_behind && !dir.watch.is_hanging());
+                let keys = late.into_iter().flat_map(|it| it.keys);
+                return keys.for_each(|key| self.background.reapplied.insert(key));
+            };
+            let image = pending.image.clone();
+            drop(pending);
+            self.update_dir(dir, &image, update);
+        }
+    }
+
+    fn finish_changes(&self, image: &Arc<MetadataImage>) {
+        for queue in self.pending_updates.lock().queues.values_mut() {
+            queue.is_left_behind = true;
+            for key in &queue.keys {
+                self.apply_without_disk(image, &queue.dir, *key);
+            }
+        }
+        self.effective_image.send_replace(image.clone());
+    }
+}

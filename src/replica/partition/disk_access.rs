@@ -1,0 +1,110 @@
+//! On which thread a partition uses its files, so that a hanging disk holds up no other directory.
+
+use std::sync::Arc;
+
+use parking_lot::MutexGuard;
+
+use super::partition::Partition;
+use crate::fault::PartitionFault;
+use barnabas_log::fault::Fault;
+use barnabas_log::log::Log;
+use barnabas_os::disk_watch::DiskWatch;
+use barnabas_os::{clock, disk};
+
+impl Partition {
+    /// Runs an append on the current thread, if it need not wait for the lock of the log or a sync.
+    pub(super) fn write_inline<T>(
+        &self,
+        append: impl FnOnce(MutexGuard<'_, Log>) -> T,
+    ) -> Option<T> {
+        self.write_inline_if(DiskWatch::allows_inline_write, append)
+    }
+
+    #[inline]
+    pub(crate) fn write_inline_if<T>(
+        &self,
+        is_allowed: impl FnOnce(&DiskWatch) -> bool,
+        append: impl FnOnce(MutexGuard<'_, Log>) -> T,
+    ) -> Option<T> {
+        let log = self.try_lock_log()?;
+        // A clone would write to a count that all partitions of the directory share.
+        let dir = self.dir.read_recursive();
+        let _operation = is_allowed(&dir.watch).then(|| dir.watch.begin())?;
+        Some(append(log))
+    }
+
+    /// Locks the log if an append need not wait for the lock or a sync.
+    pub(super) fn try_lock_log(&self) -> Option<MutexGuard<'_, Log>> {
+        let mut log = self.log.try_lock()?;
+        log.appends_without_sync(clock::wall_ms).then_some(log)
+    }
+
+    /// Runs a job that changes files on the blocking pool, unless the disk is stuck.
+    pub(crate) async fn run_blocking_write<T: Send + 'static>(
+        &self,
+        write: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, PartitionFault> {
+        Ok(self.dir().watch.write(write).await?)
+    }
+
+    /// Blocks until the log is locked or the disk is stuck, and runs the work of a request.
+    pub(crate) fn write_locked<T>(
+        &self,
+        work: impl FnOnce(MutexGuard<'_, Log>) -> T,
+    ) -> Result<T, PartitionFault> {
+        let dir = self.dir();
+        let _operation = dir.watch.begin();
+        Ok(work(dir.watch.lock_unless_stuck(&self.log)?))
+    }
+
+    /// Runs `work` while holding the lock of the log, possibly blocking on disk I/O.
+    pub fn with_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> T {
+        let dir = self.dir();
+        let _operation = dir.watch.begin();
+        work(&mut self.log.lock())
+    }
+
+    /// Runs `work`, which must not block, while holding the lock of the log. Another thread waits
+    /// for that lock if it is taken.
+    pub async fn with_log_async<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&mut Log) -> T + Send + 'static,
+    ) -> Result<T, PartitionFault> {
+        if let Some(mut log) = self.log.try_lock() {
+            return Ok(work(&mut log));
+        }
+        let this = self.clone();
+        let locked = move || this.write_locked(|mut log| work(&mut log));
+        Box::pin(self.run_blocking_write(locked)).await?
+    }
+
+    /// Whether a lookup may run on the current thread. A write that hangs can hold the lock of an index.
+    pub(super) fn is_disk_working(&self) -> bool {
+        self.dir.read_recursive().watch.is_working()
+    }
+
+    /// Runs a lookup on the current thread, if it needs only the page cache.
+    pub(super) fn read_inline<T>(&self, read: impl FnOnce() -> Result<T, Fault>) -> Option<T> {
+        self.is_disk_working()
+            .then(|| disk::with_nonblocking_reads(read).ok())?
+    }
+
+    /// Reads files on the blocking pool. A disk error takes the partition offline, but corrupt or
+    /// missing files only fail the requests that need them.
+    pub async fn run_blocking_read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> Result<T, Fault> + Send + 'static,
+    ) -> Result<T, PartitionFault> {
+        let dir = self.dir();
+        let result = Box::pin(dir.watch.read(read)).await?;
+        result.map_err(|fault| self.read_failed(fault))
+    }
+
+    fn read_failed(&self, fault: Fault) -> PartitionFault {
+        match fault.is_not_found() {
+            true => self.background.report_missing_file(&self.name, &fault),
+            false => self.report_fault(&fault),
+        }
+        PartitionFault::read(fault)
+    }
+}

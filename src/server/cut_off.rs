@@ -1,0 +1,118 @@
+//! Takes a broker out of its cluster while the disk of its metadata log is stuck. It would miss every
+//! election, and send clients to former leaders.
+//!
+//! The broker closes its listeners only after a controller has fenced it. If none can, no metadata
+//! changes either, and the broker serves on.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{FutureExt, select_ok};
+use tokio::sync::watch;
+
+use barnabas_base::logging::{error, info};
+use barnabas_base::{LeaderEpoch, NodeId};
+use barnabas_client::{ControllerLocation, ControllerRoute, HostAndPort};
+use barnabas_net::registry::Connections;
+use barnabas_os::clock;
+use barnabas_os::disk_watch::DiskWatch;
+use barnabas_protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
+use barnabas_quorum::QuorumView;
+use barnabas_replica::manager::ReplicaManager;
+
+const LOGGER: &str = "barnabas::server::cut_off";
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Decides whether the broker has to be fenced.
+#[derive(Clone)]
+pub(super) struct CutOff {
+    pub(super) node: NodeId,
+    pub(super) quorum: QuorumView,
+    pub(super) replicas: Arc<ReplicaManager>,
+}
+
+impl CutOff {
+    pub(super) fn is_due(&self) -> bool {
+        let watch = self.quorum.disk_watch();
+        // A shared disk may hang for long before the metadata log has its next write.
+        let is_log_dir_stuck = || {
+            self.replicas
+                .dirs()
+                .dirs()
+                .iter()
+                .any(|it| it.watch.is_stuck())
+        };
+        let has_other_brokers = || {
+            let image = self.quorum.image().borrow().image.clone();
+            image.alive_brokers().any(|it| it.id != self.node)
+        };
+        watch.is_hanging()
+            && (watch.is_stuck() || is_log_dir_stuck())
+            && !self.quorum.is_only_voter()
+            && has_other_brokers()
+    }
+
+    pub(super) async fn run(
+        self,
+        route: ControllerRoute,
+        broker_epoch: i64,
+        clients: Arc<Connections>,
+    ) {
+        let watch = self.quorum.disk_watch();
+        loop {
+            watch.wait_until(DiskWatch::is_hanging).await;
+            if !(self.is_due() && self.ask_to_be_fenced(&route, broker_epoch).await) {
+                clock::sleep(CHECK_INTERVAL).await;
+                continue;
+            }
+            error!("the broker is fenced and refuses clients until it can write its metadata log");
+            clients.set_refusing(true);
+            watch.wait_until(|it| !it.is_hanging()).await;
+            info!("the broker accepts clients again");
+            clients.set_refusing(false);
+        }
+    }
+
+    /// Asks all controllers, since this node no longer learns which of them is active.
+    async fn ask_to_be_fenced(&self, route: &ControllerRoute, broker_epoch: i64) -> bool {
+        let request = BrokerHeartbeatRequest {
+            broker_id: self.node,
+            broker_epoch,
+            current_metadata_offset: self.quorum.image().borrow().end_offset - 1,
+            want_fence: true,
+            want_shut_down: false,
+            offline_log_dirs: Vec::new(),
+            cordoned_log_dirs: None,
+        };
+        let (request, timeout) = (&request, self.quorum.timeouts().request);
+        let ask = |address: HostAndPort| {
+            let location = ControllerLocation {
+                id: NodeId(-1),
+                epoch: LeaderEpoch(-1),
+                address,
+            };
+            let location = watch::channel(Some(location)).1;
+            let channel = ControllerRoute {
+                location,
+                ..route.clone()
+            }
+            .channel();
+            let fenced = async move {
+                let response = channel.call(request, timeout).await.ok();
+                response
+                    .filter(|it| it.error_code == 0 && it.is_fenced)
+                    .ok_or(())
+            };
+            fenced.boxed()
+        };
+        let others = self
+            .quorum
+            .voters()
+            .into_iter()
+            .filter(|it| it.0 != self.node);
+        let mut addresses: Vec<_> = others.filter_map(|it| it.1).collect();
+        addresses.extend_from_slice(self.quorum.bootstrap_servers());
+        !addresses.is_empty() && select_ok(addresses.into_iter().map(ask)).await.is_ok()
+    }
+}
