@@ -82,6 +82,10 @@ impl Availability {
                 silenced.contains(&id),
                 "healthy broker fenced: no fault has silenced broker {id} for a session timeout"
             );
+            if node.host.does_metadata_hang.get() {
+                // Such a broker asks to be fenced.
+                continue;
+            }
             let duration = |ms: i32| Duration::from_millis(ms.try_into().unwrap());
             let interval = duration(node.config.broker_heartbeat_interval_ms);
             // A new controller grants a full session.

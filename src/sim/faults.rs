@@ -33,6 +33,7 @@ enum NodeFault {
     Freeze,
     Stop,
     SlowDisk,
+    HangingLogs,
     Crash(Crash),
     /// A crash between two disk operations, often followed by another during the start.
     CrashInDiskWork(Crash),
@@ -117,6 +118,7 @@ fn random_fault(cluster: &Cluster, node: &SimNode) -> NodeFault {
         NodeFault::Freeze,
         NodeFault::Stop,
         NodeFault::SlowDisk,
+        NodeFault::HangingLogs,
         NodeFault::Crash(Crash::Kill),
         NodeFault::Crash(Crash::PowerLoss),
         NodeFault::Crash(crash),
@@ -136,7 +138,7 @@ fn is_allowed(fault: NodeFault, cluster: &Cluster, node: &SimNode) -> bool {
         is_chosen || cluster.crashes == AllowedCrashes::All || !node.config.roles.broker;
     let may_crash = may_lose_power || cluster.crashes == AllowedCrashes::WithoutDataLoss;
     match fault {
-        NodeFault::Freeze | NodeFault::Stop | NodeFault::SlowDisk => true,
+        NodeFault::Freeze | NodeFault::Stop | NodeFault::SlowDisk | NodeFault::HangingLogs => true,
         NodeFault::Crash(crash) | NodeFault::CrashInDiskWork(crash) => match crash {
             Crash::Kill => may_crash,
             Crash::PowerLoss => may_lose_power,
@@ -152,6 +154,7 @@ async fn break_node(node: Rc<SimNode>, fault: NodeFault) {
     match fault {
         NodeFault::Freeze => node.process().freeze(),
         NodeFault::Stop => node.stop().await,
+        NodeFault::HangingLogs => host.do_logs_hang.set(true),
         NodeFault::SlowDisk => host.disk_delay_ms.set(sim::pick(&[20, 200, 1000])),
         NodeFault::Crash(crash) => node.process().crash(crash),
         NodeFault::CrashInDiskWork(crash) => {

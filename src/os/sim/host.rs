@@ -78,6 +78,7 @@ impl Host {
     /// Ends all failures of the disk. The data of failed syncs becomes durable: a restarted process
     /// can read only what has reached the disk, because a failed sync evicts the rest.
     pub fn repair_disk(&self) {
+        self.do_logs_hang.set(false);
         self.disk_failure.set(None);
         let mut operations = self.operations.lock();
         operations.plan_failure(None);

@@ -7,6 +7,7 @@
 
 mod addresses;
 mod copies;
+mod hangs;
 mod links;
 mod options;
 mod outage;
@@ -88,6 +89,7 @@ macro_rules! light_theme {
 }
 
 const LINKS: Theme = light_theme!("links", links::run, [THREE, THREE, WITH_BROKERS, ALL_ROLES]);
+const HANGS: Theme = light_theme!("hangs", hangs::run, [THREE, THREE, WITH_BROKERS, ALL_ROLES]);
 const ADDRESSES: Theme = light_theme!("addresses", addresses::run, [THREE, THREE, FIVE, ALL_ROLES]);
 const OUTAGE: Theme = light_theme!(
     "outage",
@@ -150,7 +152,7 @@ const THEMES: [&Theme; 24] = [
     &ADDRESSES,
     &EMPTY_VOTER,
     &THROTTLES,
-    &MIXED,
+    &HANGS,
     &GROUPS,
     &UNCLEAN,
     &LOST_MAJORITY,

@@ -1,6 +1,7 @@
 //! Logs and log directories: crashes, retention, compaction and Kafka's file format.
 
 mod a_full_disk_can_be_left;
+mod a_hanging_disk_costs_only_its_partitions;
 mod a_start_neither_harms_nor_hides_data;
 mod acknowledged_records_survive_kills;
 mod built_in_dump_log_matches_kafka;
