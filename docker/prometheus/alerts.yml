@@ -111,11 +111,11 @@ groups:
   - name: barnabas-storage
     rules:
       - alert: BarnabasLogDirectoryOffline
-        expr: kafka_log_logmanager_logdirectoryoffline{job=~"barnabas.*"} == 1
+        expr: kafka_log_logmanager_logdirectoryoffline{job=~"barnabas.*"} == 1 or barnabas_directory_state{job=~"barnabas.*"} == 3
         labels:
           severity: critical
         annotations:
-          summary: '{{ $labels.logDirectory }} of {{ $labels.instance }} has failed.'
+          summary: '{{ $labels.logDirectory }} of {{ $labels.instance }} has failed or is stuck.'
 
       - alert: BarnabasDiskNearlyFull
         expr: barnabas_directory_free_bytes{job=~"barnabas.*"} / barnabas_directory_capacity_bytes < 0.1
