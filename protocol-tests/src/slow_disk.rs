@@ -40,18 +40,10 @@ impl HeldCalls {
     /// `calls` is a list with commas. Without `files`, the calls are held for every file.
     #[track_caller]
     pub fn start(broker: &Broker, calls: &str, files: &[PathBuf]) -> Self {
-        let mut command = Command::new("strace");
-        command.args(["-f", "-e", &format!("trace={calls}")]);
-        command.args(["-e", &format!("inject={calls}:delay_enter=600s")]);
         for file in files {
             assert!(file.exists(), "{} does not exist", file.display());
-            command.arg("-P").arg(file);
         }
-        command.args(["-p", &broker.process().pid().to_string()]);
-        let strace = RunningProgram::start("strace", &mut command);
-        // strace prints this line after it has attached to every thread.
-        strace.wait_for_line(0, |line| line.contains(" attached"), LIMIT);
-        Self(strace)
+        Self(inject(broker, calls, "delay_enter=600s", files))
     }
 
     #[track_caller]
@@ -59,6 +51,42 @@ impl HeldCalls {
         self.0.signal(Signal::SIGINT);
         self.0.wait_for_exit(LIMIT);
     }
+}
+
+/// Some files that a broker cannot open until they are released, as if it had no free descriptor.
+pub struct RefusedOpens(RunningProgram);
+
+impl RefusedOpens {
+    #[track_caller]
+    pub fn start(broker: &Broker, files: &[PathBuf]) -> Self {
+        Self(inject(broker, "?open,openat", "error=EMFILE", files))
+    }
+
+    #[track_caller]
+    pub fn wait_for_refusal(&self) {
+        self.0
+            .wait_for_line(0, |line| line.contains("EMFILE"), LIMIT);
+    }
+
+    #[track_caller]
+    pub fn release(self) {
+        HeldCalls(self.0).release();
+    }
+}
+
+#[track_caller]
+fn inject(broker: &Broker, calls: &str, fault: &str, files: &[PathBuf]) -> RunningProgram {
+    let mut command = Command::new("strace");
+    command.args(["-f", "-e", &format!("trace={calls}")]);
+    command.args(["-e", &format!("inject={calls}:{fault}")]);
+    for file in files {
+        command.arg("-P").arg(file);
+    }
+    command.args(["-p", &broker.process().pid().to_string()]);
+    let strace = RunningProgram::start("strace", &mut command);
+    // strace prints this line after it has attached to every thread.
+    strace.wait_for_line(0, |line| line.contains(" attached"), LIMIT);
+    strace
 }
 
 /// A small file of a stopped broker, whose next reader waits until it is released.

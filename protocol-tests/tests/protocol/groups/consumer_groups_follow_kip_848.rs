@@ -17,6 +17,7 @@ use kafka_protocol::messages::{
     OffsetCommitRequest, SyncGroupRequest,
 };
 use kafka_protocol::protocol::StrBytes;
+use protocol_tests::features::set_feature;
 use protocol_tests::log_dirs::prepare_with_kafka_data;
 use protocol_tests::timeouts::keep_default_timeouts;
 use protocol_tests::topics::{GROUP, alter_option};
@@ -339,4 +340,32 @@ fn group_options_override_session_and_heartbeat_intervals_within_limits() {
             .heartbeat_interval_ms
             == 6000
     });
+}
+
+#[test]
+fn a_partition_that_awaits_revocation_keeps_its_owner_at_the_level_of_kafka_4_4() {
+    skip_unless_barnabas!();
+    let broker = Broker::start_with(SETTINGS);
+    set_feature(&mut Connection::open(&broker), "metadata.version", 33);
+    let (mut connection, topic) = set_up_group(&broker, "g", 4);
+    let mut epoch = 0;
+    for (joining, share) in [("ann", 4), ("bob", 2)] {
+        let joined = connection.call(1, &join("g", joining, "t"));
+        if joining == "ann" {
+            epoch = joined.member_epoch;
+        }
+        wait_until("the first member has its share", || {
+            // The response to a request with all fields has the assignment.
+            let request = join("g", "ann", "t").with_member_epoch(epoch);
+            let response = connection.call(
+                1,
+                &request.with_topic_partitions(owned(topic, &[0, 1, 2, 3])),
+            );
+            epoch = response.member_epoch;
+            assigned(&response).len() == share
+        });
+    }
+    let members = describe_group(&mut connection, "g").members;
+    let ann = members.iter().find(|it| &*it.member_id == "ann").unwrap();
+    assert_eq!(assigned_topic_partitions(ann).len(), 4);
 }

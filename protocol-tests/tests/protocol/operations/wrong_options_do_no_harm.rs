@@ -286,6 +286,10 @@ fn unresolved_and_foreign_options_that_endanger_data_or_access_are_refused() {
             "KAFKA_ZOOKEEPER_CONNECT=127.0.0.1:1 KAFKA_DEFAULT_REPLICATION_FACTOR=3",
             "each broker would found a cluster of its own",
         ),
+        (
+            "KAFKA_ZOOKEEPER_CONNECT=127.0.0.1:1",
+            "the default of offsets.topic.replication.factor needs several brokers",
+        ),
     ] {
         let directory = tempfile::tempdir().unwrap();
         assert_exits_with(&start_without_file(directory.path(), variables), words);

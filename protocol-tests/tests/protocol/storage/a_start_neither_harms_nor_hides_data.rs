@@ -171,3 +171,37 @@ fn a_voter_that_founds_a_second_cluster_on_an_empty_disk_is_not_ready() {
     node.launch();
     http.wait_for("/readyz", "leads a quorum that counts on it");
 }
+
+#[test]
+fn the_plan_of_a_restore_names_a_topic_that_is_newer_than_the_backup() {
+    skip_unless_barnabas!();
+    let mut broker = with_records(&[], &[]);
+    let (dir, backup) = (broker.log_dir(), tempfile::tempdir().unwrap());
+    let metadata = dir.join("__cluster_metadata-0");
+    for file in [files_below(&metadata), vec![dir.join("meta.properties")]].concat() {
+        let copy = backup.path().join(file.strip_prefix(&dir).unwrap());
+        fs::create_dir_all(copy.parent().unwrap()).unwrap();
+        fs::copy(file, copy).unwrap();
+    }
+    broker.restart();
+    let mut client = Connection::open(&broker);
+    create_topic(&mut client, "newer", &[]);
+    client.produce("newer", -1, &[b"a"]);
+    broker.stop();
+    fs::remove_dir_all(metadata).unwrap();
+    let mut rebuild = Command::new(binary());
+    rebuild.args([
+        "quorum",
+        "rebuild",
+        "--from",
+        utf8(backup.path()),
+        "--config",
+    ]);
+    let output = rebuild.arg(broker.write_properties()).output().unwrap();
+    let plan = String::from_utf8_lossy(&output.stdout);
+    let loss = format!("newer-0 in {}, which ends at offset 1", dir.display());
+    assert!(
+        plan.contains(&loss) && !plan.contains(" t-0 in "),
+        "{output:?}"
+    );
+}
