@@ -2,6 +2,7 @@
 //!
 //! All other code uses these modules instead of the system, so that tests can simulate the system.
 
+pub mod allocation;
 pub mod allocator;
 pub mod clock;
 pub mod clock_jumps;

@@ -13,7 +13,7 @@ use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, Uuid};
 use barnabas_client::{ControllerLocation, HostAndPort};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_os::clock;
-use barnabas_os::disk::Disk;
+use barnabas_os::disk::{Disk, is_full};
 use barnabas_os::disk_watch::DiskWatch;
 use barnabas_protocol::records::control::VoterEndpoint;
 
@@ -261,21 +261,29 @@ impl Shared {
     }
 
     /// Writes a snapshot and requests the deletion of files that are no longer needed.
+    /// Returns `false` on a full disk: the log has the same records, so the snapshot can wait.
     pub(super) fn write_snapshot(
         &self,
         id: SnapshotId,
         header: &SnapshotHeader,
         image: &MetadataImage,
-    ) -> Result<(), Fault> {
+    ) -> Result<bool, Fault> {
         let (disk, dir) = (self.disk, &self.dir);
         if !disk.exists(&dir.join(id.file_name())) {
-            snapshot::write(disk, dir, id, header, &image.records(), clock::wall_ms())?;
+            let written =
+                snapshot::write(disk, dir, id, header, &image.records(), clock::wall_ms());
+            if matches!(&written, Err(Fault::Io { source, .. }) if is_full(source)) {
+                warn!(dir = %dir.display(), "the disk is full, so a metadata snapshot is postponed");
+                snapshot::remove_part(disk, dir, id)?;
+                return Ok(false);
+            }
+            written?;
         }
         self.cleaning_due.notify_one();
         // Start a new segment after each snapshot, so that a restart never reads batches that an older
         // snapshot already covers.
         self.log.lock().roll_before_next_append();
-        Ok(())
+        Ok(true)
     }
 
     /// Deletes the snapshots and segments that exceed the retention limits.

@@ -11,6 +11,7 @@ use crate::fault::{Fault, IoContext};
 use crate::metadata_loader::MetadataLoader;
 use crate::settings::FETCH_BYTES_MAX;
 use crate::shared::{LeaderAndEpoch, Shared};
+use crate::storage::reserve::with_reserve;
 use crate::storage::retention;
 use crate::storage::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
 use crate::storage::state_files::{LogStart, LogStartFile};
@@ -106,7 +107,7 @@ impl ObserverLog {
         anchor.pending = Some(log_start);
         anchor.write(*disk, dir)?;
         let path = dir.join(id.file_name());
-        disk.write_atomically(&path, file).context("write", &path)?;
+        with_reserve(&path, || disk.write_atomically(&path, file)).context("write", &path)?;
         let mut log = self.shared.log.lock();
         log.reset(log_start, content.voter_info(&settings.voters))?;
         self.shared.publish_voters(&log);
@@ -161,7 +162,9 @@ impl ObserverLog {
             voters: self.applied_voters(),
             metadata_version: image.features.metadata_version(),
         };
-        self.shared.write_snapshot(position.id, &header, &image)?;
+        if !self.shared.write_snapshot(position.id, &header, &image)? {
+            return Ok(());
+        }
         self.move_log_start()?;
         self.shared.delete_expired()
     }

@@ -205,16 +205,22 @@ impl SnapshotWriter {
         let Some(image) = self.image.take() else {
             // A snapshot cannot contain an open metadata transaction. The next commit requests one
             // again.
-            let newest = newest_snapshot(&self.shared)?;
-            let none = || raft_snapshot(SnapshotId::default(), None, self.members.clone());
-            return Ok(newest.unwrap_or_else(none));
+            return self.previous_snapshot();
         };
         let header = self.snapshot_header(image.features.metadata_version());
         let (shared, id) = (Arc::clone(&self.shared), self.id);
         let write = move || shared.write_snapshot(id, &header, &image);
         let written = tasks::spawn_blocking(write).await;
-        written.unwrap_or(Err(Fault::Ended))?;
+        if !written.unwrap_or(Err(Fault::Ended))? {
+            return self.previous_snapshot();
+        }
         Ok(raft_snapshot(id, self.applied, self.members.clone()))
+    }
+
+    fn previous_snapshot(&self) -> Result<Snapshot<RaftTypes>, Fault> {
+        let newest = newest_snapshot(&self.shared)?;
+        let none = || raft_snapshot(SnapshotId::default(), None, self.members.clone());
+        Ok(newest.unwrap_or_else(none))
     }
 
     fn snapshot_header(&self, metadata_version: MetadataVersion) -> SnapshotHeader {

@@ -30,6 +30,7 @@ use crate::shared::Shared;
 use crate::storage::control;
 use crate::storage::eligibility::EpochAndOffset;
 use crate::storage::received::check_batches;
+use crate::storage::reserve::with_reserve;
 use crate::storage::snapshot::{self, SnapshotId};
 use crate::storage::state_files::{LogStart, LogStartFile};
 use barnabas_base::NodeId;
@@ -548,7 +549,7 @@ pub(crate) fn save_received_snapshot(
     let mut file = LogStartFile::read(*disk, dir)?;
     file.pending = Some(log_start);
     file.write(*disk, dir)?;
-    let written = disk.write_atomically(&path, &install.file);
+    let written = with_reserve(&path, || disk.write_atomically(&path, &install.file));
     written.context("write", &path)?;
     let voters = content.voter_info(&shared.settings.voters);
     let last = install.last.entry_id();

@@ -11,6 +11,7 @@ use crate::fault::{Fault, IoContext};
 use crate::storage::members::static_members;
 use crate::storage::open::PARTITION_DIR;
 use crate::storage::origin::LogOrigin;
+use crate::storage::reserve;
 use crate::storage::snapshot::{self, SnapshotHeader, SnapshotId};
 use crate::storage::state_files::{ElectionState, QuorumState, QuorumStateFormat};
 use crate::storage::voter_history::VoterInfo;
@@ -127,7 +128,7 @@ fn set_other_files_aside(disk: Disk, dir: &Path, kept: SnapshotId) -> Result<Pat
     let former = dir.join(format!("replaced-at-{}", kept.end_offset));
     disk.create_dir_all(&former).context("create", &former)?;
     for entry in disk.list(dir).context("list", dir)? {
-        if !entry.is_dir && entry.name != kept.file_name() {
+        if !entry.is_dir && entry.name != kept.file_name() && entry.name != reserve::FILE {
             let path = dir.join(&entry.name);
             let moved = disk.rename(&path, &former.join(&entry.name));
             moved.context("move", &path)?;

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::members::Members;
+use super::reserve::{self, with_reserve};
 use super::scan::{self, ExpectedBatch};
 use super::segment::{self, FileSize, MetadataSegment, file_name, offset_in_file_name};
 use super::state_files::LogStart;
@@ -258,6 +259,7 @@ impl MetadataLog {
         if self.epochs.len() > known {
             self.write_epoch_checkpoint()?;
         }
+        reserve::refill(self.config.disk, &self.config.dir);
         Ok(())
     }
 
@@ -590,7 +592,9 @@ impl MetadataLog {
 
     fn write_file(&self, name: &str, content: &[u8]) -> Result<(), Fault> {
         let path = self.config.dir.join(name);
-        let written = self.config.disk.replace_without_sync(&path, content);
+        let written = with_reserve(&path, || {
+            self.config.disk.replace_without_sync(&path, content)
+        });
         written.context("write", &path)
     }
 

@@ -9,6 +9,7 @@
 //! - `control`: the control batches that the quorum writes itself
 //! - `snapshot`: the `.checkpoint` files
 //! - `retention`: deletes old snapshots and segments
+//! - `reserve`: space for writes on a full disk
 //! - `state_files`: `quorum-state` and `quorum-anchor`
 //! - `members`: the voters and learners
 //! - `voter_history`: the voters and the kraft.version at each point of the log
@@ -26,6 +27,7 @@ pub(super) mod members;
 pub(super) mod open;
 pub(super) mod origin;
 pub(super) mod received;
+pub(super) mod reserve;
 pub(super) mod retention;
 pub(super) mod scan;
 pub(super) mod segment;

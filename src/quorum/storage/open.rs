@@ -8,6 +8,7 @@
 use std::path::{Path, PathBuf};
 
 use super::log::{MetadataLog, MetadataLogConfig};
+use super::reserve::with_reserve;
 use super::snapshot::{self, SnapshotContent, SnapshotId};
 use super::state_files::{ElectionState, LogStart, LogStartFile, QuorumState, QuorumStateFormat};
 use super::voter_history::VoterInfo;
@@ -120,8 +121,7 @@ fn write_partition_metadata(disk: Disk, dir: &Path) -> Result<(), Fault> {
     if disk.read(&path).is_ok_and(|content| !content.is_empty()) {
         return Ok(());
     }
-    disk.replace_without_sync(&path, text)
-        .context("write", &path)
+    with_reserve(&path, || disk.replace_without_sync(&path, text)).context("write", &path)
 }
 
 /// Returns the offset from which on to load batches; 0 when a full scan must find the log start.

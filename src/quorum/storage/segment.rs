@@ -8,6 +8,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::reserve::with_reserve;
 use crate::fault::{Fault, IoContext};
 use barnabas_os::disk::{Disk, File, OpenMode};
 use barnabas_protocol::records::batch::BatchHeader;
@@ -46,7 +47,8 @@ impl MetadataSegment {
     /// Creates the files of a new segment. Their names are durable once the directory is synced.
     pub(crate) fn create(disk: Disk, dir: &Path, base_offset: i64) -> Result<Self, Fault> {
         let path = dir.join(file_name(base_offset, "log"));
-        let file = disk.open(&path, OpenMode::Write).context("create", &path)?;
+        let file =
+            with_reserve(&path, || disk.open(&path, OpenMode::Write)).context("create", &path)?;
         file.set_len(0).context("truncate", &path)?;
         let mut segment = Self::with_file(disk, dir, base_offset, file)?;
         segment.repair_indexes()?;
@@ -56,7 +58,8 @@ impl MetadataSegment {
     /// Opens an existing segment. The caller must then pass each of its batches to `index_batch`.
     pub(crate) fn open(disk: Disk, dir: &Path, base_offset: i64) -> Result<Self, Fault> {
         let path = dir.join(file_name(base_offset, "log"));
-        let file = disk.open(&path, OpenMode::Write).context("open", &path)?;
+        let file =
+            with_reserve(&path, || disk.open(&path, OpenMode::Write)).context("open", &path)?;
         Self::with_file(disk, dir, base_offset, file)
     }
 
@@ -95,7 +98,7 @@ impl MetadataSegment {
 
     /// Appends a batch to the segment file and writes the new index entries.
     pub(crate) fn append(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), Fault> {
-        let written = self.file.write_all_at(batch, self.size);
+        let written = with_reserve(&self.path, || self.file.write_all_at(batch, self.size));
         written.context("write", &self.path)?;
         self.index_batch(header);
         self.offset_index.write_new_entries()?;
@@ -176,7 +179,8 @@ struct IndexFile {
 impl IndexFile {
     fn open(disk: Disk, path: PathBuf) -> Result<Self, Fault> {
         Ok(Self {
-            file: disk.open(&path, OpenMode::Write).context("open", &path)?,
+            file: with_reserve(&path, || disk.open(&path, OpenMode::Write))
+                .context("open", &path)?,
             path,
             content: Vec::new(),
             written: 0,
@@ -190,7 +194,9 @@ impl IndexFile {
     fn write_new_entries(&mut self) -> Result<(), Fault> {
         let new = &self.content[self.written..];
         if !new.is_empty() {
-            let written = self.file.write_all_at(new, self.written as u64);
+            let written = with_reserve(&self.path, || {
+                self.file.write_all_at(new, self.written as u64)
+            });
             written.context("write", &self.path)?;
             self.written = self.content.len();
         }
@@ -209,7 +215,7 @@ impl IndexFile {
         let read = file.read_at(&mut existing, 0).context("read", path)?;
         if existing[..read] != content[..] {
             file.set_len(0).context("truncate", path)?;
-            file.write_all_at(content, 0).context("write", path)?;
+            with_reserve(path, || file.write_all_at(content, 0)).context("write", path)?;
         }
         self.written = content.len();
         Ok(())

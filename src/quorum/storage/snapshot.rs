@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use super::control::{self, INFLATE_MAX, set_offset_and_epoch};
 use super::members::{Members, static_members};
+use super::reserve::with_reserve;
 use super::voter_history::VoterInfo;
 use crate::fault::{Fault, IoContext};
 use barnabas_base::NodeId;
@@ -114,7 +115,7 @@ pub(crate) fn delete_temporary_files(disk: Disk, dir: &Path) -> Result<(), Fault
 pub(crate) fn remove(disk: Disk, dir: &Path, id: SnapshotId) -> Result<(), Fault> {
     let path = dir.join(id.file_name());
     let deleted = with_suffix(&path, DELETED_SUFFIX);
-    disk.rename(&path, &deleted).context("rename", &path)?;
+    with_reserve(&path, || disk.rename(&path, &deleted)).context("rename", &path)?;
     disk.remove_file(&deleted).context("remove", &deleted)
 }
 
@@ -149,6 +150,15 @@ pub(crate) fn write(
     disk.rename(&part, &path).context("rename", &part)?;
     disk.sync_dir(dir).context("sync", dir)?;
     Ok(path)
+}
+
+/// Deletes what a failed [`write`] has left.
+pub(crate) fn remove_part(disk: Disk, dir: &Path, id: SnapshotId) -> Result<(), Fault> {
+    let part = with_suffix(&dir.join(id.file_name()), TEMPORARY_SUFFIX);
+    match disk.exists(&part) {
+        true => disk.remove_file(&part).context("remove", &part),
+        false => Ok(()),
+    }
 }
 
 /// Writes the records with which the controller of a new cluster starts, instead of the defaults.

@@ -14,6 +14,7 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::reserve::with_reserve;
 use crate::fault::{Fault, IoContext};
 use crate::settings::Settings;
 use barnabas_base::order::CollectTree;
@@ -95,7 +96,9 @@ impl QuorumState {
     /// Writes `quorum-state` and syncs it to disk.
     pub(crate) fn write(&self, disk: Disk, dir: &Path) -> Result<(), Fault> {
         let path = dir.join(QUORUM_STATE);
-        let written = disk.write_atomically(&path, self.to_json().as_bytes());
+        let written = with_reserve(&path, || {
+            disk.write_atomically(&path, self.to_json().as_bytes())
+        });
         written.context("write", &path)
     }
 
@@ -170,7 +173,7 @@ impl LogStartFile {
     pub(crate) fn write(&self, disk: Disk, dir: &Path) -> Result<(), Fault> {
         let path = dir.join(LOG_START);
         let text = serde_json::to_string(self).expect("numbers can always be written as JSON");
-        let written = disk.write_atomically(&path, text.as_bytes());
+        let written = with_reserve(&path, || disk.write_atomically(&path, text.as_bytes()));
         written.context("write", &path)
     }
 }

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::eligibility::{Eligibility, LostPromises};
 use super::log::MetadataLog;
 use super::origin::LogOrigin;
+use super::reserve::with_reserve;
 use super::state_files::{QuorumState, read_json_file};
 use crate::fault::{Fault, IoContext};
 use crate::settings::Settings;
@@ -62,7 +63,7 @@ impl VoterFile {
     pub(crate) fn write(&self, disk: Disk, dir: &Path) -> Result<(), Fault> {
         let path = dir.join(VOTER_FILE);
         let text = serde_json::to_string(self).expect("numbers can always be written as JSON");
-        let written = disk.write_atomically(&path, text.as_bytes());
+        let written = with_reserve(&path, || disk.write_atomically(&path, text.as_bytes()));
         written.context("write", &path)
     }
 }
@@ -136,7 +137,8 @@ impl VoterState {
             files: Some(Files {
                 disk,
                 dir: dir.to_owned(),
-                committed: disk.open(&path, OpenMode::Write).context("open", &path)?,
+                committed: with_reserve(&path, || disk.open(&path, OpenMode::Write))
+                    .context("open", &path)?,
             }),
             stored: VoterFile::read(disk, dir)?,
             lost_promises: None,
@@ -311,9 +313,9 @@ impl VoterState {
     fn write_committed_offset(&mut self, offset: i64) -> Result<(), Fault> {
         self.committed_offset = offset;
         self.files.as_ref().map_or(Ok(()), |files| {
-            let line = committed_line(offset);
-            let written = files.committed.write_all_at(line.as_bytes(), 0);
-            written.context("write", &files.dir.join(COMMITTED_FILE))
+            let (line, path) = (committed_line(offset), files.dir.join(COMMITTED_FILE));
+            let written = with_reserve(&path, || files.committed.write_all_at(line.as_bytes(), 0));
+            written.context("write", &path)
         })
     }
 

@@ -162,8 +162,8 @@ fn a_nearly_full_disk_fires_before_writes_fail() {
             client.produce("large", 1, &[&[0; 1 << 18]]);
         }
     };
-    // Each write takes a 64th of the disk.
-    write(54);
+    // Each write takes a 64th of the disk, and the reserve of the metadata log takes two.
+    write(52);
     let free = "barnabas_directory_free_bytes / barnabas_directory_capacity_bytes";
     prometheus.wait_for_value(&format!("{free} < bool 0.16"), 1.0);
     prometheus.expect_silence();

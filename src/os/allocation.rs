@@ -1,0 +1,45 @@
+//! Files that only hold disk space. Their blocks are allocated and never written (`fallocate`).
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use nix::fcntl::{FallocateFlags, fallocate};
+use nix::sys::statfs::{TMPFS_MAGIC, statfs};
+
+use super::disk::{self, Disk, OpenMode};
+#[cfg(any(test, feature = "sim"))]
+use super::{sim, sim_disk};
+
+/// Whether space is worth holding: the disk is real, and its data outlasts the process.
+pub fn is_useful() -> bool {
+    #[cfg(any(test, feature = "sim"))]
+    if sim::is_active() || sim_disk::is_recording() {
+        return false;
+    }
+    !disk::skips_syncs()
+}
+
+/// Whether the space of this directory is memory.
+pub fn is_in_memory(dir: &Path) -> bool {
+    statfs(dir).is_ok_and(|it| it.filesystem_type() == TMPFS_MAGIC)
+}
+
+/// The space that a file holds. A sparse copy holds less than its length, and a missing file none.
+pub fn allocated_bytes(path: &Path) -> u64 {
+    fs::metadata(path).map_or(0, |meta| meta.len().min(meta.blocks() * 512))
+}
+
+/// Allocates the first `bytes` of a file, which is created if it is missing.
+pub fn allocate(path: &Path, bytes: u64) -> io::Result<()> {
+    let file = Disk.open(path, OpenMode::Write)?;
+    let len = bytes.try_into().map_err(|_| io::ErrorKind::FileTooLarge)?;
+    Ok(fallocate(&file, FallocateFlags::empty(), 0, len)?)
+}
+
+/// Frees all but the first `bytes` of a file.
+pub fn shrink(path: &Path, bytes: u64) -> io::Result<()> {
+    let len = bytes.try_into().map_err(|_| io::ErrorKind::FileTooLarge)?;
+    Ok(nix::unistd::truncate(path, len)?)
+}
