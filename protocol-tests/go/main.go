@@ -1,6 +1,7 @@
 // franz-go: client BOOTSTRAP write|read TOPICS... or client BOOTSTRAP member TOPIC GROUP eager|cooperative
 // kafka-go: client BOOTSTRAP kafka-go-member TOPIC GROUP; a large group: see scale.go
 // Load on a cluster: client BOOTSTRAP load TOPIC PARTITIONS
+// An idempotent producer: client BOOTSTRAP bursts franz-go|sarama
 // A consumer in a rack: client BOOTSTRAP rack TOPIC RACK RECHECK
 // Share consumers: client BOOTSTRAP share
 // Injected faults: client BOOTSTRAP faults
@@ -49,6 +50,10 @@ func main() {
 		partitions, err := strconv.Atoi(os.Args[4])
 		check(err, "a number")
 		checkedLoad(bootstrap, os.Args[3], partitions)
+		return
+	}
+	if task == "bursts" {
+		bursts(bootstrap, os.Args[3])
 		return
 	}
 	if task == "rack" {

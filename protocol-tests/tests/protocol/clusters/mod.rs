@@ -8,6 +8,7 @@ mod consumers_read_in_their_rack;
 mod controller_listener_matches_kafka;
 mod followers_serve_consumers;
 mod health_checks_gate_restarts;
+mod idempotent_producers_lose_nothing;
 mod metrics_show_the_cluster;
 mod mixed_clusters_replicate_both_ways;
 mod no_batch_overtakes_a_refused_one;
