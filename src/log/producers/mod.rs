@@ -28,6 +28,8 @@ use snapshot::StoredProducer;
 
 /// The number of batches kept for each producer to recognize retries.
 const BATCHES_TO_RETAIN: usize = 5;
+/// The batches of a former leader are dropped after this many offsets, long before their sequences recur.
+const FORMER_BATCHES_OFFSETS: i64 = 1 << 28;
 /// The sequence of a producer without batches.
 const NO_SEQUENCE: i32 = -1;
 /// The epoch of a producer that is not known yet.
@@ -48,6 +50,11 @@ struct Producer {
     check_epoch: i16,
     /// The last batches, oldest first.
     batches: Vec<ProducerBatch>,
+    /// The leader epoch of the last batch; `None` if that comes from a snapshot.
+    leader_epoch: Option<i32>,
+    /// The last batches before that leader epoch. Java's producer limits its requests for each broker,
+    /// so it may send any number of batches to a new leader before it repeats these.
+    former_batches: Box<[ProducerBatch]>,
     last_timestamp: i64,
     coordinator_epoch: i32,
     /// The first offset of the open transaction, if there is one.
@@ -59,6 +66,8 @@ impl Producer {
         Self {
             check_epoch: epoch,
             batches: Vec::new(),
+            leader_epoch: None,
+            former_batches: Box::default(),
             last_timestamp: -1,
             coordinator_epoch: -1,
             txn_first_offset: None,
@@ -75,6 +84,19 @@ impl Producer {
         if self.check_epoch != epoch {
             self.check_epoch = epoch;
             self.batches.clear();
+            self.former_batches = Box::default();
+        }
+    }
+
+    fn update_former_batches(&mut self, next: &BatchHeader) {
+        if self.leader_epoch != Some(next.partition_leader_epoch) {
+            self.leader_epoch = Some(next.partition_leader_epoch);
+            self.former_batches = self.batches.as_slice().into();
+        }
+        if let Some(last) = self.former_batches.last()
+            && next.last_offset().saturating_sub(last.last_offset) > FORMER_BATCHES_OFFSETS
+        {
+            self.former_batches = Box::default();
         }
     }
 
@@ -510,6 +532,7 @@ impl Producers {
         let (id, epoch) = (header.producer_id, header.producer_epoch);
         let producer = self.by_id.entry(id).or_insert_with(|| Producer::new(epoch));
         producer.set_epoch(epoch);
+        producer.update_former_batches(header);
         if producer.batches.len() == BATCHES_TO_RETAIN {
             producer.batches.remove(0);
         }
@@ -578,7 +601,8 @@ impl ProducerCheck<'_> {
         let sequences = (self.header.base_sequence, self.header.last_sequence());
         let same =
             |batch: &&ProducerBatch| (batch.first_sequence, batch.last_sequence) == sequences;
-        known.batches.iter().find(same).copied()
+        let mut batches = known.batches.iter().chain(&known.former_batches);
+        batches.find(same).copied()
     }
 
     fn epoch(&self) -> Result<(), ProducerFault> {

@@ -282,3 +282,22 @@ fn write_of(header: &BatchHeader) -> TransactionalWrite {
         base_sequence: header.base_sequence,
     }
 }
+
+#[test]
+fn the_batches_of_a_former_leader_are_recognized_until_their_sequences_could_recur() {
+    let mut producers = Producers::default();
+    let at = |partition_leader_epoch, sequence, offset| BatchHeader {
+        partition_leader_epoch,
+        ..batch(0, sequence, 1, offset)
+    };
+    for sequence in 0..20 {
+        producers.apply_batch(&at(sequence / 10, sequence, sequence.into()));
+    }
+    let is_known = |producers: &Producers, sequence| {
+        producers.has_predecessor_of(&at(1, sequence, 99)) == Some(true)
+    };
+    let known = Vec::from_iter((0..20).filter(|it| is_known(&producers, *it)));
+    assert_eq!(known, [5, 6, 7, 8, 9, 15, 16, 17, 18, 19]);
+    producers.apply_batch(&at(1, 20, 2 * FORMER_BATCHES_OFFSETS));
+    assert!(!is_known(&producers, 9));
+}

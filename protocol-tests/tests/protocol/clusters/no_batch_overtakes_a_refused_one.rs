@@ -88,6 +88,18 @@ fn a_new_leader_reports_no_gap_that_its_own_refusal_has_caused() {
 }
 
 #[test]
+fn a_new_leader_recognizes_the_batches_of_the_former_one_after_six_of_its_own() {
+    skip_unless_barnabas!();
+    let cluster = Cluster::start_three_brokers(PATIENT);
+    cluster.create_topic_on("t", &[&[1, 2, 3]], &[]);
+    assert_eq!(send(&mut cluster.connect(1), [0, 1]), [0; 2]);
+    cluster.move_partition("t", &[2, 1, 3]);
+    let mut client = cluster.connect(cluster.leader("t", 0));
+    assert_eq!(send(&mut client, [2, 3, 4, 5, 6, 7, 0, 1]), [0; 8]);
+    assert_eq!(client.end_offset("t", 0), 8);
+}
+
+#[test]
 fn a_replica_that_returns_between_two_batches_leaves_no_gap() {
     skip_unless_barnabas!();
     let mut cluster = Cluster::start_three_brokers(&[]);
