@@ -1,4 +1,4 @@
-// An idempotent producer of Apache Kafka's Java client: Bursts BOOTSTRAP
+// An idempotent producer of Apache Kafka's Java client: Bursts BOOTSTRAP [METADATA_MAX_AGE_MS]
 // idempotent_producers_lose_nothing.rs describes its input and output.
 
 import java.util.Map;
@@ -9,8 +9,11 @@ import org.apache.kafka.common.serialization.StringSerializer;
 
 public class Bursts {
     public static void main(String[] arguments) throws Exception {
-        Map<String, Object> settings =
-            Map.of("bootstrap.servers", arguments[0], "enable.idempotence", true, "linger.ms", 0);
+        Map<String, Object> settings = Map.of(
+            "bootstrap.servers", arguments[0],
+            "enable.idempotence", true,
+            "linger.ms", 0,
+            "metadata.max.age.ms", arguments.length > 1 ? arguments[1] : "300000");
         try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
                 var input = new Scanner(System.in)) {
             int number = 0;

@@ -27,6 +27,8 @@ def send() -> None:
     """Sends the records that the input requests."""
     numbers = itertools.count()
     for topic, count in map(str.split, sys.stdin):
+        # Otherwise librdkafka looks a new topic up within a second, and then sends the burst as one batch.
+        producer.list_topics(topic, timeout=60)
         for number in itertools.islice(numbers, int(count)):
             producer.produce(topic, f"librdkafka {number}", partition=0, on_delivery=report)
             time.sleep(0.001)

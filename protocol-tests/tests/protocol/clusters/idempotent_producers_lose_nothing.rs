@@ -1,5 +1,5 @@
 //! Idempotent producers of four libraries write during elections and to new topics, while one of
-//! three brokers is 10 ms from the controller. The logs are compared with the delivery reports.
+//! three brokers is 10 ms away. The logs are compared with the delivery reports.
 //! For Apache Kafka, which loses records here, the counts are only printed.
 //!
 //! After the line `TOPIC COUNT`, a client sends that many records, one each millisecond, and prints
@@ -10,10 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use protocol_tests::cluster::{Cluster, Roles, create_request_on};
+use protocol_tests::link::Link;
 use protocol_tests::process::RunningProgram;
+use protocol_tests::replicas::PATIENT;
 use protocol_tests::tools::{start_go_client_at, start_java_source_at, start_python_script_at};
 use protocol_tests::wait::{LIMIT, poll};
-use protocol_tests::{BrokerKind, KafkaRelease, is_barnabas_under_test};
+use protocol_tests::{BrokerKind, KafkaRelease, is_barnabas_under_test, skip_unless_barnabas};
 
 const LIBRARIES: [&str; 4] = ["librdkafka", "java", "franz-go", "sarama"];
 const NEAR_LEADER: &[i32] = &[2, 3, 1];
@@ -32,9 +34,46 @@ fn four_libraries_at_500_elections_and_500_new_topics() {
     write_and_compare(500);
 }
 
+#[test]
+fn java_repeats_a_batch_of_the_former_leader_after_six_at_the_new_one() {
+    skip_unless_barnabas!();
+    let mut cluster = Cluster::start_three_brokers(PATIENT);
+    cluster.create_topic_on("t", &[DISTANT_LEADER], &[]);
+    for topic in ["first", "second"] {
+        cluster.create_topic_on(topic, &[&[2]], &[]);
+    }
+    let mut java = start_java_source_at("Bursts.java", &cluster.node(2).bootstrap(), &["0"]);
+    let wait_for_ack = |java: &RunningProgram, number: usize| {
+        java.wait_for_line(0, |line| line == format!("acked java {number}"), LIMIT);
+    };
+    java.write_line("first 1");
+    wait_for_ack(&java, 0);
+    cluster.freeze(1);
+    java.write_line("t 1");
+    let copy = cluster
+        .node(2)
+        .log_dir()
+        .join("t-0/00000000000000000000.log");
+    cluster.wait_until("the next leader has the uncommitted batch", || {
+        copy.metadata().is_ok_and(|it| it.len() > 0)
+    });
+    cluster.freeze(3);
+    cluster.move_partition("t", &[2]);
+    // An unknown topic makes the producer wait for new metadata, which is complete at an age of 0.
+    java.write_line("second 1");
+    wait_for_ack(&java, 2);
+    for number in 3..9 {
+        java.write_line("t 1");
+        wait_for_ack(&java, number);
+    }
+    cluster.kill(3);
+    wait_for_ack(&java, 1);
+    assert_eq!(read(&cluster, "t").len(), 7);
+}
+
 fn write_and_compare(rounds: usize) {
-    let cluster = start_cluster();
-    let mut producers = Producers::start(&cluster.bootstrap());
+    let (cluster, _link) = start_cluster();
+    let mut producers = Producers::start(&cluster.node(1).bootstrap());
     cluster.create_topic_on("first", &[NEAR_LEADER], &[]);
     producers.send_during("first", || {});
     producers.wait_for_reports();
@@ -76,7 +115,8 @@ fn write_and_compare(rounds: usize) {
     assert!(all.is_empty() || !is_barnabas_under_test(), "{all:?}");
 }
 
-fn start_cluster() -> Cluster {
+/// Also returns the proxy through which clients and followers reach the distant broker.
+fn start_cluster() -> (Cluster, Link) {
     KafkaRelease::V4_4.select();
     let nodes = [Roles::Both, Roles::Broker, Roles::Broker].map(|it| (BrokerKind::from_env(), it));
     let options = [
@@ -85,10 +125,16 @@ fn start_cluster() -> Cluster {
     ];
     let mut cluster = Cluster::prepare(&nodes, &options);
     cluster.use_links();
-    cluster.start_all();
-    // Clients are not delayed, so their requests reach this broker before its metadata does.
-    cluster.link(3, 1).set_delay(Duration::from_millis(10));
+    let link = Link::to(&cluster.node(3).bootstrap());
+    let advertised = format!("PLAINTEXT://{}", link.address());
     cluster
+        .node_mut(3)
+        .set_option("advertised.listeners", &advertised);
+    cluster.start_all();
+    for link in [&link, cluster.link(3, 1)] {
+        link.set_delay(Duration::from_millis(10));
+    }
+    (cluster, link)
 }
 
 fn read(cluster: &Cluster, topic: &str) -> Vec<String> {
