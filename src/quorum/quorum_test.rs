@@ -29,7 +29,7 @@ use super::raft::entry;
 use super::raft::journal::QuorumJournal;
 use super::shared::LeaderAndEpoch;
 use super::storage::control;
-use super::storage::open;
+use super::storage::{open, snapshot};
 use super::{Fault, Quorum, Retention, Settings};
 
 /// A running quorum with a single voter.
@@ -518,6 +518,24 @@ async fn kraft_version_is_upgraded_by_kafkas_control_records() {
     );
     node.stop().await;
     assert!(read_file(dir.path(), "quorum-state").ends_with("\"data_version\":1}"));
+}
+
+#[tokio::test]
+async fn a_downgrade_has_its_snapshot_when_it_is_acknowledged() {
+    let dir = TempDir::new();
+    let mut node = TestNode::start(dir.path()).await;
+    for _ in 0..5 {
+        for level in [2, 1] {
+            node.commit(&feature_records(&[("share.version", level)]))
+                .await;
+        }
+        let newest = snapshot::list(Disk, &log_dir(dir.path())).unwrap().pop();
+        assert_eq!(
+            newest.map(|id| id.end_offset),
+            Some(node.journal.end_offset())
+        );
+    }
+    node.stop().await;
 }
 
 #[tokio::test]

@@ -56,11 +56,16 @@ impl StateMachine {
         self.bytes_since_snapshot += batches.iter().map(|batch| batch.len() as u64).sum::<u64>();
         self.applied = entries.last().map(|entry| entry.id).or(self.applied);
         let end = self.loader.position().id.end_offset;
+        if self.loader.needs_snapshot() {
+            // A stop for the older release may follow at once, and waits for no task of openraft.
+            self.snapshot_writer().write_now()?;
+            self.shared.snapshot_due.notify_one();
+        }
         self.shared.record_commit(end)?;
         if let Some(leader) = batches.into_iter().rev().find_map(leader_change_in) {
             self.shared.applied_leader.send_replace(leader);
         }
-        if self.is_snapshot_due() || self.loader.needs_snapshot() {
+        if self.is_snapshot_due() {
             self.shared.snapshot_due.notify_one();
         }
         let now = clock::now();
@@ -69,6 +74,20 @@ impl StateMachine {
             self.shared.cleaning_due.notify_one();
         }
         Ok(())
+    }
+
+    fn snapshot_writer(&mut self) -> SnapshotWriter {
+        self.bytes_since_snapshot = 0;
+        self.last_snapshot = clock::now();
+        let position = self.loader.position();
+        SnapshotWriter {
+            shared: Arc::clone(&self.shared),
+            image: self.loader.image_for_snapshot(),
+            id: position.id,
+            last_timestamp: position.last_timestamp,
+            applied: self.applied,
+            members: members_at(&self.shared, self.applied),
+        }
     }
 
     /// This is checked only after a commit, because an idle log needs no new snapshot.
@@ -120,17 +139,7 @@ impl RaftStateMachine<RaftTypes> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotWriter {
-        self.bytes_since_snapshot = 0;
-        self.last_snapshot = clock::now();
-        let position = self.loader.position();
-        SnapshotWriter {
-            shared: Arc::clone(&self.shared),
-            image: self.loader.image_for_snapshot(),
-            id: position.id,
-            last_timestamp: position.last_timestamp,
-            applied: self.applied,
-            members: members_at(&self.shared, self.applied),
-        }
+        self.snapshot_writer()
     }
 
     async fn begin_receiving_snapshot(&mut self) -> Result<Box<SnapshotId>, StorageError> {
@@ -221,6 +230,16 @@ impl SnapshotWriter {
         let newest = newest_snapshot(&self.shared)?;
         let none = || raft_snapshot(SnapshotId::default(), None, self.members.clone());
         Ok(newest.unwrap_or_else(none))
+    }
+
+    /// Writes the snapshot on this thread, unless a metadata transaction is open or the disk is full.
+    fn write_now(&self) -> Result<(), Fault> {
+        self.image.as_ref().map_or(Ok(()), |image| {
+            let header = self.snapshot_header(image.features.metadata_version());
+            self.shared
+                .write_snapshot(self.id, &header, image)
+                .map(drop)
+        })
     }
 
     fn snapshot_header(&self, metadata_version: MetadataVersion) -> SnapshotHeader {
