@@ -19,12 +19,14 @@ use super::repair::copy::MetadataCopy;
 use super::rpc::wire::{AppendBatchesRequest, EntryPosition};
 use super::settings::Settings;
 use super::storage::control;
+use super::storage::members::static_members;
 use super::storage::open::{self, PARTITION_DIR};
 use super::storage::segment::file_name;
 use super::storage::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
 use super::storage::state_files::{
     ElectionState, LogStart, LogStartFile, QuorumState, QuorumStateFormat,
 };
+use super::storage::stored_voters::StoredVoters;
 use super::voters_test::{LocalTransport, append_option, first_append, read_log, second_batch};
 
 /// The batches of a log from offset 0 on, each with its records.
@@ -246,6 +248,24 @@ fn a_fetched_snapshot_replaces_a_longer_log_of_an_earlier_epoch() {
     let settings = Settings::single_voter(NodeId(1), DirectoryId(Uuid::ONE), dir.path().to_owned());
     let log = open::open(&settings, Disk).unwrap().log;
     assert_eq!((log.end_offset(), log.last_epoch()), (3, 5));
+}
+
+#[test]
+fn voters_in_a_log_that_a_snapshot_has_replaced_do_not_count() {
+    let (dir, mut own) = (TempDir::new(), History::default());
+    let mut of_leader = History::default();
+    of_leader.push(5, "kept", 3);
+    of_leader.write(dir.path(), 0, 1);
+    own.push(2, "lost", 4);
+    let mut change = control::leader_change_batch(7, &static_members(&[NodeId(7)]), Some(1), 0);
+    control::set_offset_and_epoch(&mut change, 4, 2);
+    own.0.push((change, Vec::new()));
+    own.write(dir.path(), 0, 0);
+    let stored = StoredVoters::read(Disk, dir.path(), None).unwrap();
+    assert!(
+        matches!(stored, StoredVoters::Configured { .. }),
+        "{stored:?}"
+    );
 }
 
 #[tokio::test]

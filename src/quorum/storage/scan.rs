@@ -11,6 +11,7 @@ use std::io;
 use std::path::Path;
 
 use super::segment::{file_name, offset_in_file_name};
+use super::snapshot::SnapshotId;
 use crate::fault::{Fault, IoContext};
 use barnabas_os::disk::{Disk, File, OpenMode};
 use barnabas_protocol::records::batch::{BadBatch, Batch};
@@ -51,23 +52,32 @@ pub(crate) fn for_each_valid_batch(
     Ok(position)
 }
 
-/// Calls `on_batch` for each valid batch in the segment that contains `offset` and in all later
-/// ones. The log in `dir` need not be open, and is not changed.
+/// Calls `on_batch` for each valid batch in the segment that contains the end of `snapshot` and in
+/// all later ones, except for batches that a start deletes because the snapshot has replaced them.
+/// The log in `dir` need not be open, and is not changed.
 pub(crate) fn for_each_stored_batch(
     disk: Disk,
     dir: &Path,
-    offset: i64,
+    snapshot: SnapshotId,
     mut on_batch: impl FnMut(&Batch<'_>),
 ) -> Result<(), Fault> {
     let files = disk.list(dir).context("list", dir)?;
     let starts = files.iter().map(|it| offset_in_file_name(&it.name, "log"));
     let starts: Vec<i64> = starts.flatten().collect();
-    let covered = starts.partition_point(|start| *start <= offset);
+    let covered = starts.partition_point(|start| *start <= snapshot.end_offset);
+    let mut unless_replaced = |batch: &Batch<'_>| {
+        let header = &batch.header;
+        if header.next_offset() < snapshot.end_offset
+            || header.partition_leader_epoch >= snapshot.epoch
+        {
+            on_batch(batch);
+        }
+    };
     for &offset in starts.iter().skip(covered.saturating_sub(1)) {
         let path = dir.join(file_name(offset, "log"));
         let file = disk.open(&path, OpenMode::Read).context("open", &path)?;
         let first = ExpectedBatch { offset, epoch: 0 };
-        for_each_valid_batch(&file, first, &mut on_batch).context("read", &path)?;
+        for_each_valid_batch(&file, first, &mut unless_replaced).context("read", &path)?;
     }
     Ok(())
 }

@@ -29,7 +29,7 @@ pub fn check_stored_levels(disk: Disk, metadata_dir: &Path) -> Result<(), Fault>
         if end > 0 {
             add_snapshot(&mut levels, disk, &dir.join(newest.file_name()))?;
         }
-        scan::for_each_stored_batch(disk, &dir, end, |batch| {
+        scan::for_each_stored_batch(disk, &dir, newest, |batch| {
             if batch.header.next_offset() > end {
                 add_batch(&mut levels, batch);
             }
@@ -134,6 +134,14 @@ mod tests {
         assert_eq!(check(&[segment(batches(&[34, 33]))]), Ok(()));
         let covered = [checkpoint(2, 33), segment(batches(&[33, 34]))];
         assert_eq!(check(&covered), Ok(()));
+    }
+
+    #[test]
+    fn a_level_in_a_log_that_a_snapshot_has_replaced_does_not_count() {
+        let (end_offset, epoch) = (1, 2);
+        let name = SnapshotId { end_offset, epoch }.file_name();
+        let fetched = (format!("{PARTITION_DIR}/{name}"), batches(&[33]));
+        assert_eq!(check(&[fetched, segment(batches(&[33, 34]))]), Ok(()));
     }
 
     #[test]

@@ -111,7 +111,8 @@ struct LogSummary {
 impl LogSummary {
     fn read(disk: Disk, dir: &Path) -> Result<Self, Fault> {
         let mut summary = Self::default();
-        if let Some(id) = snapshot::list(disk, dir)?.pop() {
+        let newest = snapshot::list(disk, dir)?.pop();
+        if let Some(id) = newest {
             let content = snapshot::read(disk, dir, id)?;
             summary.has_records = id.end_offset > 0;
             summary.snapshot_end = id.end_offset;
@@ -122,7 +123,7 @@ impl LogSummary {
                 }
             }
         }
-        let from = summary.snapshot_end;
+        let from = newest.unwrap_or_default();
         scan::for_each_stored_batch(disk, dir, from, |batch| summary.add(batch))?;
         Ok(summary)
     }
