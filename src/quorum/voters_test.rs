@@ -12,6 +12,7 @@ use tokio::sync::watch;
 
 use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, Uuid};
 use barnabas_machine::journal::Journal;
+use barnabas_metadata::version::MetadataVersion;
 use barnabas_os::clock;
 use barnabas_os::disk::Disk;
 use barnabas_os::random::TestRng;
@@ -24,10 +25,11 @@ use super::rpc::peers::{RequestError, ResponseFuture, VoterTransport, decode_res
 use super::rpc::rejection::RejectedRequest;
 use super::rpc::wire::{
     self, AppendBatchesRequest, AppendBatchesResponse, EntryPosition, FragmentRequest,
-    FragmentResponse, GrantVoteRequest, GrantVoteResponse, PreVoteResponse, RequestHeader,
-    VoteState, VoterRequest,
+    FragmentResponse, GrantVoteRequest, GrantVoteResponse, InstallSnapshotRequest, PreVoteResponse,
+    RequestHeader, VoteState, VoterRequest,
 };
 use super::storage::control;
+use super::storage::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
 use super::storage::voter_state::VoterFile;
 use super::{Quorum, Settings};
 
@@ -414,6 +416,43 @@ async fn a_log_that_a_rebuild_has_replaced_never_leads_again() {
     voters.append_to_first_voter(heartbeat).await.unwrap();
     voters.restart_first_voter(dir.path()).await;
     assert!(!voters.gets_vote(101, second_batch()).await);
+    voters.stop(1).await;
+}
+
+#[tokio::test]
+async fn a_snapshot_replaces_a_shorter_log_that_ends_in_a_later_epoch() {
+    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    voters.start_first_voter(dir.path(), 0, 0).await;
+    voters.commit_first_batches().await;
+    let mut batch = control::no_op_batch(Default::default(), 0);
+    control::set_offset_and_epoch(&mut batch, 2, 2);
+    let mut tail = committed_append();
+    (tail.vote.epoch, tail.before, tail.batches) = (2, second_batch(), batch.into());
+    assert_eq!(voters.append_to_first_voter(tail).await.unwrap().outcome, 0);
+
+    let header = SnapshotHeader {
+        last_timestamp: 0,
+        voters: SnapshotContent::default().voter_info(&[1, 2, 3].map(NodeId)),
+        metadata_version: MetadataVersion::NEWEST,
+    };
+    let (end_offset, epoch) = (10, 1);
+    let (id, records) = (SnapshotId { end_offset, epoch }, [option_record("a", 1)]);
+    let path = snapshot::write(Disk, dir.path(), id, &header, &records, 0).unwrap();
+    let install = VoterRequest::Install(InstallSnapshotRequest {
+        vote: VoteState {
+            epoch: 3,
+            ..first_append().vote
+        },
+        last: EntryPosition {
+            index: 9,
+            epoch,
+            end_offset,
+        },
+        file: fs::read(path).unwrap().into(),
+        ..Default::default()
+    });
+    voters.send_to_first_voter(install.encode()).await.unwrap();
+    assert_eq!(*voters.running.lock()[&1].high_watermark().borrow(), 10);
     voters.stop(1).await;
 }
 

@@ -503,6 +503,7 @@ impl VoterRequests<'_> {
                 id.index
             }
             BatchPlace::Missing(_) => {
+                self.truncate_later_epochs(request).await?;
                 numbering::index_of_snapshot(last, committed, &self.shared.log.lock())
             }
             // openraft ignores a snapshot of records that this voter has committed.
@@ -522,6 +523,33 @@ impl VoterRequests<'_> {
         let response = response.map_err(consensus_fault)?;
         self.adopt_origin(&request.header)?;
         Ok(VoteState::from(&response.vote))
+    }
+
+    /// Removes the batches with a later epoch than a snapshot whose last batch this log lacks. They
+    /// cannot be committed, and openraft requires a snapshot to be newer than the log before it.
+    async fn truncate_later_epochs(
+        &self,
+        request: &InstallSnapshotRequest,
+    ) -> Result<(), RejectedRequest> {
+        let (epoch, offset) = (request.last.epoch, request.last.end());
+        let first = {
+            let log = self.shared.log.lock();
+            let is_later = |index: &u64| log.position_of(*index).is_some_and(|it| it.epoch > epoch);
+            (0..log.next_index()).rev().take_while(is_later).last()
+        };
+        let Some(index) = first else {
+            return Ok(());
+        };
+        self.check_batch(&request.vote, index, EpochAndOffset { epoch, offset }, None)?;
+        // openraft truncates the log at an entry that conflicts with an append.
+        let conflict = self.raft.append_entries(AppendEntriesRequest {
+            vote: request.vote.to_raft_vote(),
+            prev_log_id: Some(log_id(epoch, index)),
+            entries: Vec::new(),
+            leader_commit: None,
+        });
+        conflict.await.map_err(consensus_fault)?;
+        Ok(())
     }
 }
 
