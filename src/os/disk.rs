@@ -117,6 +117,8 @@ impl Disk {
         if is_new {
             sim::hooks::before_disk_change()?;
         }
+        #[cfg(any(test, feature = "sim"))]
+        sim_disk::before_open(path)?;
         let file = options.open(path)?;
         #[cfg(any(test, feature = "sim"))]
         if is_new {
@@ -129,6 +131,8 @@ impl Disk {
     pub fn read(self, path: &Path) -> io::Result<Vec<u8>> {
         #[cfg(any(test, feature = "sim"))]
         sim::hooks::count_read(|| fs::metadata(path).map_or(0, |meta| meta.len()));
+        #[cfg(any(test, feature = "sim"))]
+        sim_disk::before_open(path)?;
         fs::read(path)
     }
 
@@ -171,6 +175,8 @@ impl Disk {
     pub fn create_dir(self, path: &Path) -> io::Result<()> {
         #[cfg(any(test, feature = "sim"))]
         sim::hooks::before_disk_write()?;
+        #[cfg(any(test, feature = "sim"))]
+        sim_disk::before_create_dir(path)?;
         fs::create_dir(path)?;
         #[cfg(any(test, feature = "sim"))]
         sim_disk::record_create_dir(path);
@@ -184,6 +190,8 @@ impl Disk {
 
     /// Lists a directory, sorted by name. Names that are not valid UTF-8 are left out.
     pub fn list(self, path: &Path) -> io::Result<Vec<DirEntry>> {
+        #[cfg(any(test, feature = "sim"))]
+        sim_disk::before_open(path)?;
         let mut entries = Vec::new();
         for entry in fs::read_dir(path)? {
             let entry = entry?;
@@ -237,6 +245,8 @@ impl Disk {
     pub fn remove_dir_all(self, path: &Path) -> io::Result<()> {
         #[cfg(any(test, feature = "sim"))]
         sim::hooks::before_disk_change()?;
+        #[cfg(any(test, feature = "sim"))]
+        sim_disk::before_open(path)?;
         fs::remove_dir_all(path)?;
         #[cfg(any(test, feature = "sim"))]
         sim_disk::record_remove(path);

@@ -22,8 +22,6 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::disk::Disk;
-
 /// The identity of a file under any name: the index of the operation that created it. Inode numbers
 /// are reused, and differ between runs.
 type Inode = usize;
@@ -63,6 +61,16 @@ pub enum Failure {
     Broken,
 }
 
+/// A lasting lack of a resource. It spares the metadata log, which stands for a disk of its own and
+/// for the reserve of descriptors.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lack {
+    /// No directory can be created, and a file can only fill its last sector.
+    Space,
+    /// No file or directory can be opened, after this number of further ones.
+    Descriptors { opens_left: usize },
+}
+
 /// All operations since the recording started.
 #[derive(Debug, Default)]
 pub struct OperationLog {
@@ -70,6 +78,7 @@ pub struct OperationLog {
     /// The file that each inode number currently belongs to.
     inodes: HashMap<u64, Inode>,
     failure: Option<(usize, Failure)>,
+    pub(super) lack: Option<Lack>,
     /// The number of operations that stand for files from before the recording.
     initial_len: usize,
 }
@@ -113,6 +122,11 @@ pub(super) fn record_into<T>(log: &Arc<Mutex<OperationLog>>, work: impl FnOnce()
 /// Makes the next write or sync after `count` more operations fail.
 pub fn fail_after(count: usize, failure: Failure) {
     with_operation_log(|log| log.plan_failure(Some((count, failure))));
+}
+
+/// Begins or ends a lack of a resource.
+pub fn set_lack(lack: Option<Lack>) {
+    with_operation_log(|log| log.lack = lack);
 }
 
 /// Records that the state with this number must survive any later crash.
@@ -163,9 +177,8 @@ impl OperationLog {
     /// Records the files and directories that already exist in a directory.
     fn record_existing(&mut self, dir: &Path) -> io::Result<()> {
         self.ops.push(Op::MakeDir(dir.to_owned()));
-        for entry in Disk.list(dir)? {
-            let path = dir.join(entry.name);
-            if entry.is_dir {
+        for path in sorted_paths(dir)? {
+            if path.is_dir() {
                 self.record_existing(&path)?;
                 continue;
             }
@@ -183,15 +196,32 @@ impl OperationLog {
     /// Names come first, which is the worse order for a caller that needs another one.
     fn sync_tree(&mut self, dir: &Path) -> io::Result<()> {
         self.ops.push(Op::SyncDir(dir.to_owned()));
-        for entry in Disk.list(dir)? {
-            let path = dir.join(entry.name);
-            if entry.is_dir {
+        for path in sorted_paths(dir)? {
+            if path.is_dir() {
                 self.sync_tree(&path)?;
             } else if let Some(inode) = self.inodes.get(&fs::metadata(&path)?.ino()) {
                 self.ops.push(Op::Sync(*inode));
             }
         }
         Ok(())
+    }
+
+    /// Whether a write up to the position `end` needs a sector that the disk does not have.
+    fn lacks_sector(&self, file: &fs::File, end: u64) -> bool {
+        if self.lack != Some(Lack::Space) {
+            return false;
+        }
+        let inode = self.inode(file);
+        let Some([Op::Create(path, _), later @ ..]) = self.ops.get(inode..) else {
+            return false;
+        };
+        // A greater length alone allocates nothing, as in the sparse file of an index.
+        let written = later.iter().fold(0_u64, |written, op| match op {
+            Op::Write(it, at, bytes) if *it == inode => written.max(at + bytes.len() as u64),
+            Op::SetLen(it, len) if *it == inode => written.min(*len),
+            _ => written,
+        });
+        !is_spared(path) && end > written.next_multiple_of(SECTOR as u64)
     }
 
     /// The failure for the next write, if one is due.
@@ -207,6 +237,40 @@ impl OperationLog {
     /// Whether the next sync fails. A full disk does not make a sync fail.
     fn take_sync_failure(&mut self) -> bool {
         matches!(self.failure, Some((_, Failure::Broken))) && self.take_failure().is_some()
+    }
+}
+
+/// Lists a directory without any simulated failure.
+fn sorted_paths(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    let paths = fs::read_dir(dir)?.map(|entry| Ok(entry?.path()));
+    let mut paths = paths.collect::<io::Result<Vec<_>>>()?;
+    paths.sort();
+    Ok(paths)
+}
+
+fn is_spared(path: &Path) -> bool {
+    path.iter().any(|name| name == "__cluster_metadata-0")
+}
+
+/// Fails if no descriptor is left for this file or directory.
+pub(super) fn before_open(path: &Path) -> io::Result<()> {
+    with_operation_log(|log| {
+        if let Some(Lack::Descriptors { opens_left }) = &mut log.lack
+            && !is_spared(path)
+        {
+            let left = opens_left.checked_sub(1);
+            *opens_left = left.ok_or_else(|| io::Error::from_raw_os_error(libc::EMFILE))?;
+        }
+        Ok(())
+    })
+    .unwrap_or(Ok(()))
+}
+
+/// Fails if no space is left for this directory.
+pub(super) fn before_create_dir(path: &Path) -> io::Result<()> {
+    match with_operation_log(|log| log.lack == Some(Lack::Space) && !is_spared(path)) {
+        Some(true) => Err(io::ErrorKind::StorageFull.into()),
+        _ => Ok(()),
     }
 }
 
@@ -232,6 +296,7 @@ pub(super) fn record_remove(path: &Path) {
 
 /// Returns whether a recording runs, which replaces the real sync.
 pub(super) fn record_dir_sync(path: &Path) -> io::Result<bool> {
+    before_open(path)?;
     with_operation_log(|log| {
         if log.take_sync_failure() {
             return Err(io::ErrorKind::Other.into());
@@ -259,6 +324,9 @@ pub(super) fn record_tree_sync(root: &Path) -> io::Result<bool> {
 /// Records a write before it happens. Returns how many bytes of it to write.
 pub(super) fn record_write(file: &fs::File, at: u64, content: &[u8]) -> io::Result<usize> {
     with_operation_log(|log| {
+        if !content.is_empty() && log.lacks_sector(file, at + content.len() as u64) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
         let inode = log.inode(file);
         let done = match log.take_failure() {
             None => content.len(),
@@ -654,6 +722,11 @@ fn random_count(count: usize, random_below: RandomBelow<'_>) -> usize {
 }
 
 impl CrashedDisk {
+    /// The surviving content of a file.
+    pub(super) fn content(&self, path: &Path) -> Option<&[u8]> {
+        Some(self.files.get(self.names.get(path)?.as_ref()?)?)
+    }
+
     /// Writes the surviving content of the directory `from` to the directory `to`.
     pub fn restore(&self, from: &Path, to: &Path) -> io::Result<()> {
         if to.exists() {

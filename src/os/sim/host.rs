@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::sim_disk::{Failure, OperationLog};
+use crate::sim_disk::{Failure, Lack, OperationLog};
 
 /// The wall clock at the start of a simulation.
 pub(super) const START_WALL_MS: i64 = 1_700_000_000_000;
@@ -83,6 +83,18 @@ impl Host {
         let mut operations = self.operations.lock();
         operations.plan_failure(None);
         operations.complete_failed_syncs();
+    }
+
+    /// Begins or ends a lack of a resource. A loss of power ends it too.
+    pub fn set_lack(&self, lack: Option<Lack>) {
+        self.operations.lock().lack = lack;
+    }
+
+    /// What the worst loss of power would leave of a file now.
+    pub fn durable_content(&self, path: &Path) -> Vec<u8> {
+        let operations = self.operations.lock();
+        let disk = operations.crash_before(operations.len(), &mut |_| 0);
+        disk.content(path).unwrap_or_default().to_vec()
     }
 
     /// Copies the disk at one instant, as the snapshot of a volume does; returns the copy.
