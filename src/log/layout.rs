@@ -268,6 +268,16 @@ pub(crate) fn create_partition_dir(
     })
 }
 
+/// Removes what a failed creation of a log has left, as far as possible. Files are removed by name,
+/// because a listing needs a descriptor. The next attempt can use a directory that is empty.
+pub(crate) fn remove_new_partition_dir(disk: Disk, dir: &Path) {
+    for kind in SegmentFile::ALL {
+        let _ = disk.remove_file(&segment_file_path(dir, 0, kind));
+    }
+    let _ = disk.remove_file(&dir.join(PARTITION_METADATA));
+    let _ = disk.remove_dir_all(dir);
+}
+
 /// The contents of `meta.properties`: the cluster and node that own a log directory, and its id.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct MetaProperties {

@@ -493,7 +493,7 @@ impl LogDir {
         let made = identified.and_then(|()| recovery::create(&open));
         if made.is_err() {
             // An incomplete directory would make the next attempt fail.
-            let _ = disk.remove_dir_all(&dir);
+            layout::remove_new_partition_dir(disk, &dir);
         }
         made
     }
