@@ -10,6 +10,10 @@ use super::log::{DeletedFiles, DirDurability, Log};
 use super::read::floor_segment;
 use super::rebuild_producers;
 use super::segment::Segment;
+use barnabas_os::disk::OpenMode;
+
+/// The descriptors for the files of a segment, a directory, a snapshot and two checkpoints.
+const TRUNCATION_DESCRIPTORS: usize = 8;
 
 impl Log {
     /// The first offset of the batch that contains `offset`, or `offset` itself if no batch does. A
@@ -20,6 +24,15 @@ impl Log {
         };
         let batch = self.segments[at].locate_batch(offset)?;
         Ok(batch.map_or(offset, |batch| batch.base_offset.min(offset)))
+    }
+
+    /// Fails if a truncation would now run out of descriptors halfway. Nothing is reserved.
+    pub fn check_descriptors_for_truncation(&self) -> Result<(), Fault> {
+        // The directory of an empty log may not exist yet.
+        let dir = self.dir.parent().unwrap_or(&self.dir);
+        let open = |_| self.cache.disk().open(dir, OpenMode::Read);
+        let files: Result<Vec<_>, _> = (0..TRUNCATION_DESCRIPTORS).map(open).collect();
+        files.map(drop).with_path(dir)
     }
 
     /// Removes all batches that reach `offset` or lie above it. Returns the files of removed
@@ -96,16 +109,25 @@ impl Log {
             self.dir_durability = DirDurability::Durable;
         }
         self.forget_gap_from(0);
-        self.store_epochs(LeaderEpochs::default())?;
+        self.store_truncated_epochs(LeaderEpochs::default())?;
         self.update_after_truncation(offset, now_ms)?;
         Ok(deleted_files)
+    }
+
+    fn store_truncated_epochs(&mut self, epochs: LeaderEpochs) -> Result<(), Fault> {
+        match self.store_epochs(epochs.clone()) {
+            // The file is as after a crash at this point, and is written before the next batch.
+            Err(fault) if fault.is_transient() => self.set_epochs(epochs),
+            stored => stored?,
+        }
+        Ok(())
     }
 
     /// Updates leader epochs, snapshots and producers after a truncation to `end`.
     fn update_after_truncation(&mut self, end: i64, now_ms: i64) -> Result<(), Fault> {
         let mut epochs = self.epochs.clone();
         if epochs.truncate_from_end(end) {
-            self.store_epochs(epochs)?;
+            self.store_truncated_epochs(epochs)?;
         }
         rebuild_producers::remove_snapshots_above(self.cache.disk(), &self.dir, end)?;
         self.producers = rebuild_producers::rebuild_producers(self, now_ms)?;

@@ -330,6 +330,15 @@ impl LogDir {
         self.write_cleaner_offsets(&all)
     }
 
+    /// Makes the compaction of a truncated log start over. On a full disk the checkpoint is removed,
+    /// so that a restart before its next write compacts all logs from their start.
+    pub fn reset_cleaner_offset(&self, partition: &TopicPartition) -> Result<(), Fault> {
+        match self.set_cleaner_offset(partition, None) {
+            Err(fault) if fault.is_transient() => self.remove_checkpoint(CLEANER_OFFSETS),
+            written => written,
+        }
+    }
+
     fn write_cleaner_offsets(&self, all: &HashMap<TopicPartition, i64>) -> Result<(), Fault> {
         let entries = all.iter().map(|(partition, offset)| (partition, *offset));
         let path = self.path.join(CLEANER_OFFSETS);
@@ -600,7 +609,11 @@ impl LogDir {
     /// Removes recovery points that are too high, which needs no space. Until the next checkpoint, a
     /// crash leads to the recovery of all segments.
     pub(super) fn remove_recovery_points(&self) -> Result<(), Fault> {
-        let path = self.path.join(RECOVERY_POINTS);
+        self.remove_checkpoint(RECOVERY_POINTS)
+    }
+
+    fn remove_checkpoint(&self, name: &str) -> Result<(), Fault> {
+        let path = self.path.join(name);
         ignore_missing(self.cache.disk().remove_file(&path)).with_path(&path)?;
         self.sync()
     }

@@ -542,6 +542,26 @@ impl LogDirs {
         checkpoint_dir(dir, &self.logs_in_dir(dir))
     }
 
+    /// Removes the offsets above a truncated log from the checkpoints. That needs space only if a
+    /// checkpointed log start offset has decreased.
+    pub fn checkpoint_truncation(
+        &self,
+        dir: &Arc<LogDir>,
+        topic: &str,
+        has_lower_start: bool,
+    ) -> Result<(), Fault> {
+        let _turn = dir.checkpoints.lock();
+        // Without the file of log start offsets, the deleted records of other logs would return.
+        let needs_write = has_lower_start && dir.has_offsets_in(LOG_STARTS, topic);
+        match checkpoint_dir(dir, &self.logs_in_dir(dir)) {
+            Err(fault) if fault.is_transient() && !needs_write => {
+                dir.mark_checkpoints_outdated();
+                dir.remove_recovery_points()
+            }
+            written => written,
+        }
+    }
+
     /// The logs in a log directory, including future logs.
     fn logs_in_dir(&self, dir: &Arc<LogDir>) -> Vec<(TopicPartition, LogHandle)> {
         let all = self.logs().into_iter().chain(self.futures());

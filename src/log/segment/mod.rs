@@ -350,8 +350,18 @@ impl Segment {
         self.txn_index.truncate_to(offset)?;
         self.truncate_file(placed.position)?;
         // Otherwise removed index entries could follow new ones after a crash.
-        self.offset_index.trim_file()?;
-        self.time_index.trim_file()?;
+        match self
+            .offset_index
+            .trim_file()
+            .and_then(|()| self.time_index.trim_file())
+        {
+            // The segment is now the active one, which may have index entries in memory.
+            Err(fault) if fault.is_disk_full() => {
+                self.offset_index.trim_to_written()?;
+                self.time_index.trim_to_written()?;
+            }
+            trimmed => trimmed?,
+        }
         *self.max_timestamp.lock() = Some(self.find_max_timestamp()?);
         Ok(())
     }

@@ -14,7 +14,7 @@ use barnabas_metadata::image::changes::Changes;
 use barnabas_metadata::record::PartitionChangeRecord;
 use barnabas_os::disk::Disk;
 use barnabas_os::random::TestRng;
-use barnabas_os::sim_disk::{self, Failure};
+use barnabas_os::sim_disk::{self, Failure, Lack};
 use barnabas_os::testkit::TempDir;
 use barnabas_protocol::follower_fetch::{FetchedRecords, FollowerPosition};
 
@@ -199,7 +199,7 @@ async fn a_truncation_that_fails_halfway_takes_the_directory_offline() {
         let node = former_leader(dir.path());
         fetch_and_checkpoint(&node).await;
         sim_disk::start_recording_in(dir.path()).unwrap();
-        sim_disk::fail_after(successes, Failure::Full);
+        sim_disk::fail_after(successes, Failure::Broken);
         let truncated = truncate(&node, 3);
         sim_disk::stop_recording();
         if truncated.is_ok() {
@@ -210,8 +210,44 @@ async fn a_truncation_that_fails_halfway_takes_the_directory_offline() {
         assert_eq!(node.manager.dirs().failed().len(), 1);
         node.manager.close_logs(1);
         drop(node);
-        assert_eq!(start(dir.path()).end(), 3);
+        assert!([3, 9].contains(&start(dir.path()).end()));
     }
+}
+
+#[tokio::test]
+async fn a_truncation_on_a_full_disk_leaves_no_offset_above_the_log() {
+    let dir = TempDir::new();
+    let node = former_leader(dir.path());
+    fetch_and_checkpoint(&node).await;
+    let (partition, log_dir) = (node.partition(), node.partition().dir());
+    log_dir
+        .set_cleaner_offset(&partition.name, Some(9))
+        .unwrap();
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    sim_disk::set_lack(Some(Lack::Space));
+    truncate(&node, 3).unwrap();
+    let read = |name| Disk.read(&log_dir.path().join(name));
+    assert!(read("recovery-point-offset-checkpoint").is_err());
+    assert!(read("cleaner-offset-checkpoint").is_err());
+    // The batch would fit into the last sector, but the file of epochs is outdated.
+    let batches = response(3, 0).batches;
+    assert!(partition.with_log(|log| log.append_as_follower(&batches, 0).is_err()));
+    sim_disk::stop_recording();
+    store(&node, response(3, 0)).await.unwrap();
+    assert_eq!(read("t-0/leader-epoch-checkpoint").unwrap(), b"0\n1\n0 0\n");
+}
+
+#[tokio::test]
+async fn a_truncation_waits_for_descriptors() {
+    let dir = TempDir::new();
+    let node = former_leader(dir.path());
+    fetch_and_checkpoint(&node).await;
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    sim_disk::set_lack(Some(Lack::Descriptors { opens_left: 2 }));
+    assert!(truncate(&node, 3).is_err());
+    sim_disk::stop_recording();
+    assert_eq!(node.end(), 12);
+    truncate(&node, 3).unwrap();
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 //!
 //! A truncation that fails halfway leaves files that differ from the state in memory. The log
 //! directory then goes offline even if the cause is transient, and the next start recovers it.
+//! So a truncation waits for free descriptors, and postpones the writes that need space.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -19,6 +20,13 @@ use barnabas_os::clock;
 use barnabas_protocol::follower_fetch::FollowerPosition;
 
 const LOGGER: &str = "barnabas::replica::replication::truncation";
+
+/// The checkpointed offsets that a truncation has decreased.
+#[derive(Clone, Copy)]
+struct Decreased {
+    recovery_point: bool,
+    log_start_offset: bool,
+}
 
 impl ReplicaManager {
     /// Truncates a log that is still at `position`. Blocks on disk I/O.
@@ -37,6 +45,8 @@ impl ReplicaManager {
         let current_move = move_lock.as_deref().cloned().flatten();
         let mut log = partition.log.lock();
         partition.check_position(&log, position)?;
+        log.check_descriptors_for_truncation()
+            .map_err(|fault| partition.write_failed(fault))?;
         partition.keep_tail_after_rebuild(&log, position, truncation)?;
         partition.handle_event(|it, _| it.truncating());
         // The copy stays locked, because it reads the log without the lock of the log.
@@ -58,9 +68,8 @@ impl ReplicaManager {
         }
         drop(move_lock);
         for (dir, truncated) in results {
-            let stored = truncated.and_then(|is_checkpoint_ahead| {
-                self.lower_checkpoints(partition, &dir, is_checkpoint_ahead)
-            });
+            let stored =
+                truncated.and_then(|decreased| self.lower_checkpoints(partition, &dir, decreased));
             if let Err(fault) = stored {
                 self.take_dir_offline(&dir, fault);
             }
@@ -78,13 +87,14 @@ impl ReplicaManager {
         &self,
         partition: &Partition,
         dir: &Arc<LogDir>,
-        is_checkpoint_ahead: bool,
+        decreased: Decreased,
     ) -> Result<(), Fault> {
         if dir.cleaned_to(&partition.name) > Some(partition.reader().log_end_offset()) {
-            dir.set_cleaner_offset(&partition.name, None)?;
+            dir.reset_cleaner_offset(&partition.name)?;
         }
-        match is_checkpoint_ahead {
-            true => self.dirs.checkpoint_log_dir(dir),
+        let (topic, has_lower_start) = (&partition.name.topic, decreased.log_start_offset);
+        match decreased.recovery_point || has_lower_start {
+            true => self.dirs.checkpoint_truncation(dir, topic, has_lower_start),
             false => Ok(()),
         }
     }
@@ -111,8 +121,7 @@ impl Partition {
         Ok(())
     }
 
-    /// Returns whether the recovery point or the log start offset has decreased.
-    fn truncate_log(&self, log: &mut Log, truncation: Truncation) -> Result<bool, Fault> {
+    fn truncate_log(&self, log: &mut Log, truncation: Truncation) -> Result<Decreased, Fault> {
         let (point, start) = (log.recovery_point(), log.log_start_offset());
         let now_ms = clock::wall_ms();
         let deleted_files = match truncation {
@@ -126,7 +135,10 @@ impl Partition {
         if !deleted_files.is_empty() {
             self.delete_files_later(deleted_files);
         }
-        Ok(log.recovery_point() < point || log.log_start_offset() < start)
+        Ok(Decreased {
+            recovery_point: log.recovery_point() < point,
+            log_start_offset: log.log_start_offset() < start,
+        })
     }
 
     /// Returns whether committed records were removed.
