@@ -38,6 +38,10 @@ impl Log {
         if !self.flush.record_success(flush) {
             return Ok(());
         }
+        debug_assert!(
+            flush.log_end.offset <= self.log_end_offset(),
+            "a truncation must invalidate a running flush"
+        );
         self.shared.set_durable(self.flush.recovery_point());
         match &flush.producer_snapshot {
             Some(producers) => self.store_resume_point(flush.log_end, producers),

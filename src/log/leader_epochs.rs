@@ -72,6 +72,11 @@ impl LeaderEpochs {
                 start,
             });
         }
+        debug_assert!(
+            self.entries
+                .is_sorted_by(|a, b| a.epoch < b.epoch && a.start <= b.start),
+            "leader epochs must rise with their offsets"
+        );
         is_news
     }
 

@@ -389,6 +389,10 @@ impl Log {
         marker: Option<EndTxnMarker>,
         config: &LogConfig,
     ) -> Result<(), Fault> {
+        debug_assert!(
+            header.base_offset >= self.log_end_offset(),
+            "a batch must not overlap the log"
+        );
         let indexed = self.active_state.bytes_since_index > config.index_interval_bytes;
         let batch = AppendedBatch {
             base_offset: header.base_offset,

@@ -125,6 +125,10 @@ impl Log {
 
     /// Updates leader epochs, snapshots and producers after a truncation to `end`.
     fn update_after_truncation(&mut self, end: i64, now_ms: i64) -> Result<(), Fault> {
+        debug_assert!(
+            self.log_start_offset().max(self.recovery_point()) <= end,
+            "a truncation must lower the log start offset and the recovery point"
+        );
         let mut epochs = self.epochs.clone();
         if epochs.truncate_from_end(end) {
             self.store_truncated_epochs(epochs)?;

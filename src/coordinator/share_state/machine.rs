@@ -191,6 +191,10 @@ impl StateMachine {
         self.require_partition(&key)?;
         let value = &state.value;
         if leader_epoch != value.leader_epoch {
+            debug_assert!(
+                leader_epoch > value.leader_epoch,
+                "a former leader must be fenced"
+            );
             let update = ShareUpdateValue {
                 snapshot_epoch: value.snapshot_epoch,
                 leader_epoch,

@@ -20,6 +20,10 @@ pub(super) fn merge(mut ranges: Vec<StateBatch>, start_offset: i64) -> Vec<State
     }
     let mut merged = resolve_overlaps(&ranges);
     merged.dedup_by(|next, range| join(range, next));
+    debug_assert!(
+        merged.is_sorted_by(|range, next| range.last_offset < next.first_offset),
+        "an offset must have one state"
+    );
     merged
 }
 

@@ -218,6 +218,10 @@ impl TxnMetadata {
     }
 
     fn decided(&self, request: &EndTransaction) -> Result<Self, NotBumped> {
+        debug_assert!(
+            request.producer == self.producer(),
+            "only the current epoch may decide a transaction"
+        );
         let mut next = self.prepared(request.commit, request.bumps_epoch);
         if request.bumps_epoch && next.stored.producer_epoch > LAST_EPOCH {
             next.stored.next_producer_id = request.unused_id.ok_or(NotBumped::NeedsProducerId)?;

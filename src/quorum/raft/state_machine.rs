@@ -51,6 +51,12 @@ impl StateMachine {
     }
 
     fn apply_entries(&mut self, entries: &[Entry]) -> Result<(), Fault> {
+        debug_assert!(
+            entries
+                .first()
+                .is_none_or(|it| it.id.index == self.applied.map_or(0, |id| id.index + 1)),
+            "entries must be applied once and in order"
+        );
         let batches: Vec<_> = entries.iter().filter_map(Entry::stored_batch).collect();
         self.loader.replay_batches(&batches)?;
         self.bytes_since_snapshot += batches.iter().map(|batch| batch.len() as u64).sum::<u64>();

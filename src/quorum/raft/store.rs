@@ -68,6 +68,11 @@ impl LogStore {
     fn append_entries(&self, entries: impl Iterator<Item = Entry>) -> Result<(), Fault> {
         let mut log = self.shared.log.lock();
         for entry in entries {
+            debug_assert_eq!(
+                entry.id.index,
+                log.next_index(),
+                "an entry must continue the log"
+            );
             if entry
                 .get_membership()
                 .is_some_and(|it| it.voter_ids().count() > 1)
@@ -287,6 +292,11 @@ impl RaftLogStorage<RaftTypes> for LogStore {
     async fn truncate(&mut self, from: EntryId) -> Result<(), StorageError> {
         let _operation = self.shared.watch.begin();
         let mut log = self.shared.log.lock();
+        debug_assert!(
+            log.position_of(from.index)
+                .is_none_or(|it| it.last_offset >= *self.shared.high_watermark.borrow()),
+            "an applied batch must not be truncated"
+        );
         let truncated = log.truncate(from.index);
         self.shared.publish_voters(&log);
         storage_result(&self.shared, truncated)

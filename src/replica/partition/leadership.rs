@@ -357,6 +357,11 @@ impl Leadership {
             Role::Leading(leading) if leading.proposal.as_ref() == Some(proposal) => leading,
             Role::Leading(_) | Role::Following { .. } | Role::Idle => return Effects::default(),
         };
+        debug_assert_eq!(
+            (proposal.leader_epoch, proposal.partition_epoch),
+            (self.state.leader_epoch, self.state.partition_epoch),
+            "a proposal must end with the epochs on which it is based"
+        );
         match decision {
             IsrDecision::Accepted {
                 leader_epoch,
@@ -450,6 +455,10 @@ impl Leadership {
     }
 
     fn set_high_watermark(&mut self, offset: i64) -> Effects {
+        debug_assert!(
+            offset >= self.high_watermark || self.leading().is_none(),
+            "the high watermark of a leader must not fall"
+        );
         Effects {
             high_watermark_moved: std::mem::replace(&mut self.high_watermark, offset) != offset,
             ..Effects::default()
@@ -505,6 +514,10 @@ impl Leadership {
         }
         let rises = committed > self.high_watermark;
         if rises {
+            debug_assert!(
+                committed <= end.offset,
+                "a leader must have what it commits"
+            );
             self.high_watermark = committed;
         }
         rises
