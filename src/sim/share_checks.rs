@@ -18,8 +18,12 @@ use barnabas_base::logging::{debug, info};
 use barnabas_metadata::image::configs::{Resource, ResourceType};
 use barnabas_metadata::names::{GROUP_METADATA_TOPIC, SHARE_GROUP_STATE_TOPIC};
 use barnabas_os::sim;
+use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::newer::share_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
+};
+use barnabas_protocol::newer::share_state::{
+    WritePartitionData, WriteShareGroupStateRequest, WriteStateData,
 };
 use barnabas_protocol::records::batch::Batch;
 use barnabas_protocol::records::record::Records;
@@ -104,6 +108,40 @@ pub(super) async fn check_share_group(mut client: Client) {
     }
     transactional_producer::run(world.clone(), "last").await;
     check_all_records(&mut client).await;
+    for queue in QUEUES {
+        client
+            .retry(async |client| check_fencing(client, queue).await)
+            .await;
+    }
+}
+
+/// Writes as the first leader of a partition, which the crash of all brokers has replaced at the
+/// latest. Members rarely notice such a write, since it stores what one of them has acknowledged.
+async fn check_fencing(client: &mut Client, (topic, partition): Queue) -> Option<()> {
+    let write = WritePartitionData {
+        partition,
+        leader_epoch: 0,
+        state_epoch: i32::MAX,
+        ..WritePartitionData::default()
+    };
+    let request = WriteShareGroupStateRequest {
+        group_id: SHARE_GROUP.to_owned(),
+        topics: vec![WriteStateData {
+            topic_id: client.world.image().topics.topic_id(topic)?,
+            partitions: vec![write],
+        }],
+    };
+    for broker in client.world.cluster.brokers() {
+        let code = client.call(broker, &request).await?.results[0].partitions[0].error_code;
+        assert!(
+            code != 0,
+            "stale write: a former leader of {topic}-{partition} is not fenced"
+        );
+        if code == ErrorCode::FencedLeaderEpoch.code() {
+            return Some(());
+        }
+    }
+    None
 }
 
 /// Waits until the group reports all records as finished, and compares that with the history.
