@@ -7,12 +7,20 @@ use std::fmt;
 #[derive(Default)]
 pub(super) struct GroupHistory {
     pub(super) generations: BTreeMap<i32, Generation>,
-    /// The member of the consumer group by partition and member epoch.
-    pub(super) owners: BTreeMap<(i32, i32), usize>,
-    /// The partitions in the last assignment of each member of the consumer group.
-    pub(super) owned: BTreeMap<usize, Vec<i32>>,
     pub(super) has_classic_group_settled: bool,
-    pub(super) has_consumer_group_settled: bool,
+    pub(super) consumer: Ownership,
+    /// The active tasks of the streams group, by their input partitions.
+    pub(super) streams: Ownership,
+}
+
+/// The partitions of the members in a group whose coordinator assigns them.
+#[derive(Default)]
+pub(super) struct Ownership {
+    /// The member by partition and member epoch.
+    owners: BTreeMap<(i32, i32), usize>,
+    /// The partitions in the last assignment of each member.
+    owned: BTreeMap<usize, Vec<i32>>,
+    pub(super) has_settled: bool,
 }
 
 /// A generation of the classic group in which a member has got its assignment.
@@ -36,7 +44,35 @@ impl GroupHistory {
         );
     }
 
-    pub(super) fn saw_owner(&mut self, partition: i32, epoch: i32, member: usize) {
+    pub(super) fn newest_generation(&self) -> i32 {
+        self.generations.keys().next_back().copied().unwrap_or(0)
+    }
+}
+
+impl Ownership {
+    /// The partitions that a member reports. It gives all up before it joins with epoch 0.
+    pub(super) fn report(&mut self, member: usize, epoch: i32) -> Vec<i32> {
+        let owned = self.owned.entry(member).or_default();
+        owned.retain(|_| epoch > 0);
+        owned.clone()
+    }
+
+    /// Adds the response to a heartbeat, and returns the number of owners in its epoch.
+    pub(super) fn saw_response(
+        &mut self,
+        member: usize,
+        epoch: i32,
+        assigned: Option<Vec<i32>>,
+    ) -> usize {
+        self.owned.extend(assigned.map(|it| (member, it)));
+        for partition in self.owned[&member].clone() {
+            self.saw_owner(partition, epoch, member);
+        }
+        let in_epoch = self.owners.iter().filter(|((_, it), _)| *it == epoch);
+        BTreeSet::from_iter(in_epoch.map(|(_, owner)| owner)).len()
+    }
+
+    fn saw_owner(&mut self, partition: i32, epoch: i32, member: usize) {
         let known = *self.owners.entry((partition, epoch)).or_insert(member);
         assert!(
             known == member,
@@ -44,19 +80,23 @@ impl GroupHistory {
         );
     }
 
-    pub(super) fn newest_generation(&self) -> i32 {
-        self.generations.keys().next_back().copied().unwrap_or(0)
+    fn newest_epoch(&self) -> i32 {
+        self.owners
+            .keys()
+            .map(|(_, epoch)| *epoch)
+            .max()
+            .unwrap_or(0)
     }
 }
 
 impl fmt::Display for GroupHistory {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let epoch = self.owners.keys().map(|(_, epoch)| *epoch).max();
         write!(
             out,
-            "generation {}, group epoch {}",
+            "generation {}, group epoch {}, streams epoch {}",
             self.newest_generation(),
-            epoch.unwrap_or(0)
+            self.consumer.newest_epoch(),
+            self.streams.newest_epoch()
         )
     }
 }
@@ -77,7 +117,7 @@ mod tests {
     #[test]
     #[should_panic(expected = "two owners: 1 and 2")]
     fn two_owners_in_an_epoch_are_found() {
-        let mut history = GroupHistory::default();
+        let mut history = Ownership::default();
         for (epoch, member) in [(1, 0), (2, 1), (2, 2)] {
             history.saw_owner(0, epoch, member);
         }

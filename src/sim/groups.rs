@@ -1,7 +1,6 @@
-//! Members of one classic group and of one consumer group (KIP-848), which sometimes outstay their
-//! sessions. No two of them may own a partition in the same generation or epoch.
+//! Members of a classic group, a consumer group (KIP-848) and a streams group (KIP-1071), which
+//! sometimes outstay their sessions. No two may own a partition in the same generation or epoch.
 
-use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use bytes::Bytes;
@@ -18,17 +17,23 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use tokio::task::JoinHandle;
 
+use super::admin;
 use super::client::{Client, succeeded, text};
 use super::consumer::{COORDINATOR_ERRORS, OFFSETS_VERSION, find_coordinator};
 use super::node::BROKER_PORT;
 use super::world::World;
-use super::write_history::{PARTITIONS, TOPIC};
+use super::write_history::TOPIC;
+use barnabas_metadata::image::features::STREAMS_VERSION;
 use barnabas_os::sim;
 use barnabas_os::sim::process::Process;
 use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::newer::streams::{Subtopology, TaskIds, Topology};
+use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
 
 const CLASSIC_GROUP: &str = "classic";
 const CONSUMER_GROUP: &str = "consumer";
+const STREAMS_GROUP: &str = "streams";
+const SUBTOPOLOGY: &str = "0";
 /// The members of each group.
 const MEMBERS: usize = 3;
 const SESSION_TIMEOUT_MS: i32 = 2000;
@@ -48,6 +53,7 @@ pub(super) fn start(world: &Rc<World>, processes: &[Rc<Process>]) -> Vec<JoinHan
         [
             sim::pick(processes).spawn(member().run_classic()),
             sim::pick(processes).spawn(member().run_consumer()),
+            sim::pick(processes).spawn(member().run_streams()),
         ]
     });
     members.collect()
@@ -90,11 +96,27 @@ impl Member {
     async fn run_consumer(mut self) {
         let world = self.client.world.clone();
         self.id = text(&format!("member-{}", self.number));
-        while !world.history.borrow().groups.has_consumer_group_settled {
+        while !world.history.borrow().groups.consumer.has_settled {
             let Some(coordinator) = self.take_coordinator().await else {
                 continue;
             };
             let code = self.consumer_heartbeat(coordinator).await;
+            let rejoins = [ErrorCode::UnknownMemberId, ErrorCode::FencedMemberEpoch];
+            self.go_on(coordinator, code, &rejoins).await;
+        }
+    }
+
+    async fn run_streams(mut self) {
+        let world = self.client.world.clone();
+        let enable = async |client: &mut Client| admin::upgrade(client, STREAMS_VERSION, 1).await;
+        self.client.retry(enable).await;
+        while !world.history.borrow().groups.streams.has_settled {
+            let Some(coordinator) = self.take_coordinator().await else {
+                continue;
+            };
+            let code = self.streams_heartbeat(coordinator).await;
+            // The coordinator may not have the new level of the feature yet.
+            let code = code.filter(|it| *it != ErrorCode::UnsupportedVersion.code());
             let rejoins = [ErrorCode::UnknownMemberId, ErrorCode::FencedMemberEpoch];
             self.go_on(coordinator, code, &rejoins).await;
         }
@@ -221,12 +243,12 @@ impl Member {
 
     async fn consumer_heartbeat(&mut self, coordinator: i32) -> Option<i16> {
         let world = self.client.world.clone();
-        let owned = {
-            let mut history = world.history.borrow_mut();
-            let owned = history.groups.owned.entry(self.number).or_default();
-            owned.retain(|_| self.epoch > 0);
-            owned.clone()
-        };
+        let owned = world
+            .history
+            .borrow_mut()
+            .groups
+            .consumer
+            .report(self.number, self.epoch);
         let topic_id = world.image().topics.topic_id(TOPIC).unwrap();
         let owned = (!owned.is_empty()).then(|| {
             TopicPartitions::default()
@@ -245,19 +267,57 @@ impl Member {
             return Some(response.error_code);
         }
         self.epoch = response.member_epoch;
-        let groups = &mut world.history.borrow_mut().groups;
-        if let Some(assignment) = response.assignment {
-            let topics = assignment.topic_partitions.into_iter();
-            groups
-                .owned
-                .insert(self.number, topics.flat_map(|it| it.partitions).collect());
+        let topics = response.assignment.map(|it| it.topic_partitions);
+        let assigned = topics.map(|all| all.into_iter().flat_map(|it| it.partitions).collect());
+        let group = &mut world.history.borrow_mut().groups.consumer;
+        let owners = group.saw_response(self.number, self.epoch, assigned);
+        group.has_settled |= owners == MEMBERS && world.is_repaired.get();
+        Some(0)
+    }
+
+    async fn streams_heartbeat(&mut self, coordinator: i32) -> Option<i16> {
+        let world = self.client.world.clone();
+        let partitions = world
+            .history
+            .borrow_mut()
+            .groups
+            .streams
+            .report(self.number, self.epoch);
+        let active = (!partitions.is_empty()).then(|| TaskIds {
+            subtopology_id: SUBTOPOLOGY.into(),
+            partitions,
+        });
+        let subtopologies = vec![Subtopology {
+            subtopology_id: SUBTOPOLOGY.into(),
+            source_topics: vec![TOPIC.into()],
+            ..Subtopology::default()
+        }];
+        let request = StreamsGroupHeartbeatRequest {
+            group_id: STREAMS_GROUP.into(),
+            member_id: format!("member-{}", self.number).into(),
+            member_epoch: self.epoch,
+            // Two of the members are threads of one process.
+            process_id: Some(format!("process-{}", self.number / 2).into()),
+            rebalance_timeout_ms: REBALANCE_TIMEOUT_MS,
+            topology: (self.epoch == 0).then_some(Topology {
+                epoch: 0,
+                subtopologies,
+            }),
+            active_tasks: Some(Vec::from_iter(active)),
+            standby_tasks: Some(Vec::new()),
+            warmup_tasks: Some(Vec::new()),
+            ..StreamsGroupHeartbeatRequest::default()
+        };
+        let response = self.client.call(coordinator, &request).await?;
+        if response.error_code != 0 {
+            return Some(response.error_code);
         }
-        for partition in groups.owned[&self.number].clone() {
-            groups.saw_owner(partition, self.epoch, self.number);
-        }
-        let owners = (0..PARTITIONS).filter_map(|it| groups.owners.get(&(it, self.epoch)));
-        let is_even = owners.collect::<BTreeSet<_>>().len() == MEMBERS;
-        groups.has_consumer_group_settled |= is_even && world.is_repaired.get();
+        self.epoch = response.member_epoch;
+        let tasks = response.active_tasks;
+        let assigned = tasks.map(|all| all.into_iter().flat_map(|it| it.partitions).collect());
+        let group = &mut world.history.borrow_mut().groups.streams;
+        let owners = group.saw_response(self.number, self.epoch, assigned);
+        group.has_settled |= owners == MEMBERS && world.is_repaired.get();
         Some(0)
     }
 }
