@@ -143,14 +143,18 @@ pub(super) async fn create_topic(
 
 async fn delete_topic(client: &mut Client) -> Option<()> {
     let name = client.world.history.borrow_mut().created_topics.pop()?;
-    let topic = DeleteTopicState::default().with_name(Some(text(&name)));
+    delete_topic_by_name(client, &name).await?;
+    client.world.history.borrow_mut().deleted_topics.push(name);
+    Some(())
+}
+
+pub(super) async fn delete_topic_by_name(client: &mut Client, name: &str) -> Option<()> {
+    let topic = DeleteTopicState::default().with_name(Some(text(name)));
     let request = DeleteTopicsRequest::default()
         .with_timeout_ms(SERVER_TIMEOUT_MS)
         .with_topics(vec![topic]);
     let response = client.call(client.any_broker(), &request).await?;
-    succeeded(response.responses[0].error_code, TOPIC_ERRORS)?;
-    client.world.history.borrow_mut().deleted_topics.push(name);
-    Some(())
+    succeeded(response.responses[0].error_code, TOPIC_ERRORS)
 }
 
 /// Raises the log start offset of partition 0. The other partitions keep all their records.
@@ -162,10 +166,19 @@ async fn delete_records(client: &mut Client) -> Option<()> {
         .borrow_mut()
         .partition(0)
         .release_unneeded_records();
+    delete_records_before(client, leader, offset).await
+}
+
+/// Sends DeleteRecords for partition 0 of the client's topic.
+pub(super) async fn delete_records_before(
+    client: &mut Client,
+    leader: i32,
+    offset: i64,
+) -> Option<()> {
     info!(offset, "deleting records");
     let partition = DeleteRecordsPartition::default().with_offset(offset);
     let topic = DeleteRecordsTopic::default()
-        .with_name(text(TOPIC))
+        .with_name(text(client.topic))
         .with_partitions(vec![partition]);
     let request = DeleteRecordsRequest::default()
         .with_timeout_ms(SERVER_TIMEOUT_MS)

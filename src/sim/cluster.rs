@@ -183,6 +183,15 @@ impl Cluster {
         }
     }
 
+    /// Sets the links on which responses travel to clients.
+    pub(super) fn set_links_to_clients(&self, link: net::Link) {
+        for node in &self.nodes {
+            for client in &self.client_hosts {
+                net::set_link(node.host.ip(), client.ip(), link);
+            }
+        }
+    }
+
     pub(super) fn repair_links(&self) {
         self.set_links(&self.ids(), &self.ids(), net::Link::HEALTHY);
     }

@@ -9,6 +9,7 @@
 //! - `faults`: random faults of all kinds
 //! - `client`: the connections and requests of a client
 //! - `topics`: the topics of the workloads
+//! - `placed_topic`: a topic whose replicas and options a theme chooses
 //! - `producer`: the idempotent producers of the full workload
 //! - `pipelined_producer`: producers that react as librdkafka and Java do
 //! - `consumer`: its consumers
@@ -49,6 +50,7 @@ mod logging;
 mod metadata_history;
 mod node;
 mod pipelined_producer;
+mod placed_topic;
 mod producer;
 mod seeds;
 mod share_checks;

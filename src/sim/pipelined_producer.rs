@@ -46,6 +46,8 @@ enum State {
 
 /// A producer for partition 0 of a topic. Each batch has one record, whose value is its number.
 pub(super) struct PipelinedProducer {
+    /// The size of the key in every third batch. A full disk may take the smaller ones behind it.
+    pub(super) large_key_bytes: usize,
     world: Rc<World>,
     library: Library,
     topic: String,
@@ -60,7 +62,8 @@ pub(super) struct PipelinedProducer {
     connections: BTreeMap<i32, Pipeline>,
 }
 
-struct Pipeline {
+/// A connection with several Produce requests under way.
+pub(super) struct Pipeline {
     stream: TcpStream,
     received: BytesMut,
     under_way: VecDeque<usize>,
@@ -71,16 +74,10 @@ impl PipelinedProducer {
     pub(super) async fn start(client: &mut Client, library: Library, topic: &str) -> Self {
         let (world, mut connections) = (client.world.clone(), BTreeMap::new());
         for broker in world.cluster.brokers() {
-            let host = world.cluster.node(broker).host.ip().to_string();
-            let connect = async |_: &mut Client| net::connect(&host, BROKER_PORT).await.ok();
-            let pipeline = Pipeline {
-                stream: client.retry(connect).await,
-                received: BytesMut::new(),
-                under_way: VecDeque::new(),
-            };
-            connections.insert(broker, pipeline);
+            connections.insert(broker, Pipeline::open(client, broker).await);
         }
         Self {
+            large_key_bytes: 0,
             world,
             library,
             topic: topic.to_owned(),
@@ -114,6 +111,13 @@ impl PipelinedProducer {
         }
     }
 
+    /// Sends one record to this leader, and leaves its response to [`Self::deliver`].
+    pub(super) async fn begin_delivery(&mut self, leader: i32) {
+        self.leader = Some(leader);
+        self.batches.push(State::New);
+        self.send(leader, self.batches.len() - 1).await;
+    }
+
     /// Compares the delivered records with the log of the leader.
     pub(super) fn check(&self, log: &StoredLog) {
         let batches = log.values().map(|bytes| Batch::parse(bytes).unwrap());
@@ -140,7 +144,8 @@ impl PipelinedProducer {
             .world
             .image()
             .partition(&self.topic, 0)
-            .map(|it| it.leader.0);
+            .map(|it| it.leader.0)
+            .filter(|id| *id >= 0);
         if newest != self.leader && sim::one_in(2) {
             self.leader = newest;
             self.is_draining |= self.library == Library::Librdkafka;
@@ -167,16 +172,19 @@ impl PipelinedProducer {
     async fn send(&mut self, leader: i32, number: usize) {
         let sequence = i32::try_from(number - self.first_of_epoch).unwrap();
         let mut batch = BatchBuilder::new(0).producer(self.id, self.epoch, sequence);
-        batch.append(clock::wall_ms(), None, Some(&number.to_be_bytes()), &[]);
+        let key = number
+            .is_multiple_of(3)
+            .then(|| vec![0; self.large_key_bytes]);
+        batch.append(
+            clock::wall_ms(),
+            key.as_deref(),
+            Some(&number.to_be_bytes()),
+            &[],
+        );
         let request = produce_request(&self.topic, 0, batch).with_acks(-1);
-        let (mut body, mut frame) = (BytesMut::new(), Vec::new());
-        encode_request(&request, VERSION_WITH_NAMES, 0, None, &mut body).unwrap();
-        frame.put_u32(body.len().try_into().unwrap());
-        frame.put(body);
         debug!(producer = self.id, number, leader, "a batch is sent");
         let pipeline = self.connections.get_mut(&leader).unwrap();
-        pipeline.stream.write_all(&frame).await.unwrap();
-        pipeline.under_way.push_back(number);
+        pipeline.send(number, &request).await;
         self.batches[number] = State::UnderWay;
     }
 
@@ -210,8 +218,28 @@ impl PipelinedProducer {
 }
 
 impl Pipeline {
+    pub(super) async fn open(client: &mut Client, broker: i32) -> Self {
+        let host = client.world.cluster.node(broker).host.ip().to_string();
+        let connect = async |_: &mut Client| net::connect(&host, BROKER_PORT).await.ok();
+        Self {
+            stream: client.retry(connect).await,
+            received: BytesMut::new(),
+            under_way: VecDeque::new(),
+        }
+    }
+
+    /// Sends the request for the batch with this number.
+    pub(super) async fn send(&mut self, number: usize, request: &ProduceRequest) {
+        let (mut body, mut frame) = (BytesMut::new(), Vec::new());
+        encode_request(request, VERSION_WITH_NAMES, 0, None, &mut body).unwrap();
+        frame.put_u32(body.len().try_into().unwrap());
+        frame.put(body);
+        self.stream.write_all(&frame).await.unwrap();
+        self.under_way.push_back(number);
+    }
+
     /// The batches whose responses have arrived, with their results.
-    fn take_responses(&mut self) -> Vec<(usize, ErrorCode)> {
+    pub(super) fn take_responses(&mut self) -> Vec<(usize, ErrorCode)> {
         let (mut buffer, mut responses) = ([0; 1024], Vec::new());
         while let Ok(count @ 1..) = self.stream.try_read(&mut buffer) {
             self.received.put(&buffer[..count]);
