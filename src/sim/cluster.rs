@@ -104,7 +104,12 @@ pub(super) fn rack_of(node: i32) -> String {
 
 impl Cluster {
     /// Chooses a cluster, whose nodes do not run yet.
-    pub(super) fn random(dir: &Path, layouts: &[Layout], timeouts: Timeouts) -> Self {
+    pub(super) fn random(
+        dir: &Path,
+        layouts: &[Layout],
+        timeouts: Timeouts,
+        theme_options: &str,
+    ) -> Self {
         let layout = sim::pick(layouts);
         let hosts = (1..).zip(layout);
         let hosts: Vec<_> = hosts
@@ -142,7 +147,7 @@ impl Cluster {
         }
         info!(?layout, ?crashes, options, "chose a cluster");
         let timeouts = if is_short { SHORT_TIMEOUTS } else { "" };
-        let options = format!("{OPTIONS} {timeouts} {options}");
+        let options = format!("{OPTIONS} {timeouts} {options} {theme_options}");
         let node = |(host, roles): (Rc<Host>, &str)| {
             let mut options = options.clone();
             if has_racks {

@@ -90,7 +90,7 @@ async fn run(theme: &Theme, dir: &Path, acks: i16) -> String {
         Workload::Shares => SHARE_PARTITIONS,
         Workload::Full | Workload::Groups | Workload::Light => USED_PARTITIONS,
     };
-    let cluster = Cluster::random(dir, theme.layouts, theme.timeouts);
+    let cluster = Cluster::random(dir, theme.layouts, theme.timeouts, theme.options);
     let world = World::new(cluster, busy_partitions);
     world.cluster.nodes.iter().for_each(|node| node.start());
     let hosts = world.cluster.client_hosts.iter();

@@ -13,6 +13,7 @@ mod options;
 mod outage;
 mod pipelines;
 mod shares;
+mod shortages;
 mod snapshots;
 mod steps;
 mod throttles;
@@ -32,6 +33,8 @@ pub(super) struct Theme {
     pub(super) name: &'static str,
     pub(super) layouts: &'static [Layout],
     pub(super) timeouts: Timeouts,
+    /// Further options of all nodes, separated by white space.
+    pub(super) options: &'static str,
     pub(super) workload: Workload,
     pub(super) faults: fn(Client) -> LocalBoxFuture<'static, ()>,
 }
@@ -61,6 +64,7 @@ const MIXED: Theme = Theme {
     name: "mixed",
     layouts: &[THREE, THREE, THREE, FIVE, WITH_BROKERS, ALL_ROLES],
     timeouts: Timeouts::Short,
+    options: "",
     workload: Workload::Full,
     faults: |client| Box::pin(faults::run(client)),
 };
@@ -82,6 +86,7 @@ macro_rules! light_theme {
             name: $name,
             layouts: &$layouts,
             timeouts: Timeouts::Default,
+            options: "",
             workload: Workload::Light,
             faults: |client| Box::pin($faults(client)),
         }
@@ -99,6 +104,10 @@ const OUTAGE: Theme = light_theme!(
 const COPIES: Theme = light_theme!("copies", copies::run, [THREE, ONE_CONTROLLER, ALL_ROLES]);
 const UNCLEAN: Theme = light_theme!("unclean", unclean::run, [ONE_CONTROLLER]);
 const PIPELINES: Theme = light_theme!("pipelines", pipelines::run, [THREE, ONE_CONTROLLER]);
+const SHORTAGES: Theme = Theme {
+    options: shortages::OPTIONS,
+    ..light_theme!("shortages", shortages::run, [THREE, ONE_CONTROLLER])
+};
 const OPTIONS: Theme = light_theme!("options", options::run, [THREE, THREE, ALL_ROLES]);
 const THROTTLES: Theme = light_theme!("throttles", throttles::run, [WITH_BROKERS, ALL_ROLES]);
 const SNAPSHOTS: Theme = light_theme!(
@@ -149,7 +158,7 @@ const THEMES: [&Theme; 24] = [
     &SNAPSHOTS,
     &MIXED,
     &PIPELINES,
-    &ADDRESSES,
+    &SHORTAGES,
     &EMPTY_VOTER,
     &THROTTLES,
     &HANGS,
