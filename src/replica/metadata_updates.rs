@@ -135,7 +135,7 @@ impl ReplicaManager {
         if !registration.elr.contains(&self.node) {
             partition.set_eligible_copy(false);
         }
-        self.apply_assigned_dir(partition, registration);
+        self.apply_assigned_dir(image, partition, registration);
         self.confirm_move(partition);
         self.report_dir_assignment(partition);
         partition.queue_for_cleanup();
@@ -211,6 +211,13 @@ impl ReplicaManager {
                 ));
                 partition.set_eligible_copy(is_eligible_copy);
                 self.partitions.write().insert(key, partition.clone());
+                // The creation may have hung until another replica took over.
+                let newest = self.pending_updates.lock().image.clone();
+                if let Some(newer) = newest.partition_by_id(topic.id, index)
+                    && newer.leader_epoch > registration.leader_epoch
+                {
+                    partition.announce_epoch(newer.leader_epoch);
+                }
                 if partition.with_log(|log| log.has_producers()) {
                     partition.schedule_producer_expiry();
                 }

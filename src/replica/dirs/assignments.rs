@@ -78,6 +78,11 @@ impl ReplicaManager {
     /// Queues replicas again after their report could not be sent.
     pub fn requeue_dir_assignments(&self, replicas: &[(TopicId, i32, DirectoryId)]) {
         let keys = replicas.iter().map(|(topic, index, _)| (*topic, *index));
+        for &(topic, index, dir) in replicas {
+            if dir == LOST && self.failed_creations.lock().contains(&(topic, index)) {
+                self.withdrawn_creations.lock().insert((topic, index));
+            }
+        }
         for partition in keys.clone().filter_map(|key| self.partition(key.0, key.1)) {
             let has_leader = partition.leader_and_isr().leader != NO_LEADER;
             partition.withdrawal.lock().needs_election |= !has_leader;

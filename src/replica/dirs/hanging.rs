@@ -1,18 +1,19 @@
-//! Replicas in a log directory whose disk hangs. They stop acting in an outdated role, and withdraw
-//! from the ISR once the disk is stuck. The directory stays online, so they return with the disk.
+//! Replicas in a log directory whose disk hangs. They stop acting in an outdated role, and leaders
+//! withdraw once the disk is stuck. The directory stays online, so they return with the disk.
 
 use std::sync::Arc;
 
 use crate::changed_partitions::PartitionKey;
-use crate::manager::{ReplicaManager, is_created_lazily};
+use crate::manager::ReplicaManager;
 use crate::metadata_updates::assigned_dir;
 use crate::partition::Partition;
+use barnabas_base::TopicId;
 use barnabas_log::dirs::log_dir::LogDir;
 use barnabas_metadata::image::brokers::LOST;
 use barnabas_metadata::image::{MetadataImage, topics};
 
 impl ReplicaManager {
-    /// Decides anew about the replicas in a directory that has become stuck, or works again.
+    /// Decides anew about the replicas in a directory that has become stuck, or works again. May block.
     pub fn review_dir(&self, dir: &Arc<LogDir>) {
         let mut keys: Vec<_> = self.partitions_in(dir).iter().map(|it| it.key()).collect();
         keys.extend(
@@ -40,10 +41,7 @@ impl ReplicaManager {
             return;
         };
         let Some(partition) = self.partition(key.0, key.1) else {
-            if dir.watch.is_stuck()
-                && registration.leader == self.node
-                && registration.isr.len() > 1
-            {
+            if dir.watch.is_stuck() && self.can_hand_over(image, key.0, registration) {
                 self.failed_creations.lock().insert(key);
                 self.withdrawn_creations.lock().insert(key);
                 self.background.dir_assignments.insert(key);
@@ -51,12 +49,13 @@ impl ReplicaManager {
             return;
         };
         partition.announce_epoch(registration.leader_epoch);
-        self.apply_assigned_dir(&partition, registration);
+        self.apply_assigned_dir(image, &partition, registration);
     }
 
     /// Records the directory in the metadata, and decides whether a stuck replica withdraws.
     pub(crate) fn apply_assigned_dir(
         &self,
+        image: &MetadataImage,
         partition: &Partition,
         registration: &topics::Partition,
     ) {
@@ -64,24 +63,27 @@ impl ReplicaManager {
         partition.set_assigned_dir(assigned, registration.has_leader());
         let mut withdrawal = partition.withdrawal.lock();
         withdrawal.is_stuck = partition.dir().watch.is_stuck()
-            && (assigned == Some(LOST) || self.is_better_out_of_sync(partition, registration));
+            && (assigned == Some(LOST)
+                || self.can_hand_over(image, partition.topic_id, registration));
         if withdrawal.is_stuck && assigned != Some(LOST) {
             drop(withdrawal);
             self.background.dir_assignments.insert(partition.key());
         }
     }
 
-    fn is_better_out_of_sync(
+    /// A replica must not withdraw into the eligible leader replicas: it could not be elected there,
+    /// and Kafka's controllers clear that list when it reports its directory again. So replicas
+    /// withdraw one by one as leaders, and followers leave the ISR by their lag.
+    fn can_hand_over(
         &self,
-        partition: &Partition,
+        image: &MetadataImage,
+        topic: TopicId,
         registration: &topics::Partition,
     ) -> bool {
-        // A start takes a withdrawn replica without files for a lost one. Such replicas withdraw one
-        // by one as leaders, so that the last of them stays.
-        let may_lack_files =
-            is_created_lazily(&partition.name.topic) && partition.reader().log_end_offset() == 0;
-        registration.isr.len() > 1
-            && registration.isr.contains(&self.node)
-            && (registration.leader == self.node || !may_lack_files)
+        registration.leader == self.node
+            && image
+                .topics
+                .topic_by_id(topic)
+                .is_some_and(|it| registration.isr.len() > self.min_in_sync(image, &it.name).max(1))
     }
 }

@@ -23,7 +23,7 @@ pub(crate) struct Withdrawal {
     is_permanent: bool,
     /// Whether the disk is stuck, and the other replicas do better without this one.
     pub(crate) is_stuck: bool,
-    /// Whether the real directory has to be reported a second time. All replicas may have withdrawn,
+    /// Whether the real directory has to be reported a second time. The other replicas may have failed,
     /// and a controller does not elect a replica in the same step in which its directory returns.
     pub(crate) needs_election: bool,
     next_handover: Option<Instant>,

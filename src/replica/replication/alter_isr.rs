@@ -23,12 +23,15 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(500);
 /// The most partitions in a request, whose records the controller writes as one batch.
 const PROPOSALS_MAX: usize = 5000;
+/// Kafka has no such bound, so a follower that hangs delays its commits for up to 1.5 times the limit.
+const LAG_CHECK_INTERVAL_MAX_MS: i64 = 3000;
 
 impl ReplicaManager {
-    /// Checks the followers that may lag twice in `replica.lag.time.max.ms`, while there are any.
+    /// Checks the followers that may lag at least twice in `replica.lag.time.max.ms`, while there are any.
     pub(super) async fn check_lag_periodically(&self) {
         let lag_max_ms = self.options.startup_config().replica_lag_time_max_ms;
-        let interval = duration_from_ms((lag_max_ms / 2).max(1));
+
+        let interval = duration_from_ms((lag_max_ms / 2).clamp(1, LAG_CHECK_INTERVAL_MAX_MS));
         loop {
             self.background.lag_checks.wait_until_not_empty().await;
             clock::sleep(interval).await;

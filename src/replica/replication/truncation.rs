@@ -39,7 +39,7 @@ impl ReplicaManager {
         let _no_compaction = partition.compaction.interrupt();
         // The replica must not become the leader and append before the checkpoints are written.
         let _no_new_role = partition.transition.lock();
-        let _operation = partition.dir().watch.begin_owned();
+
         // No move can start now, so others need not wait to find that there is none.
         let move_lock = Some(partition.current_move.lock()).filter(|it| it.is_some());
         let current_move = move_lock.as_deref().cloned().flatten();
@@ -48,6 +48,7 @@ impl ReplicaManager {
         log.check_descriptors_for_truncation()
             .map_err(|fault| partition.write_failed(fault))?;
         partition.keep_tail_after_rebuild(&log, position, truncation)?;
+        let _operation = partition.dir().watch.begin_owned();
         partition.handle_event(|it, _| it.truncating());
         // The copy stays locked, because it reads the log without the lock of the log.
         let future_log = current_move.as_ref().map(|it| &it.future_log);

@@ -68,7 +68,7 @@ fn connections_metadata_and_retention_continue_during_a_pause() {
     let (node, http, mut client) = start_node(&[
         ("log.retention.check.interval.ms", "100"),
         ("log.initial.task.delay.ms", "0"),
-        ("log.flush.offset.checkpoint.interval.ms", "100"),
+        ("replica.high.watermark.checkpoint.interval.ms", "100"),
     ]);
     let mut others = [(); 8].map(|()| Connection::open(&node));
     others.iter_mut().for_each(Connection::check_api_versions);
@@ -87,9 +87,9 @@ fn connections_metadata_and_retention_continue_during_a_pause() {
         client.produce(topic, -1, &[b"new"]);
     }
     set_option(&mut client, "good", "retention.ms", "1");
-    node.wait_until("retention and checkpoints continue", || {
-        client.start_offset("good") == 17
-            && checkpoint_offset(&node, "recovery-point-offset-checkpoint", "good") == 17
+    node.wait_until("retention continues", || client.start_offset("good") == 17);
+    node.wait_until("checkpoints continue", || {
+        checkpoint_offset(&node, "replication-offset-checkpoint", "c") == 1
     });
     assert!(http.get("/readyz").starts_with("200"));
     held.release();
@@ -197,10 +197,10 @@ fn write_without(cluster: &Cluster, victim: i32, other: i32) {
     for topic in ["led", "followed"] {
         cluster.wait_for("the others take a write", || {
             let state = cluster.partitions_at(other, topic)?.remove(0);
-            let leader =
-                (state.leader > 0 && !state.isr.contains(&victim)).then_some(state.leader)?;
+            let leader = (state.leader > 0 && state.leader != victim).then_some(state.leader)?;
             let response = cluster.try_call(leader, 9, &produce(topic, -1, &[b"during"]))?;
-            (response.responses[0].partition_responses[0].error_code == 0).then_some(())
+            let code = response.responses[0].partition_responses[0].error_code;
+            (code == 0 && !state.isr.contains(&victim)).then_some(())
         });
     }
 }
