@@ -28,6 +28,7 @@ use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::changes::Changes;
 use barnabas_metadata::image::topics::Topic;
 use barnabas_os::clock;
+use barnabas_os::disk_watch::DiskWatch;
 use barnabas_os::tasks::{self, Tasks};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::records::compress::Compression;
@@ -316,16 +317,20 @@ impl<M: Hosted> Shards<M> {
     async fn change_shard(&self, of: (TopicId, i32), change: &M::Event) {
         loop {
             // The lock prevents another state machine from replacing this one meanwhile.
-            let machine = self
-                .shards
-                .lock()
-                .get(&of)
-                .and_then(|it| it.running_machine_or_defer(change));
-            let Some(handle) = machine else {
+            let machine =
+                self.shards.lock().get(&of).and_then(|it| {
+                    Some((it.running_machine_or_defer(change)?, it.partition.dir()))
+                });
+            let Some((handle, dir)) = machine else {
                 return;
             };
             // A state machine whose log refuses the change repeats it by itself.
-            let changed = handle.send(change.clone()).await;
+            let changed = tokio::select! {
+                biased;
+                changed = handle.send(change.clone()) => changed,
+                // The change stays in the queue, and later metadata must not wait for it.
+                () = dir.watch.wait_until(DiskWatch::is_hanging) => return,
+            };
             if !matches!(changed, Err(SendError::Stopped)) {
                 return;
             }

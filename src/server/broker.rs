@@ -86,6 +86,7 @@ impl Broker {
         let cut_off = CutOff {
             node: node.id,
             quorum: node.quorum.clone(),
+            refuses_clients: Arc::default(),
             replicas: replicas.clone(),
         };
         let mut lifecycle =

@@ -5,6 +5,7 @@
 //! changes either, and the broker serves on.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{FutureExt, select_ok};
@@ -30,10 +31,14 @@ pub(super) struct CutOff {
     pub(super) node: NodeId,
     pub(super) quorum: QuorumView,
     pub(super) replicas: Arc<ReplicaManager>,
+    pub(super) refuses_clients: Arc<AtomicBool>,
 }
 
 impl CutOff {
     pub(super) fn is_due(&self) -> bool {
+        if self.refuses_clients.load(Ordering::Relaxed) {
+            return true;
+        }
         let watch = self.quorum.disk_watch();
         // A shared disk may hang for long before the metadata log has its next write.
         let is_log_dir_stuck = || {
@@ -68,9 +73,11 @@ impl CutOff {
             }
             error!("the broker is fenced and refuses clients until it can write its metadata log");
             clients.set_refusing(true);
+            self.refuses_clients.store(true, Ordering::Relaxed);
             watch.wait_until(|it| !it.is_hanging()).await;
             info!("the broker accepts clients again");
             clients.set_refusing(false);
+            self.refuses_clients.store(false, Ordering::Relaxed);
         }
     }
 

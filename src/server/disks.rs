@@ -9,6 +9,7 @@ use super::settings::duration_from_ms;
 use barnabas_base::logging::{error, info, warn};
 use barnabas_os::disk_watch::DiskState::{self, Hanging, Slow, Stuck, Working};
 use barnabas_os::disk_watch::{DiskTimeouts, DiskWatch};
+use barnabas_os::tasks;
 use barnabas_replica::manager::ReplicaManager;
 
 const LOGGER: &str = "barnabas::server::disks";
@@ -33,7 +34,8 @@ pub(super) fn watch_log_dirs(node: &NodeParts, replicas: &Arc<ReplicaManager>) {
         let (replicas, watched) = (replicas.clone(), (dir.path().into(), dir.watch.clone()));
         start_monitor(node, watched, HANGING_AFTER, move |previous, state| {
             if state != previous && (state == Stuck || previous >= Hanging) {
-                replicas.review_dir(&dir);
+                let (replicas, dir) = (replicas.clone(), dir.clone());
+                tasks::spawn_blocking(move || replicas.review_dir(&dir));
             }
         });
     }

@@ -148,7 +148,9 @@ fn online_dir_result(
     };
     if version >= 4 {
         // After an error the fields keep their default, which means "unknown".
-        if let Ok(space) = dir.space() {
+        if !dir.watch.is_hanging()
+            && let Ok(space) = dir.space()
+        {
             result.total_bytes = i64::try_from(space.total).unwrap_or(i64::MAX);
             result.usable_bytes = i64::try_from(space.usable).unwrap_or(i64::MAX);
         }

@@ -84,6 +84,7 @@ impl ObserverLog {
             return Err(Fault::Diverged { offset, applied });
         }
         let index = log.index_of_offset(offset);
+        let _operation = self.shared.watch.begin_owned();
         log.truncate(index)?;
         self.shared.publish_voters(&log);
         Ok(())
@@ -101,6 +102,7 @@ impl ObserverLog {
             settings,
             ..
         } = &*self.shared;
+        let _operation = self.shared.watch.begin_owned();
         let log_start = LogStart::with_offset_as_index(id.end_offset, id.epoch);
         // After a crash, the pending log start makes the next start finish the installation.
         let mut anchor = LogStartFile::read(*disk, dir)?;
@@ -162,6 +164,7 @@ impl ObserverLog {
             voters: self.applied_voters(),
             metadata_version: image.features.metadata_version(),
         };
+        let _operation = self.shared.watch.begin_owned();
         if !self.shared.write_snapshot(position.id, &header, &image)? {
             return Ok(());
         }
