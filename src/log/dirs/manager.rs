@@ -3,7 +3,7 @@
 //! If a log directory fails, only its own logs become unavailable. The caller decides which
 //! partitions belong on this node.
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -11,19 +11,15 @@ use parking_lot::{Mutex, RwLock};
 
 use super::log_dir::{DeletedDir, LockedDir, LogDir, NewLog, NodeIdentity, PartitionDir};
 use super::log_map::{LogHandle, LogMap};
-use crate::checkpoint::{HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
 use crate::config::LogConfig;
 use crate::fault::Fault;
 use crate::file_cache::{FileCache, FileLimits};
 use crate::log::Log;
 use crate::recovery::RecoveryProgress;
-use barnabas_base::logging::warn;
 use barnabas_base::order::OrderBy;
 use barnabas_base::{DirectoryId, TopicId, TopicPartition};
 use barnabas_os::disk::Disk;
 use barnabas_os::tasks;
-
-const LOGGER: &str = "barnabas::log::dirs::manager";
 
 /// The available log directories and their logs.
 #[derive(Debug)]
@@ -54,42 +50,6 @@ pub enum DirLookup {
 pub(super) struct DamagedLog {
     pub(super) partition_dir: PartitionDir,
     pub(super) dir: Arc<LogDir>,
-}
-
-/// A selection of the checkpoint files.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Checkpoints {
-    pub high_watermarks: bool,
-    pub recovery_points: bool,
-    pub log_start_offsets: bool,
-}
-
-impl Checkpoints {
-    /// Those in which these topics have offsets. Waits for a checkpoint that is being written, which
-    /// may contain logs that were just removed.
-    pub fn with_topics(dir: &LogDir, topics: &BTreeSet<Arc<str>>) -> Self {
-        let _turn = dir.checkpoints.lock();
-        Self::select(&|file| topics.iter().any(|it| dir.has_offsets_in(file, it)))
-    }
-
-    /// Those whose last write has failed.
-    pub fn outdated(dir: &LogDir) -> Self {
-        Self::select(&|file| dir.is_outdated(file))
-    }
-
-    pub fn add(&mut self, others: Self) {
-        self.high_watermarks |= others.high_watermarks;
-        self.recovery_points |= others.recovery_points;
-        self.log_start_offsets |= others.log_start_offsets;
-    }
-
-    fn select(is_selected: &dyn Fn(&str) -> bool) -> Self {
-        Self {
-            high_watermarks: is_selected(HIGH_WATERMARKS),
-            recovery_points: is_selected(RECOVERY_POINTS),
-            log_start_offsets: is_selected(LOG_STARTS),
-        }
-    }
 }
 
 /// A log directory that failed, with the cause.
@@ -476,158 +436,6 @@ impl LogDirs {
             fault,
         }
     }
-
-    /// Writes the recovery points and log start offsets of all log directories.
-    #[cfg(any(test, feature = "sim"))]
-    pub fn checkpoint(&self) -> Vec<FailedDir> {
-        let write = |dir| self.write_in(&dir, &|| checkpoint_dir(&dir, &self.logs_in_dir(&dir)));
-        self.dirs().into_iter().filter_map(write).collect()
-    }
-
-    pub fn checkpoint_points(&self, dir: &Arc<LogDir>) -> Option<FailedDir> {
-        self.write_in(dir, &|| write_points(dir, &self.logs_in_dir(dir)))
-    }
-
-    pub fn checkpoint_starts(&self, dir: &Arc<LogDir>) -> Option<FailedDir> {
-        self.write_in(dir, &|| write_starts(dir, &self.logs_in_dir(dir)))
-    }
-
-    /// Rewrites checkpoints with offsets beyond those of the loaded logs, left by a crash between a
-    /// truncation or deletion and the next checkpoint. Otherwise the next start would apply them to
-    /// records appended from now on. If this fails, the log directory goes offline, unless it
-    /// only lacks space.
-    pub fn correct_checkpoints(&self) -> Vec<FailedDir> {
-        let mut failed = Vec::new();
-        for dir in self.dirs() {
-            let _turn = dir.checkpoints.lock();
-            let here: HashMap<_, _> = self.logs_in_dir(&dir).into_iter().collect();
-            let current_offsets = |partition: &TopicPartition| {
-                let handle = here.get(partition)?;
-                let point = handle.log.lock().recovery_point();
-                Some((point, handle.reader.log_start_offset()))
-            };
-            if !dir.has_checkpoints_beyond(&current_offsets) {
-                continue;
-            }
-            let only_present =
-                |it: &TopicPartition| current_offsets(it).or(Some((i64::MAX, i64::MAX)));
-            let can_wait = !dir.has_checkpoints_beyond(&only_present);
-            let corrected = match checkpoint_dir(&dir, &here.into_iter().collect::<Vec<_>>()) {
-                Err(fault) if fault.is_transient() => {
-                    dir.mark_checkpoints_outdated();
-                    // No log is opened below its checkpointed log start offset.
-                    if can_wait {
-                        Ok(())
-                    } else {
-                        dir.remove_recovery_points()
-                    }
-                }
-                written => written,
-            };
-            if let Err(fault) = corrected {
-                failed.push(self.take_dir_offline(&dir, fault));
-            }
-        }
-        failed
-    }
-
-    /// Drops the checkpoints of the previous process after all logs are open.
-    pub fn forget_previous(&self) {
-        self.dirs().iter().for_each(|dir| dir.forget_previous());
-    }
-
-    /// Writes the recovery points and log start offsets of one log directory.
-    pub fn checkpoint_log_dir(&self, dir: &Arc<LogDir>) -> Result<(), Fault> {
-        let _turn = dir.checkpoints.lock();
-        checkpoint_dir(dir, &self.logs_in_dir(dir))
-    }
-
-    /// Removes the offsets above a truncated log from the checkpoints. That needs space only if a
-    /// checkpointed log start offset has decreased.
-    pub fn checkpoint_truncation(
-        &self,
-        dir: &Arc<LogDir>,
-        topic: &str,
-        has_lower_start: bool,
-    ) -> Result<(), Fault> {
-        let _turn = dir.checkpoints.lock();
-        // Without the file of log start offsets, the deleted records of other logs would return.
-        let needs_write = has_lower_start && dir.has_offsets_in(LOG_STARTS, topic);
-        match checkpoint_dir(dir, &self.logs_in_dir(dir)) {
-            Err(fault) if fault.is_transient() && !needs_write => {
-                dir.mark_checkpoints_outdated();
-                dir.remove_recovery_points()
-            }
-            written => written,
-        }
-    }
-
-    /// The logs in a log directory, including future logs.
-    fn logs_in_dir(&self, dir: &Arc<LogDir>) -> Vec<(TopicPartition, LogHandle)> {
-        let all = self.logs().into_iter().chain(self.futures());
-        all.filter(|(_, handle)| Arc::ptr_eq(&handle.dir, dir))
-            .collect()
-    }
-
-    pub fn checkpoint_high_watermarks(
-        &self,
-        dir: &Arc<LogDir>,
-        high_watermark_of: &dyn Fn(TopicId, i32) -> Option<i64>,
-    ) -> Option<FailedDir> {
-        self.write_in(dir, &|| {
-            let mut logs = Vec::new();
-            for map in [&self.logs, &self.futures] {
-                let map = map.read();
-                let here = map.iter().filter(|(_, log)| Arc::ptr_eq(&log.dir, dir));
-                logs.extend(here.map(|(name, log)| (name.clone(), log.topic_id)));
-            }
-            let known = |(name, id): (TopicPartition, Option<TopicId>)| {
-                let id = id.or_else(|| self.log(&name)?.topic_id)?;
-                high_watermark_of(id, name.partition).map(|offset| (name, offset))
-            };
-            let known: Vec<_> = logs.into_iter().filter_map(known).collect();
-            dir.write_checkpoint(HIGH_WATERMARKS, &known, |kept| kept.high_watermark)
-        })
-    }
-
-    /// Closes all logs and marks the log directories as cleanly shut down.
-    pub fn close(&self, broker_epoch: i64) -> Vec<FailedDir> {
-        let mut failed = Vec::new();
-        for dir in self.dirs() {
-            let _turn = dir.checkpoints.lock();
-            let logs = self.logs_in_dir(&dir);
-            let closed = dir
-                .group_sync
-                .close_logs(logs.iter().map(|(_, handle)| &*handle.log).collect())
-                .and_then(|()| checkpoint_dir(&dir, &logs))
-                .and_then(|()| dir.close(broker_epoch));
-            if let Err(fault) = closed {
-                // No clean shutdown file is written, so the next start recovers the logs.
-                failed.push(self.take_dir_offline(&dir, fault));
-            }
-        }
-        failed
-    }
-
-    /// Writes a checkpoint, unless the log directory is offline. If its disk is full, the old
-    /// checkpoint stays and the next attempt may succeed.
-    fn write_in(
-        &self,
-        dir: &Arc<LogDir>,
-        write: &dyn Fn() -> Result<(), Fault>,
-    ) -> Option<FailedDir> {
-        let _turn = dir.checkpoints.lock();
-        self.dir(dir.id())?;
-        let is_logged = Checkpoints::outdated(dir) != Checkpoints::default();
-        let fault = write().err()?;
-        if !fault.is_transient() {
-            return Some(self.take_dir_offline(dir, fault));
-        }
-        if !is_logged {
-            warn!(dir = %dir.path().display(), %fault, "writing a checkpoint failed, will retry");
-        }
-        None
-    }
 }
 
 pub(super) fn entries(logs: &RwLock<LogMap>) -> Vec<(TopicPartition, LogHandle)> {
@@ -707,37 +515,10 @@ fn duplicate_id_fault(id: DirectoryId, first: &Path, second: &Path) -> Fault {
     }
 }
 
-fn checkpoint_dir(dir: &Arc<LogDir>, logs: &[(TopicPartition, LogHandle)]) -> Result<(), Fault> {
-    write_points(dir, logs)?;
-    write_starts(dir, logs)
-}
-
-fn write_points(dir: &Arc<LogDir>, logs: &[(TopicPartition, LogHandle)]) -> Result<(), Fault> {
-    let point = |(partition, handle): &(TopicPartition, LogHandle)| {
-        (partition.clone(), handle.log.lock().recovery_point())
-    };
-    let points: Vec<_> = logs.iter().map(point).collect();
-    dir.write_checkpoint(RECOVERY_POINTS, &points, |kept| kept.recovery_point)?;
-    for ((_, handle), (_, point)) in logs.iter().zip(&points) {
-        handle.log.lock().remove_obsolete_resume_points(*point)?;
-    }
-    Ok(())
-}
-
-fn write_starts(dir: &Arc<LogDir>, logs: &[(TopicPartition, LogHandle)]) -> Result<(), Fault> {
-    let start = |(partition, handle): &(TopicPartition, LogHandle)| {
-        let start = handle.reader.log_start_offset();
-        let segments = handle.reader.segment_infos();
-        (segments[0].base_offset < start).then(|| (partition.clone(), start))
-    };
-    let starts: Vec<_> = logs.iter().filter_map(start).collect();
-    dir.write_checkpoint(LOG_STARTS, &starts, |kept| kept.log_start)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checkpoint::CLEANER_OFFSETS;
+    use crate::checkpoint::{CLEANER_OFFSETS, HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
     use crate::read::{LookupResult, ReadRange};
     use crate::testkit::*;
     use barnabas_base::{LeaderEpoch, Uuid};

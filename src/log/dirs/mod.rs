@@ -3,12 +3,14 @@
 //! - [`manager`]: all log directories and the logs in them
 //! - [`log_dir`]: one log directory
 //! - [`log_map`]: the logs by their partitions
+//! - [`checkpoints`]: the files with the offsets of all logs
 //! - [`group_sync`]: one sync for many logs
 //! - [`damaged`]: logs that cannot be opened
 //! - [`futures`]: the copies of logs that move to another log directory
 //! - [`relocate`]: fills such a copy
 //! - [`tiered`]: logs with a part in remote storage
 
+mod checkpoints;
 mod damaged;
 mod futures;
 mod group_sync;
@@ -18,7 +20,6 @@ mod manager;
 pub mod relocate;
 mod tiered;
 
+pub use self::checkpoints::Checkpoints;
 pub use self::log_map::LogHandle;
-pub use self::manager::{
-    Checkpoints, CreateLogError, DirLookup, FailedDir, LoadOptions, LogCounts, LogDirs,
-};
+pub use self::manager::{CreateLogError, DirLookup, FailedDir, LoadOptions, LogCounts, LogDirs};
