@@ -13,11 +13,11 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::fault::{Fault, WithPath, ignore_missing};
 use barnabas_base::logging::warn;
-use barnabas_os::disk::{Disk, File, OpenMode};
+use barnabas_os::disk::{self, Disk, File, OpenMode};
 use barnabas_os::limits::{self, Shortage};
 
 const LOGGER: &str = "barnabas::log::file_cache";
@@ -231,6 +231,8 @@ fn is_open(file: &Weak<File>) -> bool {
 #[derive(Debug)]
 pub(crate) struct LazyFile {
     cache: Arc<FileCache>,
+    /// Held during a system call with the path. Since that can hang, it does not hold `state`.
+    path_in_use: Mutex<()>,
     state: Mutex<FileState>,
 }
 
@@ -241,11 +243,25 @@ struct FileState {
     cached: Option<CachedFile>,
 }
 
+impl FileState {
+    fn readable(&self) -> Option<Arc<File>> {
+        self.pinned
+            .clone()
+            .or_else(|| self.cached.as_ref()?.file.upgrade())
+    }
+
+    fn writable(&self) -> Option<Arc<File>> {
+        let written = self.cached.as_ref().filter(|it| it.is_written);
+        self.pinned.clone().or_else(|| written?.file.upgrade())
+    }
+}
+
 impl LazyFile {
     /// Refers to the file at `path` without opening it.
     pub(crate) fn new(cache: &Arc<FileCache>, path: PathBuf) -> Self {
         Self {
             cache: Arc::clone(cache),
+            path_in_use: Mutex::default(),
             state: Mutex::new(FileState {
                 path,
                 pinned: None,
@@ -258,18 +274,29 @@ impl LazyFile {
         self.state.lock().path.clone()
     }
 
+    fn lock_path(&self) -> (MutexGuard<'_, ()>, PathBuf) {
+        (self.path_in_use.lock(), self.path())
+    }
+
     pub(crate) fn open_for_reading(&self) -> Result<Arc<File>, Fault> {
-        let mut state = self.state.lock();
-        if let Some(file) = &state.pinned {
-            return Ok(Arc::clone(file));
-        }
-        if let Some(file) = state.cached.as_ref().and_then(|it| it.file.upgrade()) {
+        if let Some(file) = self.state.lock().readable() {
             return Ok(file);
         }
-
-        let file = self.cache.disk.open(&state.path, OpenMode::Read);
-        let file = Arc::new(file.with_path(&state.path)?);
-        state.cached = Some(self.cache.insert(Arc::clone(&file)));
+        if !disk::may_block() {
+            return Err(io::ErrorKind::WouldBlock.into()).with_path(&self.path());
+        }
+        let (_in_use, path) = self.lock_path();
+        if let Some(file) = self.state.lock().readable() {
+            return Ok(file);
+        }
+        let file = Arc::new(
+            self.cache
+                .disk
+                .open(&path, OpenMode::Read)
+                .with_path(&path)?,
+        );
+        let cached = self.cache.insert(Arc::clone(&file));
+        self.state.lock().cached = Some(cached);
         Ok(file)
     }
 
@@ -297,16 +324,17 @@ impl LazyFile {
     /// Opens or creates the file for writing. It stays open until it is released, unless too many
     /// others do.
     pub(crate) fn open_for_writing(&self) -> Result<Arc<File>, Fault> {
-        let mut state = self.state.lock();
-        if let Some(file) = &state.pinned {
-            return Ok(Arc::clone(file));
-        }
-        let written = state.cached.as_ref().filter(|it| it.is_written);
-        if let Some(file) = written.and_then(|it| it.file.upgrade()) {
+        if let Some(file) = self.state.lock().writable() {
             return Ok(file);
         }
-        let file = self.cache.disk.open(&state.path, OpenMode::Write);
-        let file = Arc::new(file.with_path(&state.path)?);
+        let (_in_use, path) = self.lock_path();
+        let file = Arc::new(
+            self.cache
+                .disk
+                .open(&path, OpenMode::Write)
+                .with_path(&path)?,
+        );
+        let mut state = self.state.lock();
         self.close_in(&mut state);
         if Shortage::shown_by(&file) == Shortage::None && self.cache.try_pin() {
             state.pinned = Some(Arc::clone(&file));
@@ -349,9 +377,9 @@ impl LazyFile {
 
     /// Closes and deletes the file. A missing file is ignored.
     pub(crate) fn close_and_delete(&self) -> Result<(), Fault> {
-        let mut state = self.state.lock();
-        self.close_in(&mut state);
-        ignore_missing(self.cache.disk.remove_file(&state.path)).with_path(&state.path)
+        let (_in_use, path) = self.lock_path();
+        self.close();
+        ignore_missing(self.cache.disk.remove_file(&path)).with_path(&path)
     }
 
     /// Renames the file; a missing one will be created with the new name. Readers are not affected.
@@ -369,17 +397,17 @@ impl LazyFile {
         new_path: PathBuf,
         rename: fn(Disk, &Path, &Path) -> io::Result<()>,
     ) -> Result<(), Fault> {
-        let mut state = self.state.lock();
-        if self.cache.disk.exists(&state.path) {
-            let renamed = rename(self.cache.disk, &state.path, &new_path);
-            renamed.with_path(&state.path)?;
+        let (_in_use, path) = self.lock_path();
+        if self.cache.disk.exists(&path) {
+            rename(self.cache.disk, &path, &new_path).with_path(&path)?;
         }
-        state.path = new_path;
+        self.state.lock().path = new_path;
         Ok(())
     }
 
     /// Updates the path after the directory of the file was renamed to `dir`.
     pub(crate) fn set_dir(&self, dir: &Path) {
+        let _in_use = self.path_in_use.lock();
         let mut state = self.state.lock();
         if let Some(name) = state.path.file_name() {
             state.path = dir.join(name);
@@ -388,17 +416,21 @@ impl LazyFile {
 
     /// The length of the file in bytes, or `None` if it is missing. Does not open the file.
     pub(crate) fn len(&self) -> Result<Option<u64>, Fault> {
-        let state = self.state.lock();
-        let len = match &state.pinned {
+        let (_in_use, path) = self.lock_path();
+        let pinned = self.state.lock().pinned.clone();
+        let len = match pinned {
             Some(file) => file.len().map(Some),
-            None => self.cache.disk.file_len(&state.path),
+            None => self.cache.disk.file_len(&path),
         };
-        len.with_path(&state.path)
+        len.with_path(&path)
     }
 
     pub(crate) fn exists(&self) -> bool {
-        let state = self.state.lock();
-        state.pinned.is_some() || self.cache.disk.exists(&state.path)
+        if self.state.lock().pinned.is_some() {
+            return true;
+        }
+        let (_in_use, path) = self.lock_path();
+        self.cache.disk.exists(&path)
     }
 }
 

@@ -53,6 +53,12 @@ pub fn with_nonblocking_reads<T>(work: impl FnOnce() -> T) -> T {
     work()
 }
 
+/// False during [`with_nonblocking_reads`].
+#[inline]
+pub fn may_block() -> bool {
+    NONBLOCKING_BYTES_LEFT.get().is_none()
+}
+
 /// Access to the file system of this machine.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Disk;
@@ -102,7 +108,7 @@ pub struct DiskSpace {
 
 impl Disk {
     pub fn open(self, path: &Path, mode: OpenMode) -> io::Result<File> {
-        if NONBLOCKING_BYTES_LEFT.get().is_some() {
+        if !may_block() {
             return Err(io::ErrorKind::WouldBlock.into());
         }
         let mut options = fs::OpenOptions::new();
@@ -394,7 +400,7 @@ impl Disk {
 impl File {
     /// Reads until `buffer` is full or the file ends; returns the number of bytes read.
     pub fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        if NONBLOCKING_BYTES_LEFT.get().is_some() {
+        if !may_block() {
             return self.read_exact_at(buffer, position).map(|()| buffer.len());
         }
         #[cfg(any(test, feature = "sim"))]

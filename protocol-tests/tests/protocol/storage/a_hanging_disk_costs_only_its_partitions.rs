@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use kafka_protocol::messages::{OffsetCommitResponse, ProduceResponse};
+use kafka_protocol::messages::{FetchResponse, OffsetCommitResponse, ProduceResponse};
 use protocol_tests::cluster::{Cluster, create_request_on};
 use protocol_tests::health::HttpServer;
 use protocol_tests::log_dirs::{
@@ -14,7 +14,7 @@ use protocol_tests::metrics::commit;
 use protocol_tests::slow_disk::HeldCalls;
 use protocol_tests::timeouts::SHORT_SESSION;
 use protocol_tests::topics::{create_topic, delete_records, delete_topic, set_option};
-use protocol_tests::wire::{Connection, commit_request, frame, metadata, produce};
+use protocol_tests::wire::{Connection, commit_request, fetch, frame, metadata, produce};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
@@ -174,6 +174,28 @@ fn a_hanging_commit_holds_up_no_producer() {
     for mut member in waiting {
         let (_, response): (_, OffsetCommitResponse) = member.receive_response(8);
         assert_eq!(response.topics[0].partitions[0].error_code, 0);
+    }
+}
+
+#[test]
+fn a_file_that_does_not_open_holds_up_only_its_readers() {
+    skip_unless_barnabas!();
+    let (mut node, _, _) = start_node(&[]);
+    node.stop();
+    node.restart();
+    let held = hold(&node, "?open,openat", &other_dir(&node));
+    let cores = std::thread::available_parallelism().unwrap().get();
+    let mut readers = Vec::new();
+    for _ in 0..2 * cores + 1 {
+        let mut reader = Connection::open(&node);
+        reader.send(&frame(11, 1, &fetch("bad", 0))).unwrap();
+        readers.push(reader);
+        Connection::open(&node).produce("good", -1, &[b"more"]);
+    }
+    held.release();
+    for mut reader in readers {
+        let (_, response): (_, FetchResponse) = reader.receive_response(11);
+        assert_eq!(response.responses[0].partitions[0].high_watermark, 1);
     }
 }
 
