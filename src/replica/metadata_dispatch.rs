@@ -79,7 +79,6 @@ impl ReplicaManager {
         let mut removed_names: BTreeSet<_> =
             changes.removed_topics.values().cloned().collect_tree();
         for (id, name) in &changes.removed_topics {
-            self.delete_damaged_logs(|partition| partition.topic == *name);
             self.departed_traffic
                 .lock()
                 .add_deleted(*id, std::iter::empty());
@@ -88,6 +87,7 @@ impl ReplicaManager {
                     self.queue_removal(&mut pending, topic, *index, Removal::TopicDeleted);
                 }
             }
+            pending.delete_damaged(self.dirs.damaged_logs(&|it| it.topic == *name));
         }
         for (id, indexes) in &changes.partitions {
             let Some(topic) = image.topics.topic_by_id(*id) else {
@@ -100,7 +100,8 @@ impl ReplicaManager {
                 if registration.replicas.contains(&self.node) {
                     self.queue_change(&mut pending, topic, index, registration);
                 } else if self.queue_removal(&mut pending, topic, index, Removal::Reassigned) {
-                    self.delete_damaged_logs(|it| it.topic == topic.name && it.partition == index);
+                    let name = TopicPartition::new(topic.name.clone(), index);
+                    pending.delete_damaged(self.dirs.damaged_logs(&|it| *it == name));
                     removed_names.insert(topic.name.clone());
                 }
             }

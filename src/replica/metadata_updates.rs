@@ -35,6 +35,13 @@ impl ReplicaManager {
     pub(super) fn update_dir(&self, dir: &Arc<LogDir>, image: &MetadataImage, update: DirUpdate) {
         // A replica that moves has files in two directories.
         let mut with_removals = BTreeMap::from([(dir.id(), dir.clone())]);
+        for (name, own_dir) in update.damaged {
+            let _operation = dir.watch.begin();
+            if let Some(deleted) = self.dirs.delete_damaged(&name) {
+                self.delete_dir_later(deleted);
+            }
+            with_removals.insert(own_dir.id(), own_dir);
+        }
         for (key, removal) in update.removed {
             let _operation = dir.watch.begin();
             if let Some(partition) = self.take_partition(key, removal) {
@@ -329,12 +336,6 @@ impl ReplicaManager {
             Err(fault) => self.background.report_fault(name, &fault),
         }
         dirs
-    }
-
-    pub(super) fn delete_damaged_logs(&self, is_selected: impl Fn(&TopicPartition) -> bool) {
-        for dir in self.dirs.delete_damaged(is_selected) {
-            self.delete_dir_later(dir);
-        }
     }
 
     /// Rewrites the checkpoint files that have offsets of removed partitions of these topics. The

@@ -36,6 +36,8 @@ pub(crate) struct UpdateQueue {
 /// The work for a directory, in the order in which it is done.
 #[derive(Default)]
 pub(crate) struct DirUpdate {
+    /// Damaged logs that are to be deleted, and their directories.
+    pub(crate) damaged: Vec<(TopicPartition, Arc<LogDir>)>,
     pub(crate) removed: BTreeMap<PartitionKey, Removal>,
     /// The topics of logs whose offsets have to leave the checkpoints.
     pub(crate) removed_names: BTreeSet<Arc<str>>,
@@ -60,6 +62,18 @@ impl PendingUpdates {
             has_job: false,
             is_left_behind: false,
         })
+    }
+
+    pub(crate) fn delete_damaged(&mut self, logs: Vec<(TopicPartition, Arc<LogDir>)>) {
+        for (name, dir) in logs {
+            let queue = self.queue_of(self.dir_of(&name).as_ref().unwrap_or(&dir));
+            queue.names.insert(name.clone());
+            queue
+                .waiting
+                .get_or_insert_default()
+                .damaged
+                .push((name, dir));
+        }
     }
 
     /// Returns the directories with work that no job does yet. The caller starts one for each.

@@ -93,8 +93,7 @@ impl LogDirs {
         topic_id: TopicId,
         wanted: Option<DirectoryId>,
     ) -> bool {
-        let mut all = self.damaged.write();
-        let Some(damaged) = all.get(partition) else {
+        let Some(damaged) = self.damaged.read().get(partition).cloned() else {
             return false;
         };
         let is_of_another = damaged
@@ -108,7 +107,7 @@ impl LogDirs {
             Ok(_) => {
                 damaged.dir.set_unused_log_offsets(partition, None);
                 damaged.dir.mark_checkpoints_outdated();
-                all.remove(partition);
+                self.damaged.write().remove(partition);
                 false
             }
             Err(fault) => {
@@ -151,28 +150,28 @@ impl LogDirs {
         self.damaged.read().contains_key(partition)
     }
 
-    /// Renames the damaged logs of the selected partitions to `-delete`. The caller removes the
-    /// returned directories.
-    pub fn delete_damaged(&self, is_selected: impl Fn(&TopicPartition) -> bool) -> Vec<DeletedDir> {
-        let mut damaged = self.damaged.write();
-        let gone = damaged.extract_if(|partition, _| is_selected(partition));
-        let gone =
-            gone.filter_map(
-                |(partition, log)| match log.dir.rename_damaged(&log.partition_dir, "-delete") {
-                    Ok(deleted) => {
-                        log.dir.set_unused_log_offsets(&partition, None);
-                        Some(deleted)
-                    }
-                    Err(fault) if fault.is_not_found() => {
-                        log.dir.set_unused_log_offsets(&partition, None);
-                        None
-                    }
-                    Err(fault) => {
-                        error!(partition = %partition, %fault, "cannot rename a damaged log to -delete");
-                        None
-                    }
-                },
-            );
-        gone.collect()
+    /// The selected partitions with a damaged log, and its directory.
+    pub fn damaged_logs(
+        &self,
+        is_selected: &dyn Fn(&TopicPartition) -> bool,
+    ) -> Vec<(TopicPartition, Arc<LogDir>)> {
+        let all = self.damaged.read();
+        let selected = all.iter().filter(|(name, _)| is_selected(name));
+        selected
+            .map(|(name, log)| (name.clone(), log.dir.clone()))
+            .collect()
+    }
+
+    /// Renames a damaged log to `-delete`. The caller removes the returned directory.
+    pub fn delete_damaged(&self, partition: &TopicPartition) -> Option<DeletedDir> {
+        let log = self.damaged.write().remove(partition)?;
+        let renamed = log.dir.rename_damaged(&log.partition_dir, "-delete");
+        match &renamed {
+            Err(fault) if !fault.is_not_found() => {
+                error!(partition = %partition, %fault, "cannot rename a damaged log to -delete");
+            }
+            _ => log.dir.set_unused_log_offsets(partition, None),
+        }
+        renamed.ok()
     }
 }

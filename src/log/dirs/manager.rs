@@ -46,7 +46,7 @@ pub enum DirLookup {
 }
 
 /// A log that is not available because files are corrupt or missing.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct DamagedLog {
     pub(super) partition_dir: PartitionDir,
     pub(super) dir: Arc<LogDir>,
@@ -705,7 +705,7 @@ mod tests {
         write_file(&path, b"version: 0\ntopic_");
         let (dirs, _) = open(dir.path());
         assert!(dirs.has_damaged(&partition) && dirs.log(&partition).is_none());
-        let deleted = dirs.delete_damaged(|it| *it == partition).pop().unwrap();
+        let deleted = dirs.delete_damaged(&partition).unwrap();
         assert!(Disk.exists(deleted.path()) && !dirs.has_damaged(&partition));
     }
 

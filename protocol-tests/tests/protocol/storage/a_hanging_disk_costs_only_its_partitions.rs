@@ -199,6 +199,25 @@ fn a_file_that_does_not_open_holds_up_only_its_readers() {
     }
 }
 
+#[test]
+fn metadata_continues_while_the_deletion_of_a_damaged_log_hangs() {
+    skip_unless_barnabas!();
+    let (mut node, _, _) = start_node(&[]);
+    node.stop();
+    let log = [other_dir(&node).join("bad-0")];
+    std::fs::write(log[0].join("partition.metadata"), "version: 0\ntopic_").unwrap();
+    node.restart();
+    node.wait_for_log("a log is damaged");
+    let held = HeldCalls::start(&node, "/^rename", &log);
+    let mut client = Connection::open(&node);
+    delete_topic(&mut client, "bad");
+    node.wait_for_log(HANGS);
+    create_topic(&mut client, "new", &[]);
+    client.produce("new", -1, &[b"first"]);
+    held.release();
+    node.wait_until("the log is deleted", || !log[0].exists());
+}
+
 /// Three combined nodes. The first returned one leads the topic `led` and follows in `followed`.
 fn start_cluster(is_controller: bool) -> (Cluster, [i32; 3]) {
     let cluster = Cluster::start_combined(3, &SOON_STUCK);
