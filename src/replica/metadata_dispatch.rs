@@ -151,6 +151,14 @@ impl ReplicaManager {
         let was_offline = self.forget_missing_log(key);
         if let Some(partition) = self.partition(topic.id, index) {
             partition.mark_removed(removal);
+            // The removal waits for both directories of a move, and must not hold up the healthy one.
+            if let Some(target) = partition.hanging_move_target()
+                && pending.dir_of(&partition.name).is_none()
+            {
+                pending
+                    .queue_of(&target)
+                    .update_for(key, partition.name.clone());
+            }
         }
         let update = self.update_for(pending, topic, index);
         update.map(|it| it.removed.insert(key, removal)).is_some() || was_offline

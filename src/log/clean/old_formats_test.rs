@@ -10,6 +10,7 @@ use crate::log::Log;
 use crate::read::ReadRange;
 use crate::testkit::*;
 use barnabas_os::disk::{Disk, OpenMode};
+use barnabas_os::disk_watch::DiskWatch;
 use barnabas_os::testkit::TempDir;
 use barnabas_protocol::records::batch::{BatchHeader, Batches};
 use barnabas_protocol::records::record::Records;
@@ -237,7 +238,9 @@ fn a_copy_has_the_same_bytes_at_the_same_offsets() {
         };
         let mut copy = open_crashed(to.path(), small);
         while copy.log_end_offset() < log.log_end_offset() {
-            let copied = copy.copy_from(&log.reader(), 300, NOW).unwrap();
+            let copied = copy
+                .copy_from(&log.reader(), 300, NOW, &DiskWatch::new())
+                .unwrap();
             assert!(copied > 0, "{kind}");
         }
         assert_eq!(
@@ -272,7 +275,8 @@ fn a_copy_may_begin_within_a_wrapper() {
     // Offsets 6 to 9 are in one compressed message.
     log.advance_log_start_offset(8).unwrap();
     while copy.log_end_offset() < log.log_end_offset() {
-        copy.copy_from(&log.reader(), 300, NOW).unwrap();
+        copy.copy_from(&log.reader(), 300, NOW, &DiskWatch::new())
+            .unwrap();
     }
     assert_eq!(copy.log_start_offset(), 8);
     assert!(segment_bytes(dir.path()).ends_with(&segment_bytes(to.path())));

@@ -11,6 +11,7 @@ use crate::copied_batches::FollowerAppendError;
 use crate::fault::{Fault, WithPath};
 use crate::log::Log;
 use crate::read::{LogReader, LookupResult, ReadRange};
+use barnabas_os::disk_watch::DiskWatch;
 
 /// The reason why copying a log to another directory failed.
 #[derive(Debug, thiserror::Error)]
@@ -26,16 +27,18 @@ pub enum CopyError {
 impl Log {
     /// Copies the next records of `log` to this copy, about `bytes_max` bytes, and returns the
     /// number of bytes. Records deleted at the start of the log are deleted here too. If the two
-    /// logs no longer overlap, the copy starts again.
+    /// logs no longer overlap, the copy starts again. `watch` counts the writes to the copy.
     pub fn copy_from(
         &mut self,
         log: &LogReader,
         bytes_max: usize,
         now_ms: i64,
+        watch: &DiskWatch,
     ) -> Result<u64, CopyError> {
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         let here = self.log_end_offset();
         if here < start || here > end {
+            let _operation = watch.begin();
             self.truncate_fully_and_start_at(start, now_ms)?.remove()?;
             return Ok(0);
         }
@@ -48,11 +51,13 @@ impl Log {
             LookupResult::Slice(slice) => {
                 let path = log.segment_files()[0].log.path();
                 let bytes = slice.read().with_path(&path).map_err(CopyError::Read)?;
+                let _operation = watch.begin();
                 self.append_copied(&bytes.into(), here, now_ms)
             }
 
             // Compaction removed the last records, so the copy only advances its end offset.
             LookupResult::Empty => {
+                let _operation = watch.begin();
                 self.extend_to(end, now_ms)?;
                 Ok(0)
             }

@@ -10,6 +10,7 @@ use crate::recovery;
 use crate::testkit::*;
 use barnabas_base::LeaderEpoch;
 use barnabas_os::disk::{Disk, OpenMode};
+use barnabas_os::disk_watch::DiskWatch;
 use barnabas_os::testkit::TempDir;
 use barnabas_protocol::records::batch::Batches;
 
@@ -122,7 +123,11 @@ fn a_copy_in_another_directory_fills_its_gap() {
     let original = open_clean(&dirs[0], end).reader();
     let mut copy = log_with_gap(&dirs[1], 0);
     copy.resume_copy(&original, 0).unwrap();
-    while copy.copy_from(&original, 1000, 0).unwrap() > 0 {}
+    while copy
+        .copy_from(&original, 1000, 0, &DiskWatch::new())
+        .unwrap()
+        > 0
+    {}
     assert_eq!(contents(&copy.reader()), batches);
 }
 

@@ -62,6 +62,18 @@ impl Partition {
         Some((copy.reader.clone(), copy.dir.clone()))
     }
 
+    /// The new directory of the current move, if its disk hangs. Does not block.
+    pub(crate) fn hanging_move_target(&self) -> Option<Arc<LogDir>> {
+        let dir = self
+            .current_move
+            .try_lock()?
+            .as_ref()?
+            .future_log
+            .dir
+            .clone();
+        dir.watch.is_hanging().then_some(dir)
+    }
+
     /// The directory that the metadata should name: the new one once the future log has caught up.
     pub(super) fn dir_to_register(&self) -> DirectoryId {
         if self.is_eligible_copy() {
@@ -93,6 +105,21 @@ impl ReplicaManager {
         &self,
         requests: &[(TopicPartition, String)],
     ) -> Vec<Result<(), DirMoveFault>> {
+        // An idle disk may hang unnoticed. This write waits for it without the lock of a healthy log.
+        for dir in self
+            .dirs()
+            .dirs()
+            .iter()
+            .filter(|it| !it.watch.is_hanging())
+        {
+            if requests
+                .iter()
+                .any(|(_, path)| dir.path().as_os_str() == path.as_str())
+            {
+                let _operation = dir.watch.begin();
+                self.handle_failed_dirs(Vec::from_iter(self.dirs().checkpoint_starts(dir)));
+            }
+        }
         let image = self.effective_image.borrow().clone();
         let alter = |(name, path): &(TopicPartition, String)| {
             self.alter_replica_log_dir(&image, name, path)
@@ -119,7 +146,11 @@ impl ReplicaManager {
         let topic = image.topics.topic_by_name(&topic_partition.topic);
         let found = topic.map(|topic| self.hosted_partition(topic.id, topic_partition.partition));
         match found {
-            Some(Ok(partition)) if partition.is_offline() || partition.dir().watch.is_hanging() => {
+            Some(Ok(partition))
+                if partition.is_offline()
+                    || partition.dir().watch.is_hanging()
+                    || partition.hanging_move_target().is_some() =>
+            {
                 Err(DirMoveFault::Offline)
             }
             Some(Ok(partition)) => self.start_move(&partition, &dir),
@@ -386,7 +417,9 @@ impl ReplicaManager {
         let topic_partition = &partition.name;
         // The log start offset must not move back if the node stops right after the move.
         let future_log = &replica_move.future_log;
+        let operation = future_log.dir.watch.begin();
         self.dirs().checkpoint_log_dir(&future_log.dir)?;
+        drop(operation);
         let mut moving = partition.current_move.lock();
         let is_current = |current: &Arc<ReplicaMove>| Arc::ptr_eq(current, replica_move);
         let is_over = replica_move.has_ended() || partition.check_online().is_err();
@@ -398,7 +431,12 @@ impl ReplicaManager {
         let end = log.log_end_offset();
         while future_log.reader.log_end_offset() != end {
             let mut copy = future_log.log.lock();
-            copy.copy_from(partition.reader(), COPY_BYTES, now_ms)?;
+            copy.copy_from(
+                partition.reader(),
+                COPY_BYTES,
+                now_ms,
+                &future_log.dir.watch,
+            )?;
         }
         let Some(promoted) = self.dirs().replace_with_future(topic_partition, &mut log) else {
             return Ok(());
@@ -467,7 +505,11 @@ impl CopyJob<'_> {
         let (mut unflushed, mut rounds) = (0, 0);
         while !(self.is_stopped)() {
             let now_ms = clock::wall_ms();
-            let copied = future_log.log.lock().copy_from(log, COPY_BYTES, now_ms)?;
+            let copied =
+                future_log
+                    .log
+                    .lock()
+                    .copy_from(log, COPY_BYTES, now_ms, &future_log.dir.watch)?;
             throttle(copied);
             unflushed += copied;
             let here = future_log.reader.log_end_offset();

@@ -17,6 +17,7 @@ use barnabas_log::dirs::log_dir::LogDir;
 use barnabas_log::fault::Fault;
 use barnabas_log::log::Log;
 use barnabas_os::clock;
+use barnabas_os::disk_watch::JobError;
 use barnabas_protocol::follower_fetch::FollowerPosition;
 
 const LOGGER: &str = "barnabas::replica::replication::truncation";
@@ -36,6 +37,9 @@ impl ReplicaManager {
         position: &FollowerPosition,
         truncation: Truncation,
     ) -> Result<(), FollowerFault> {
+        if partition.hanging_move_target().is_some() {
+            return Err(PartitionFault::from(JobError::Stuck).into());
+        }
         let _no_compaction = partition.compaction.interrupt();
         // The replica must not become the leader and append before the checkpoints are written.
         let _no_new_role = partition.transition.lock();

@@ -13,7 +13,9 @@ use protocol_tests::log_dirs::{
 use protocol_tests::metrics::commit;
 use protocol_tests::slow_disk::HeldCalls;
 use protocol_tests::timeouts::SHORT_SESSION;
-use protocol_tests::topics::{create_topic, delete_records, delete_topic, set_option};
+use protocol_tests::topics::{
+    BROKER, alter_option, create_topic, delete_records, delete_topic, set_option,
+};
 use protocol_tests::wire::{Connection, commit_request, fetch, frame, metadata, produce};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
@@ -216,6 +218,35 @@ fn metadata_continues_while_the_deletion_of_a_damaged_log_hangs() {
     client.produce("new", -1, &[b"first"]);
     held.release();
     node.wait_until("the log is deleted", || !log[0].exists());
+}
+
+#[test]
+fn a_move_to_a_hanging_disk_leaves_its_source_working() {
+    skip_unless_barnabas!();
+    let (node, _, mut client) = start_node(&[]);
+    let (source, target) = (node.log_dir(), other_dir(&node));
+    let set_rate = |client: &mut Connection, rate| {
+        let name = "replica.alter.log.dirs.io.max.bytes.per.second";
+        assert_eq!(alter_option(client, (BROKER, "1"), name, rate), 0);
+    };
+    set_rate(&mut client, Some("1"));
+    for _ in 0..10 {
+        client.produce("good", 1, &[&vec![0; 500_000]]);
+    }
+    assert_eq!(move_replica(&mut client, "good", utf8(&target)), 0);
+    let held = hold(&node, WRITES, &target);
+    set_rate(&mut client, None);
+    assert!(node.wait_for_log(HANGS).contains(utf8(&target)));
+    assert_eq!(
+        move_replica(&mut client, "good", utf8(&source)),
+        KAFKA_STORAGE_ERROR
+    );
+    client.produce("good", -1, &[b"more"]);
+    delete_topic(&mut client, "good");
+    create_topic(&mut client, "new", &[]);
+    client.produce("new", -1, &[b"first"]);
+    held.release();
+    node.wait_until("the log is deleted", || !log_of(&node, "good").exists());
 }
 
 /// Three combined nodes. The first returned one leads the topic `led` and follows in `followed`.
