@@ -2,6 +2,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use super::fault::{Fault, WithPath as _};
 use super::file_cache::{FileCache, FileLimits};
@@ -61,17 +62,38 @@ pub fn stored_logs(log_dir: &Path) -> Result<Vec<StoredLog>, Fault> {
     Ok(logs)
 }
 
+/// The batches of a log from an offset on, which can be copied without the lock of the log.
+pub struct Tail {
+    offset: i64,
+    segments: Vec<Arc<Segment>>,
+    log_dir: PathBuf,
+    stray_name: String,
+}
+
 impl Log {
-    /// Copies the batches from `offset` on to a new directory with the suffix `-stray`, which no
-    /// broker reads or removes. The copy is durable when its path is returned.
-    pub fn set_tail_aside(&self, offset: i64) -> Result<PathBuf, Fault> {
-        let name = layout::marked_dir_name(&self.partition, random::random_uuid(), "-stray");
-        let dir = self.dir.with_file_name(name);
-        let tail = &self.segments[floor_segment(&self.segments, offset).unwrap_or(0)..];
+    pub fn tail(&self, offset: i64) -> Tail {
+        Tail {
+            offset,
+            segments: self.segments[floor_segment(&self.segments, offset).unwrap_or(0)..].to_vec(),
+            log_dir: self.dir.with_file_name(""),
+            stray_name: layout::marked_dir_name(&self.partition, random::random_uuid(), "-stray"),
+        }
+    }
+}
+
+impl Tail {
+    /// Copies the batches to a new directory with the suffix `-stray`, which no broker reads or
+    /// removes. The copy is durable when its path is returned.
+    pub fn set_aside(&self) -> Result<PathBuf, Fault> {
+        let (dir, tail, offset) = (
+            self.log_dir.join(&self.stray_name),
+            &self.segments,
+            self.offset,
+        );
         // Each attempt would otherwise fill the disk for all other logs.
         let bytes =
             tail.iter().map(|it| it.size()).sum::<u64>() - tail[0].end_position_below(offset)?;
-        if Disk.space(&self.dir).with_path(&self.dir)?.usable < bytes + COPY_BYTES as u64 {
+        if Disk.space(&self.log_dir).with_path(&self.log_dir)?.usable < bytes + COPY_BYTES as u64 {
             return Err(io::ErrorKind::StorageFull.into()).with_path(&dir);
         }
         Disk.create_dir_all(&dir).with_path(&dir)?;

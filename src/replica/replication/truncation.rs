@@ -41,6 +41,7 @@ impl ReplicaManager {
             return Err(PartitionFault::from(JobError::Stuck).into());
         }
         let _no_compaction = partition.compaction.interrupt();
+        partition.keep_tail_after_rebuild(position, truncation)?;
         // The replica must not become the leader and append before the checkpoints are written.
         let _no_new_role = partition.transition.lock();
 
@@ -51,7 +52,6 @@ impl ReplicaManager {
         partition.check_position(&log, position)?;
         log.check_descriptors_for_truncation()
             .map_err(|fault| partition.write_failed(fault))?;
-        partition.keep_tail_after_rebuild(&log, position, truncation)?;
         let _operation = partition.dir().watch.begin_owned();
         partition.handle_event(|it, _| it.truncating());
         // The copy stays locked, because it reads the log without the lock of the log.
@@ -110,17 +110,29 @@ impl Partition {
     /// acknowledged ones, so they are not removed before they have a copy.
     fn keep_tail_after_rebuild(
         &self,
-        log: &Log,
         position: &FollowerPosition,
         truncation: Truncation,
-    ) -> Result<(), PartitionFault> {
+    ) -> Result<(), FollowerFault> {
         if let (Truncation::To(offset) | Truncation::AtGap(offset), Some(last_epoch)) =
             (truncation, position.last_epoch)
             && position.leader_epoch.is_rebuilt_since(last_epoch)
         {
-            let dir = log
-                .set_tail_aside(offset)
+            let log = self.log.lock();
+            self.check_position(&log, position)?;
+            log.check_descriptors_for_truncation()
                 .map_err(|fault| self.write_failed(fault))?;
+            let (tail, before) = (log.tail(offset), (log.log_start_offset(), self.dir().id()));
+            // The copy may take minutes, and a wait for the log counts as a disk that hangs.
+            drop(log);
+            let dir = tail.set_aside().map_err(|fault| {
+                let log = self.log.lock();
+                let has_same_files = (log.log_start_offset(), self.dir().id()) == before
+                    && self.check_position(&log, position).is_ok();
+                match has_same_files {
+                    true => self.write_failed(fault).into(),
+                    false => FollowerFault::Outdated,
+                }
+            })?;
             warn!(partition = %self.name, from = offset, dir = %dir.display(), data_at_risk = true, "set records aside that the leader of the rebuilt quorum does not have");
         }
         Ok(())
