@@ -40,16 +40,15 @@ pub(super) async fn run(client: Client) {
     let hang = |id| world.cluster.node(id).host.do_logs_hang.set(true);
     match fault {
         Pause => {
-            let epochs =
-                || Vec::from_iter((0..PARTITIONS).map(|it| world.partition(it).partition_epoch));
-            let before = epochs();
+            // The first report of a replica's directory also raises the partition epoch.
+            let roles = || {
+                let all = (0..PARTITIONS).map(|it| world.partition(it));
+                Vec::from_iter(all.map(|it| (it.leader_epoch, it.isr.len())))
+            };
+            let before = roles();
             hang(victim);
             sleep_ms(1000..=15_000).await;
-            assert_eq!(
-                epochs(),
-                before,
-                "needless failover: a disk has only paused"
-            );
+            assert_eq!(roles(), before, "needless failover: a disk has only paused");
         }
         LogsOfOne => {
             hang(victim);
