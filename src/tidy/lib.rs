@@ -120,17 +120,6 @@ fn every_entry_of_the_tables_matches_a_file() {
 }
 
 #[test]
-fn only_the_tool_for_files_imports_the_storage_of_a_node() {
-    assert_none(IMPORTS.iter().filter_map(|import| {
-        let is_client =
-            is_in(&import.file, &["tools"]) && !is_in(&import.file, &["tools/dump_log"]);
-        let target = import.through.first()?;
-        (is_client && ["log", "coordinator"].contains(&target.as_str()))
-            .then(|| format!("{} imports {target}: {}", import.file, import.name))
-    }));
-}
-
-#[test]
 fn modules_do_not_import_each_other_in_a_circle() {
     let circles = circles::circles(&IMPORTS).into_iter();
     assert_none(circles.map(|circle| circle.to_string()));

@@ -25,7 +25,6 @@ mod cluster;
 mod configs;
 mod consumer_groups;
 mod delete_records;
-mod dump_log;
 pub mod features;
 mod figure;
 mod get_offsets;
@@ -74,7 +73,7 @@ pub const TOOLS: &[Tool] = &[
     transactions::TOOL,
     delete_records::TOOL,
     log_dirs::TOOL,
-    dump_log::TOOL,
+    barnabas_dump_log::TOOL,
     get_offsets::TOOL,
     broker_api_versions::TOOL,
 ];

@@ -37,7 +37,7 @@ use barnabas_command::options::Options;
 use barnabas_command::output::print_error;
 use barnabas_command::tool::Tool;
 
-pub(crate) const TOOL: Tool = Tool::with_options("dump-log", SYNTAX, |options| {
+pub const TOOL: Tool = Tool::with_options("dump-log", SYNTAX, |options| {
     Box::pin(async move { run(&options) })
 });
 
