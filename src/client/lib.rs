@@ -4,6 +4,7 @@
 //! - `connection`: one connection to one broker.
 //! - `security`: its TLS and SASL.
 //! - `call`: a request of any API with its response.
+//! - `names`: names in requests.
 //! - `encoding`: requests and responses as bytes.
 //! - `error`: why a request got no response.
 //! - `cluster`: finds the right broker of a cluster.
@@ -26,6 +27,7 @@ pub mod encoding;
 mod error;
 mod group_coordinator;
 mod group_member;
+pub mod names;
 mod node;
 mod pool;
 mod producer;

@@ -9,9 +9,7 @@
 //! - `names`: names and filters in requests.
 //! - `leaders`: sends requests to the leaders of partitions.
 //! - `offsets`: requests offsets from partition leaders.
-//! - `sampling`: reads the state of a whole cluster, for `top`, `capacity` and `balance`. These
-//!   commands have no counterpart in Kafka.
-//! - `figure`, `values`: their numbers, and how these are typed.
+//! - `values`: how numbers are typed for `top`, `capacity` and `balance`, which Kafka lacks.
 //! - `signals`: the signals that end them.
 //! - The other modules have one tool each.
 
@@ -26,7 +24,6 @@ mod configs;
 mod consumer_groups;
 mod delete_records;
 pub mod features;
-mod figure;
 mod get_offsets;
 mod groups;
 mod json_file;
@@ -42,7 +39,6 @@ mod plan_file;
 #[cfg(test)]
 mod plan_file_test;
 mod reassign_partitions;
-mod sampling;
 mod share_groups;
 mod signals;
 pub mod top;
@@ -52,7 +48,7 @@ mod values;
 
 use barnabas_command::tool::Tool;
 
-pub use self::sampling::sampler::Access;
+pub use barnabas_sampling::sampler::Access;
 
 /// All tools, in the order of the help text.
 pub const TOOLS: &[Tool] = &[

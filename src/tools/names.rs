@@ -1,20 +1,10 @@
 //! Names in requests, and the regular expressions with which options select topics.
 
-use kafka_protocol::messages::TopicName;
-use kafka_protocol::protocol::StrBytes;
 use regex_lite::Regex;
 
 use barnabas_command::exception::Exception;
 
-/// A string for a request.
-pub(super) fn string(text: &str) -> StrBytes {
-    StrBytes::from_string(text.to_owned())
-}
-
-/// The name of a topic for a request.
-pub(super) fn topic_name(name: &str) -> TopicName {
-    TopicName(string(name))
-}
+pub(super) use barnabas_client::names::{string, topic_name};
 
 /// The regular expression of a list of topics, in which commas separate alternatives.
 pub(super) fn topic_filter(text: &str) -> Result<Regex, Exception> {

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::sampling::sampler::Access;
 use barnabas_client::Callable;
 use barnabas_client::{Cluster, Target};
 use barnabas_command::output::{print_error, print_line};
@@ -20,6 +19,7 @@ use barnabas_declared::plan::{Change, Plan, StoredPassword};
 use barnabas_declared::requests::{self, Failure, Mode, Sender};
 use barnabas_declared::resources::Resources;
 use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_sampling::sampler::Access;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 

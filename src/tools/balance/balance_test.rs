@@ -1,6 +1,5 @@
 //! From a sample to a layout, and plans as text and as files.
 
-use super::super::sampling::testkit::Story;
 use super::file::{self, PlanFile};
 use super::read;
 use super::text::{self, Pace};
@@ -9,6 +8,7 @@ use barnabas_planner::checks::check_plan;
 use barnabas_planner::model::{Change, Goal};
 use barnabas_planner::plan;
 use barnabas_planner::testkit::{add_partition, drain, factor, layout};
+use barnabas_sampling::testkit::Story;
 
 const PACE: Pace = Pace {
     throttle: 50e6,

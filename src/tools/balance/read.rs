@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::super::sampling::sample::{self, BrokerState, Sample};
-use super::super::sampling::sampler::Sampler;
 use barnabas_base::order::CollectTree;
 use barnabas_command::columns::printable;
 use barnabas_os::clock;
 use barnabas_planner::model::{Broker, Layout, Partition, Topic, id_list, partition_name};
+use barnabas_sampling::sample::{self, BrokerState, Sample};
+use barnabas_sampling::sampler::Sampler;
 
 /// The number of samples within which a new topic or leader must have become known to its brokers.
 const ATTEMPTS: usize = 12;

@@ -3,12 +3,12 @@
 use clap::Parser;
 use serde_json::{Value, json};
 
-use super::super::sampling::batches::BatchSample;
-use super::super::sampling::testkit::Story;
 use super::arguments::CapacityArgs;
 use super::measure::Observation;
 use super::plan::Plan;
 use super::{json, text};
+use barnabas_sampling::batches::BatchSample;
+use barnabas_sampling::testkit::Story;
 
 const EXAMPLE: &str = "--records-per-second 20,000 --record-size 1KB --compression-ratio 2:1 \
                        --retention 7d --replicas 3 --groups 3 --disk-occupancy 70% \

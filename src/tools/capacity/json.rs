@@ -3,9 +3,9 @@
 
 use serde_json::{Map, Value, json};
 
-use super::super::figure::Figure;
 use super::model::Needs;
 use super::plan::{self, Input, Measurement, Plan, Retention, Source, TopicPlan};
+use barnabas_sampling::figure::Figure;
 
 pub(super) fn format(plan: &Plan) -> String {
     let inputs: Map<String, Value> = plan.inputs.iter().map(input).collect();

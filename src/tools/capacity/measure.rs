@@ -4,12 +4,6 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io::IsTerminal;
 use std::time::Duration;
 
-use super::super::figure::Figure;
-use super::super::sampling::batches::BatchSample;
-use super::super::sampling::gaps::Gaps;
-use super::super::sampling::sample::{BrokerState, Sample, Topic};
-use super::super::sampling::sampler::{Access, Sampler};
-use super::super::sampling::traffic::{self, TopicTraffic, Traffic};
 use super::arguments::CapacityArgs;
 use super::model::{self, Load, Needs};
 use super::plan::{self, Input, Measurement, Plan, Retention, SkewedPartition, Source, TopicPlan};
@@ -17,6 +11,12 @@ use barnabas_base::order::{CollectTree, OrderBy};
 use barnabas_command::output::print_error;
 use barnabas_command::units;
 use barnabas_os::clock;
+use barnabas_sampling::batches::BatchSample;
+use barnabas_sampling::figure::Figure;
+use barnabas_sampling::gaps::Gaps;
+use barnabas_sampling::sample::{BrokerState, Sample, Topic};
+use barnabas_sampling::sampler::{Access, Sampler};
+use barnabas_sampling::traffic::{self, TopicTraffic, Traffic};
 
 const DEFAULT_SAMPLING_TIME: Duration = Duration::from_secs(10);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,10 +1,10 @@
 //! The inputs and the results of a calculation, and how they follow from flags alone.
 
-use super::super::figure::Figure;
-use super::super::sampling::sample::Disk;
 use super::arguments::CapacityArgs;
 use super::model::{self, Backlog, Load, Needs};
 use barnabas_command::units;
+use barnabas_sampling::figure::Figure;
+use barnabas_sampling::sample::Disk;
 
 const DEFAULT_RETENTION_SECONDS: f64 = 7.0 * 86_400.0;
 const DEFAULT_REPLICAS: f64 = 3.0;

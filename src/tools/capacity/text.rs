@@ -1,9 +1,9 @@
 //! A plan as text.
 
-use super::super::figure::Figure;
 use super::plan::{self, Input, Measurement, Plan, Retention, Source, TopicPlan};
 use barnabas_command::columns::{Align, aligned, printable};
 use barnabas_command::units;
+use barnabas_sampling::figure::Figure;
 
 const LABEL_WIDTH: usize = 19;
 

@@ -8,8 +8,6 @@ use std::time::Duration;
 use crossterm::event::{self, Event};
 use tokio::sync::mpsc;
 
-use super::super::sampling::sample::Sample;
-use super::super::sampling::sampler::Sampler;
 use super::super::signals::stop_signal;
 use super::controls::{Controls, Request, Scrolling};
 use super::monitor::Monitor;
@@ -17,6 +15,8 @@ use super::screen;
 use super::tables::Overview;
 use super::terminal::Terminal;
 use barnabas_os::{clock, tasks};
+use barnabas_sampling::sample::Sample;
+use barnabas_sampling::sampler::Sampler;
 
 /// The latest time for the first rates, and the time between two checks for a late sample.
 const SECOND: Duration = Duration::from_secs(1);

@@ -35,12 +35,12 @@ use self::controls::Controls;
 use self::monitor::Monitor;
 use self::tables::{Selection, Sort};
 use self::terminal::Terminal;
-use super::sampling::sampler::{Access, Sampler};
 use super::values;
 use barnabas_command::columns::printable;
 use barnabas_command::output::print_result;
 use barnabas_command::tool::run_to_end;
 use barnabas_os::clock;
+use barnabas_sampling::sampler::{Access, Sampler};
 
 /// The time after which a broker counts as unreachable.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::super::figure::Figure;
-use super::super::sampling::sample::{Group, Sample};
-use super::super::sampling::traffic::{self, Traffic};
 use super::trend::{LagHistory, Trend};
+use barnabas_sampling::figure::Figure;
+use barnabas_sampling::sample::{Group, Sample};
+use barnabas_sampling::traffic::{self, Traffic};
 
 #[derive(Default)]
 pub(super) struct Monitor {

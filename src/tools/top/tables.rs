@@ -4,14 +4,14 @@ use std::cmp::Ordering;
 
 use clap::ValueEnum;
 
-use super::super::figure::Figure;
-use super::super::sampling::sample::{BrokerState, Sample, Topic};
 use super::monitor::{GroupLag, Monitor};
 use super::problems::{self, Problem};
 use super::trend::Trend;
 use barnabas_base::order::OrderBy;
 use barnabas_command::columns::{Align, printable};
 use barnabas_command::units;
+use barnabas_sampling::figure::Figure;
+use barnabas_sampling::sample::{BrokerState, Sample, Topic};
 
 const BAR_WIDTH: u8 = 10;
 

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
-use super::super::sampling::sample::BrokerState;
-use super::super::sampling::testkit::Story;
 use super::controls::{Controls, Request, Scrolling};
 use super::monitor::Monitor;
 use super::screen::{self, Frame, Size};
 use super::snapshot;
 use super::tables::{Overview, Selection};
 use barnabas_command::columns::width;
+use barnabas_sampling::sample::BrokerState;
+use barnabas_sampling::testkit::Story;
 
 /// Monitors two seconds of a shop in which one partition is hot, one group catches up and one falls
 /// behind. `change` happens before the second sample.

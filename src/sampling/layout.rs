@@ -13,11 +13,11 @@ use kafka_protocol::messages::{
 };
 use uuid::Uuid;
 
-use super::super::names::string;
 use super::gaps::Subject;
 use super::link::{Address, Query};
 use super::sample::{BrokerState, Partition, Sample, Topic, TopicConfig};
 use barnabas_base::order::CollectTree;
+use barnabas_client::names::string;
 use barnabas_client::{ClientError, Connection};
 use barnabas_os::clock;
 

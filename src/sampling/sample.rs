@@ -5,27 +5,27 @@ use std::time::Instant;
 
 use uuid::Uuid;
 
-use super::super::figure::Figure;
+use super::figure::Figure;
 use super::gaps::Gaps;
 
 /// The state of a cluster. Names are as clients have chosen them, and not safe to print.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Sample {
-    pub(crate) brokers: BTreeMap<i32, BrokerState>,
+pub struct Sample {
+    pub brokers: BTreeMap<i32, BrokerState>,
     /// The rack of each registered broker that has one.
-    pub(crate) racks: BTreeMap<i32, String>,
-    pub(crate) topics: BTreeMap<String, Topic>,
+    pub racks: BTreeMap<i32, String>,
+    pub topics: BTreeMap<String, Topic>,
     /// Whether the controller has not listed the reassignments.
-    pub(crate) lacks_reassignments: bool,
-    pub(crate) groups: BTreeMap<String, Group>,
+    pub lacks_reassignments: bool,
+    pub groups: BTreeMap<String, Group>,
     /// Whether a coordinator has not listed its groups.
-    pub(crate) lacks_groups: bool,
-    pub(crate) disks: Vec<Disk>,
-    pub(crate) gaps: Gaps,
+    pub lacks_groups: bool,
+    pub disks: Vec<Disk>,
+    pub gaps: Gaps,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum BrokerState {
+pub enum BrokerState {
     Reachable,
     /// The cluster lists the broker, but a request to it has failed for this reason.
     Unreachable(String),
@@ -34,61 +34,61 @@ pub(crate) enum BrokerState {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Topic {
-    pub(crate) id: Uuid,
-    pub(crate) is_internal: bool,
-    pub(crate) config: Option<TopicConfig>,
-    pub(crate) partitions: BTreeMap<i32, Partition>,
+pub struct Topic {
+    pub id: Uuid,
+    pub is_internal: bool,
+    pub config: Option<TopicConfig>,
+    pub partitions: BTreeMap<i32, Partition>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct TopicConfig {
-    pub(crate) min_insync_replicas: usize,
+pub struct TopicConfig {
+    pub min_insync_replicas: usize,
     /// `None` if no records are deleted for their age.
-    pub(crate) retention_seconds: Option<f64>,
+    pub retention_seconds: Option<f64>,
     /// The limit of each partition; `None` if no records are deleted for their size.
-    pub(crate) retention_bytes: Option<f64>,
-    pub(crate) is_compacted: bool,
+    pub retention_bytes: Option<f64>,
+    pub is_compacted: bool,
 }
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Partition {
+pub struct Partition {
     /// `None` if the partition is offline.
-    pub(crate) leader: Option<i32>,
-    pub(crate) replicas: Vec<i32>,
-    pub(crate) isr: Vec<i32>,
+    pub leader: Option<i32>,
+    pub replicas: Vec<i32>,
+    pub isr: Vec<i32>,
     /// The replicas that a reassignment adds, and those that it removes. Both are among `replicas`.
-    pub(crate) adding: Vec<i32>,
-    pub(crate) removing: Vec<i32>,
-    pub(crate) offsets: Option<Offsets>,
+    pub adding: Vec<i32>,
+    pub removing: Vec<i32>,
+    pub offsets: Option<Offsets>,
     /// The bytes in the log of the leader.
-    pub(crate) size: Option<f64>,
+    pub size: Option<f64>,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Offsets {
-    pub(crate) start: i64,
+pub struct Offsets {
+    pub start: i64,
     /// The high watermark.
-    pub(crate) end: i64,
-    pub(crate) read_at: Instant,
+    pub end: i64,
+    pub read_at: Instant,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Group {
-    pub(crate) state: String,
+pub struct Group {
+    pub state: String,
     /// The committed offsets by topic and partition.
-    pub(crate) committed: Option<BTreeMap<String, Vec<(i32, i64)>>>,
-    pub(crate) read_at: Instant,
+    pub committed: Option<BTreeMap<String, Vec<(i32, i64)>>>,
+    pub read_at: Instant,
 }
 
 /// The file system of a log directory.
 #[derive(Clone, Debug)]
-pub(crate) struct Disk {
-    pub(crate) broker: i32,
-    pub(crate) path: String,
-    pub(crate) total_bytes: f64,
+pub struct Disk {
+    pub broker: i32,
+    pub path: String,
+    pub total_bytes: f64,
     /// The share that is not free.
-    pub(crate) occupancy: f64,
+    pub occupancy: f64,
 }
 
 impl Sample {
@@ -98,15 +98,12 @@ impl Sample {
 
     /// The lag of a group in each partition for which it has an offset, as kafka-consumer-groups
     /// computes it. Offsets of deleted topics are left out.
-    pub(crate) fn lags<'a>(
-        &'a self,
-        group: &'a Group,
-    ) -> impl Iterator<Item = (&'a str, i32, Figure)> {
+    pub fn lags<'a>(&'a self, group: &'a Group) -> impl Iterator<Item = (&'a str, i32, Figure)> {
         self.distances(group, |_, committed| committed)
     }
 
     /// The same without the records that were deleted before the group has read them.
-    pub(crate) fn backlogs<'a>(
+    pub fn backlogs<'a>(
         &'a self,
         group: &'a Group,
     ) -> impl Iterator<Item = (&'a str, i32, Figure)> {
@@ -134,7 +131,7 @@ impl Sample {
 
 impl Topic {
     /// The bytes of one copy.
-    pub(crate) fn size(&self) -> Figure {
+    pub fn size(&self) -> Figure {
         self.partitions.values().map(|it| it.size.into()).sum()
     }
 }

@@ -10,10 +10,10 @@ use kafka_protocol::messages::{
     ListOffsetsResponse, TopicName,
 };
 
-use super::super::names::topic_name;
 use super::gaps::Subject;
 use super::link::Query;
 use super::sample::{Disk, Offsets, Sample};
+use barnabas_client::names::topic_name;
 use barnabas_client::{ClientError, Connection, EARLIEST, LATEST};
 use barnabas_os::clock;
 

@@ -38,7 +38,7 @@ impl Access<'_> {
     }
 }
 
-pub(crate) struct Sampler {
+pub struct Sampler {
     connector: Connector,
     bootstrap: Vec<Address>,
     layout: LayoutReader,
@@ -58,7 +58,7 @@ struct BrokerLinks {
 
 impl Sampler {
     /// Checks the addresses and reads the properties, but does not connect yet.
-    pub(crate) fn new(access: &Access<'_>) -> Result<Self, String> {
+    pub fn new(access: &Access<'_>) -> Result<Self, String> {
         let options = access.options()?;
         let bootstrap = options.bootstrap_addresses();
         let bootstrap = bootstrap.map_err(|why| format!("--bootstrap-server: {why}"))?;
@@ -76,7 +76,7 @@ impl Sampler {
     }
 
     /// Takes a sample. Fails, with a printable reason, only if no broker describes the cluster.
-    pub(crate) async fn sample(&mut self) -> Result<Sample, String> {
+    pub async fn sample(&mut self) -> Result<Sample, String> {
         let layout = Box::pin(self.read_layout()).await;
         let (source, mut sample) = layout.map_err(|error| printable(&error.to_string()))?;
         self.forwarding.take_if(|link| *link.address() != source);
@@ -112,7 +112,7 @@ impl Sampler {
     }
 
     /// Reads some of the batches that were written to each topic between two samples.
-    pub(crate) async fn batches(
+    pub async fn batches(
         &mut self,
         earlier: &Sample,
         later: &mut Sample,

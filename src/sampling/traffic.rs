@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::super::figure::Figure;
+use super::figure::Figure;
 use super::sample::{Partition, Sample};
 use barnabas_base::order::CollectTree;
 
@@ -17,16 +17,16 @@ const HOT_FACTOR: f64 = 2.0;
 const HOT_RECORDS_MIN: f64 = 50.0;
 
 /// The traffic of each topic of the later sample.
-pub(crate) type Traffic = BTreeMap<String, TopicTraffic>;
+pub type Traffic = BTreeMap<String, TopicTraffic>;
 
 /// The traffic of each partition of a topic.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct TopicTraffic(pub(crate) BTreeMap<i32, PartitionTraffic>);
+pub struct TopicTraffic(pub BTreeMap<i32, PartitionTraffic>);
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct PartitionTraffic {
-    pub(crate) records_per_second: Figure,
-    pub(crate) bytes_per_second: Figure,
+pub struct PartitionTraffic {
+    pub records_per_second: Figure,
+    pub bytes_per_second: Figure,
     records: Option<f64>,
     /// The stored bytes of a record, as last measured.
     record_bytes: Option<f64>,
@@ -35,14 +35,14 @@ pub(crate) struct PartitionTraffic {
 
 /// The partition of a topic that gets far more records than the others.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct HotPartition {
-    pub(crate) index: i32,
+pub struct HotPartition {
+    pub index: i32,
     /// Its share of the records of the topic.
-    pub(crate) share: f64,
+    pub share: f64,
 }
 
 /// Compares two samples. `before` is the traffic up to the earlier one, or empty.
-pub(crate) fn between(earlier: &Sample, later: &Sample, before: &Traffic) -> Traffic {
+pub fn between(earlier: &Sample, later: &Sample, before: &Traffic) -> Traffic {
     let topics = later.topics.iter().map(|(name, topic)| {
         // A topic with another id was deleted and created again.
         let old = earlier.topics.get(name).filter(|old| old.id == topic.id);
@@ -105,16 +105,16 @@ fn written(
 }
 
 impl TopicTraffic {
-    pub(crate) fn records_per_second(&self) -> Figure {
+    pub fn records_per_second(&self) -> Figure {
         self.0.values().map(|it| it.records_per_second).sum()
     }
 
-    pub(crate) fn bytes_per_second(&self) -> Figure {
+    pub fn bytes_per_second(&self) -> Figure {
         self.0.values().map(|it| it.bytes_per_second).sum()
     }
 
     /// The hot partition among those whose traffic is known.
-    pub(crate) fn hot_partition(&self) -> Option<HotPartition> {
+    pub fn hot_partition(&self) -> Option<HotPartition> {
         let known = || {
             self.0
                 .iter()

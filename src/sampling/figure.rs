@@ -5,7 +5,7 @@ use std::ops::{Add, Div, Mul};
 
 /// A measured or computed number that is not negative. The default is unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Figure {
+pub struct Figure {
     value: Option<f64>,
     /// The true value may be higher, as when a term of a sum is unknown.
     is_lower_bound: bool,
@@ -13,52 +13,52 @@ pub(crate) struct Figure {
 }
 
 impl Figure {
-    pub(crate) const UNKNOWN: Self = Self {
+    pub const UNKNOWN: Self = Self {
         value: None,
         is_lower_bound: false,
         is_estimate: false,
     };
 
-    pub(crate) fn exact(value: f64) -> Self {
+    pub fn exact(value: f64) -> Self {
         Some(value).into()
     }
 
     /// The same value as an estimate.
-    pub(crate) fn estimated(mut self) -> Self {
+    pub fn estimated(mut self) -> Self {
         self.is_estimate = true;
         self
     }
 
     /// The same value as a lower bound.
-    pub(crate) fn or_more(mut self) -> Self {
+    pub fn or_more(mut self) -> Self {
         self.is_lower_bound = true;
         self
     }
 
     /// The value, if it is known. A lower bound of 0 is no knowledge.
-    pub(crate) fn value(self) -> Option<f64> {
+    pub fn value(self) -> Option<f64> {
         self.value.filter(|it| *it > 0.0 || !self.is_lower_bound)
     }
 
     /// The value, unless it is unknown or only a lower bound.
-    pub(crate) fn complete(self) -> Option<f64> {
+    pub fn complete(self) -> Option<f64> {
         self.value.filter(|_| !self.is_lower_bound)
     }
 
     /// Applies a function that never falls when its argument rises.
-    pub(crate) fn map(mut self, function: impl FnOnce(f64) -> f64) -> Self {
+    pub fn map(mut self, function: impl FnOnce(f64) -> f64) -> Self {
         self.value = self.value.map(function);
         self
     }
 
     /// Orders figures from the highest to the lowest, and unknown ones between 0 and the others.
-    pub(crate) fn descending(self, other: Self) -> std::cmp::Ordering {
+    pub fn descending(self, other: Self) -> std::cmp::Ordering {
         let rank = |figure: Self| figure.value().unwrap_or(f64::MIN_POSITIVE);
         rank(other).total_cmp(&rank(self))
     }
 
     /// The value in a format, after `>` if it is a lower bound or `~` if it is an estimate, or `?`.
-    pub(crate) fn show(self, format: impl FnOnce(f64) -> String) -> String {
+    pub fn show(self, format: impl FnOnce(f64) -> String) -> String {
         match self.value() {
             None => "?".to_owned(),
             Some(value) if self.is_lower_bound => format!(">{}", format(value)),

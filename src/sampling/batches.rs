@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, HashMap};
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 
-use super::super::names::topic_name;
 use super::gaps::{Gaps, Subject};
 use super::link::Query;
 use super::sample::Sample;
 use barnabas_base::order::OrderBy;
+use barnabas_client::names::topic_name;
 use barnabas_client::{ClientError, Connection};
 use barnabas_protocol::records::batch::{Batch, Batches};
 use barnabas_protocol::records::record::Records;
@@ -32,14 +32,14 @@ const PARTITION_RAW_BYTES_MAX: f64 = 8e6;
 
 /// Sums over batches. For a topic, each partition is scaled to all that was written to it.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct BatchSample {
+pub struct BatchSample {
     /// The records and the transaction markers.
-    pub(crate) offsets: f64,
-    pub(crate) records: f64,
+    pub offsets: f64,
+    pub records: f64,
     /// The bytes of keys, values and headers before compression.
-    pub(crate) raw_bytes: f64,
+    pub raw_bytes: f64,
     /// The bytes in the log, including the headers of batches and the markers.
-    pub(crate) stored_bytes: f64,
+    pub stored_bytes: f64,
 }
 
 /// The new records of a partition.

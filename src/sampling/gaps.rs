@@ -10,10 +10,10 @@ const NAMES_MAX: usize = 3;
 
 /// Each reason with the names of what it concerns.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Gaps(BTreeMap<String, BTreeSet<String>>);
+pub struct Gaps(BTreeMap<String, BTreeSet<String>>);
 
 impl Gaps {
-    pub(crate) fn add(&mut self, reason: &str, name: &str) {
+    pub fn add(&mut self, reason: &str, name: &str) {
         let names = self.0.entry(reason.to_owned()).or_default();
         names.insert(name.to_owned());
     }
@@ -36,7 +36,7 @@ impl Gaps {
     }
 
     /// The lines, which are safe to print.
-    pub(crate) fn lines(&self) -> Vec<String> {
+    pub fn lines(&self) -> Vec<String> {
         let line = |(reason, names): (&String, &BTreeSet<String>)| {
             let first: Vec<String> = names
                 .iter()

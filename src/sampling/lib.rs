@@ -1,6 +1,7 @@
 //! Reads the state of a whole cluster through Kafka's protocol, and changes nothing in it.
 //!
 //! - `sample`: the state at one moment.
+//! - `figure`: its numbers, which may be unknown.
 //! - `gaps`: why a sample lacks something.
 //! - `sampler`: takes samples, from all brokers at the same time.
 //! - `link`: a connection whose failure delays one sample at most.
@@ -10,14 +11,15 @@
 //! - `batches`: reads some batches, for the size of records and their compression.
 //! - `traffic`: what was written between two samples.
 
-pub(super) mod batches;
-pub(super) mod gaps;
+pub mod batches;
+pub mod figure;
+pub mod gaps;
 mod groups;
 mod layout;
 mod link;
 mod logs;
-pub(super) mod sample;
-pub(super) mod sampler;
-#[cfg(test)]
-pub(super) mod testkit;
-pub(super) mod traffic;
+pub mod sample;
+pub mod sampler;
+#[cfg(any(test, feature = "sim"))]
+pub mod testkit;
+pub mod traffic;

@@ -7,14 +7,14 @@ use uuid::Uuid;
 use super::sample::{BrokerState, Group, Offsets, Partition, Sample, Topic, TopicConfig};
 use barnabas_os::clock;
 
-pub(crate) struct Story {
-    pub(crate) cluster: Sample,
+pub struct Story {
+    pub cluster: Sample,
     now: Instant,
     created: u128,
 }
 
 impl Story {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         let cluster = Sample {
             brokers: (1..=3).map(|id| (id, BrokerState::Reachable)).collect(),
             ..Sample::default()
@@ -27,7 +27,7 @@ impl Story {
     }
 
     /// Creates or replaces a topic with three replicas and a retention of seven days.
-    pub(crate) fn create(&mut self, name: &str, partitions: usize) -> &mut Self {
+    pub fn create(&mut self, name: &str, partitions: usize) -> &mut Self {
         let partition = |index: i32| Partition {
             leader: Some(index % 3 + 1),
             replicas: vec![1, 2, 3],
@@ -59,25 +59,31 @@ impl Story {
         self
     }
 
-    pub(crate) fn config(&mut self, topic: &str) -> &mut TopicConfig {
-        let topic = self.cluster.topics.get_mut(topic).unwrap();
-        topic.config.as_mut().unwrap()
+    pub fn config(&mut self, topic: &str) -> &mut TopicConfig {
+        let topic = self
+            .cluster
+            .topics
+            .get_mut(topic)
+            .expect("the story has it");
+        topic.config.as_mut().expect("the story has it")
     }
 
-    pub(crate) fn partition(&mut self, topic: &str, index: i32) -> &mut Partition {
-        self.cluster.partition_mut(topic, index).unwrap()
+    pub fn partition(&mut self, topic: &str, index: i32) -> &mut Partition {
+        self.cluster
+            .partition_mut(topic, index)
+            .expect("the story has it")
     }
 
     /// Appends records of which each takes `bytes` in the log.
-    pub(crate) fn write(&mut self, topic: &str, index: i32, records: i64, bytes: i64) -> &mut Self {
+    pub fn write(&mut self, topic: &str, index: i32, records: i64, bytes: i64) -> &mut Self {
         let partition = self.partition(topic, index);
-        partition.offsets.as_mut().unwrap().end += records;
-        *partition.size.as_mut().unwrap() += (records * bytes) as f64;
+        partition.offsets.as_mut().expect("the story has it").end += records;
+        *partition.size.as_mut().expect("the story has it") += (records * bytes) as f64;
         self
     }
 
     /// Makes a group with members commit an offset of one partition, in place of its others.
-    pub(crate) fn commit(&mut self, name: &str, topic: &str, index: i32, offset: i64) -> &mut Self {
+    pub fn commit(&mut self, name: &str, topic: &str, index: i32, offset: i64) -> &mut Self {
         let group = Group {
             state: "Stable".to_owned(),
             committed: Some([(topic.to_owned(), vec![(index, offset)])].into()),
@@ -88,7 +94,7 @@ impl Story {
     }
 
     /// Makes a broker unreachable before the controller has noticed that.
-    pub(crate) fn lose_broker(&mut self, id: i32) -> &mut Self {
+    pub fn lose_broker(&mut self, id: i32) -> &mut Self {
         let state = BrokerState::Unreachable("b:9092 did not respond in time".to_owned());
         self.cluster.brokers.insert(id, state);
         self.cluster.lacks_groups = true;
@@ -100,12 +106,12 @@ impl Story {
         self
     }
 
-    pub(crate) fn wait(&mut self, seconds: u64) -> &mut Self {
+    pub fn wait(&mut self, seconds: u64) -> &mut Self {
         self.now += Duration::from_secs(seconds);
         self
     }
 
-    pub(crate) fn sample(&self) -> Sample {
+    pub fn sample(&self) -> Sample {
         let mut sample = self.cluster.clone();
         let partitions = sample
             .topics
