@@ -18,7 +18,7 @@ pub(crate) const SWAP: &str = ".swap";
 const TMP: &str = ".tmp";
 
 /// The file with the topic id of a partition directory.
-pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
+pub const PARTITION_METADATA: &str = "partition.metadata";
 /// The file with cluster id, node id and directory id of a log directory.
 pub const META_PROPERTIES: &str = "meta.properties";
 /// The lock file of the process that uses a log directory.

@@ -11,7 +11,7 @@ use barnabas_config::origin::unexpanded_part;
 use barnabas_config::spelling::Misspelling;
 use barnabas_config::{BrokerConfig, ConfigError, Membership};
 use barnabas_log::dirs::log_dir::{NodeIdentity, identity_mismatch};
-use barnabas_log::layout::{META_PROPERTIES, MetaProperties};
+use barnabas_log::layout::{META_PROPERTIES, MetaProperties, PARTITION_METADATA};
 use barnabas_metadata::record::Record;
 use barnabas_os::disk::Disk;
 use barnabas_os::random;
@@ -151,6 +151,13 @@ pub enum Fault {
     )]
     ZooKeeperData(PathBuf),
     #[error(
+        "The metadata log {} is missing or empty, but {} belongs to a topic, which a new cluster would \
+         not know. Put the metadata log back. To start without the topics, move the directories of \
+         their partitions away.",
+        .0.display(), .1.display()
+    )]
+    TopicsWithoutMetadata(PathBuf, PathBuf),
+    #[error(
         "{option} has the value {value}, which would be formatted as an empty directory, but {} has \
          the data of a node (meta.properties). Name that directory, and separate several by commas. \
          To start without that data, name another directory or run `barnabas format`.",
@@ -198,6 +205,7 @@ pub(super) fn check(config: &BrokerConfig) -> Result<StartPlan, Fault> {
     let membership = membership::decide(config, &stored, marks)?;
     if stored == StoredVoters::EmptyLog && membership == Membership::Alone {
         found.check_no_zookeeper_data()?;
+        found.check_no_topics(&metadata_dir)?;
     }
     check_spelling(config, membership, &found)?;
     check_client_auth(config)?;
@@ -288,6 +296,21 @@ impl FoundDirectories {
         let grandchildren = children.iter().flat_map(|it| subdirectories(it));
         let mut near = parts.chain(children.iter().cloned()).chain(grandchildren);
         near.find(|it| !self.is_readable(it) && Disk.exists(&it.join(META_PROPERTIES)))
+    }
+
+    /// A node that is alone has no other copy of its metadata.
+    fn check_no_topics(&self, metadata_dir: &Path) -> Result<(), Fault> {
+        let mut logs = self
+            .formatted
+            .iter()
+            .flat_map(|(dir, _)| partition_dirs(dir));
+        match logs.find(|it| Disk.exists(&it.join(PARTITION_METADATA))) {
+            Some(log) => Err(Fault::TopicsWithoutMetadata(
+                metadata_dir.join(METADATA_LOG_DIR),
+                log,
+            )),
+            None => Ok(()),
+        }
     }
 
     fn has_partitions(&self) -> bool {
@@ -506,13 +529,19 @@ fn has_logs(dir: &Path) -> bool {
 
 /// Whether a directory has the log of a topic; the metadata log does not count.
 pub(super) fn has_partitions(dir: &Path) -> bool {
+    !partition_dirs(dir).is_empty()
+}
+
+fn partition_dirs(dir: &Path) -> Vec<PathBuf> {
     let is_log = |name: &str| {
         name.rsplit_once('-')
             .is_some_and(|(_, it)| it.parse::<u32>().is_ok())
     };
     let entries = Disk.list(dir).unwrap_or_default();
-    let mut names = entries.iter().map(|entry| entry.name.as_str());
-    names.any(|name| name != METADATA_LOG_DIR && is_log(name))
+    let logs = entries
+        .iter()
+        .filter(|it| it.name != METADATA_LOG_DIR && is_log(&it.name));
+    logs.map(|it| dir.join(&it.name)).collect()
 }
 
 fn subdirectories(dir: &Path) -> Vec<PathBuf> {

@@ -51,6 +51,21 @@ fn a_wrong_level_or_separator_in_log_dirs_names_the_directory_with_the_data() {
 }
 
 #[test]
+fn a_single_node_without_its_metadata_log_keeps_its_topics() {
+    skip_unless_barnabas!();
+    let mut broker = with_records(&[], &[]);
+    let (log, aside) = (
+        broker.log_dir().join("__cluster_metadata-0"),
+        broker.directory().join("aside"),
+    );
+    fs::rename(&log, &aside).unwrap();
+    assert_refused(&mut broker, "Put the metadata log back");
+    fs::rename(&aside, &log).unwrap();
+    broker.restart();
+    assert_eq!(Connection::open(&broker).end_offset("t", 0), 2);
+}
+
+#[test]
 fn a_misspelled_retention_prevents_the_start_only_if_it_is_longer() {
     skip_unless_barnabas!();
     let mut broker = with_records(&[], &[]);
