@@ -73,6 +73,8 @@ impl ReplicaManager {
             let is_only_replica = registration.replicas.len() == 1;
             if !is_only_replica {
                 self.delete_emptied_log(&name);
+            } else if self.dirs.has_lost_all_segments(&name) {
+                warn!(partition = %name, data_at_risk = true, "the segments of the only replica are missing, the partition continues without its records");
             }
             if self.dirs.log(&name).is_some() || self.dirs.has_damaged(&name) {
                 continue;

@@ -66,6 +66,21 @@ fn a_single_node_without_its_metadata_log_keeps_its_topics() {
 }
 
 #[test]
+fn removed_segments_of_an_only_replica_are_reported() {
+    skip_unless_barnabas!();
+    let mut broker = with_records(&[], &[]);
+    for segment in with_suffix(paths_in(&broker.log_dir().join("t-0")), ".log") {
+        fs::remove_file(segment).unwrap();
+    }
+    broker.restart();
+    assert!(
+        broker
+            .wait_for_log("continues without its records")
+            .contains("t-0")
+    );
+}
+
+#[test]
 fn a_misspelled_retention_prevents_the_start_only_if_it_is_longer() {
     skip_unless_barnabas!();
     let mut broker = with_records(&[], &[]);
