@@ -82,12 +82,16 @@ impl ReplicaManager {
             self.departed_traffic
                 .lock()
                 .add_deleted(*id, std::iter::empty());
+            // The first change of a name chooses its queue, and no healthy one may wait for a hanging disk.
+            let damaged = self.dirs.damaged_logs(&|it| it.topic == *name).into_iter();
+            let (hanging, working) = damaged.partition(|(_, dir)| dir.watch.is_hanging());
+            pending.delete_damaged(hanging);
             if let Some(topic) = before.topics.topic_by_id(*id) {
                 for index in topic.partitions.keys() {
                     self.queue_removal(&mut pending, topic, *index, Removal::TopicDeleted);
                 }
             }
-            pending.delete_damaged(self.dirs.damaged_logs(&|it| it.topic == *name));
+            pending.delete_damaged(working);
         }
         for (id, indexes) in &changes.partitions {
             let Some(topic) = image.topics.topic_by_id(*id) else {

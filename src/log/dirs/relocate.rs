@@ -37,12 +37,13 @@ impl Log {
     ) -> Result<u64, CopyError> {
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         let here = self.log_end_offset();
+        let operation = watch.begin();
         if here < start || here > end {
-            let _operation = watch.begin();
             self.truncate_fully_and_start_at(start, now_ms)?.remove()?;
             return Ok(0);
         }
         self.advance_log_start_offset(start)?;
+        drop(operation);
         if here == end {
             return Ok(0);
         }

@@ -5,6 +5,7 @@
 //! the log. [`Leadership`] makes the decisions about replication, which this file carries out.
 
 use std::ops::Deref;
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU8, Ordering, fence};
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
@@ -132,6 +133,8 @@ pub struct Partition {
     high_watermark: AtomicI64,
     /// The high watermark in the last response that this replica fetched.
     pub(crate) leader_high_watermark: AtomicI64,
+    /// The tail that was set aside last, which a repeated truncation need not copy again.
+    pub(crate) saved_tail: Mutex<Option<Box<OffsetsAndLastEpoch>>>,
     pub(super) waiters: Arc<WaitList>,
     log_end_waiters: Arc<WaitList>,
     role_changed: Notify,
@@ -155,6 +158,8 @@ pub struct Partition {
     /// Whether the replica is throttled as a leader, and as a follower.
     pub(super) is_throttled: [AtomicBool; 2],
 }
+
+type OffsetsAndLastEpoch = (Range<i64>, LeaderEpoch);
 
 impl Partition {
     /// Creates a partition with an open log. It serves no requests until it gets a leader and ISR.
@@ -183,6 +188,7 @@ impl Partition {
             leadership: Mutex::new(Leadership::new(node, high_watermark)),
             high_watermark: AtomicI64::new(high_watermark),
             leader_high_watermark: AtomicI64::new(0),
+            saved_tail: Mutex::default(),
             waiters: Arc::default(),
             log_end_waiters: Arc::default(),
             role_changed: Notify::new(),

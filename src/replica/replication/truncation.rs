@@ -37,11 +37,12 @@ impl ReplicaManager {
         position: &FollowerPosition,
         truncation: Truncation,
     ) -> Result<(), FollowerFault> {
+        let _no_compaction = partition.compaction.interrupt();
+        partition.keep_tail_after_rebuild(position, truncation)?;
         if partition.hanging_move_target().is_some() {
             return Err(PartitionFault::from(JobError::Stuck).into());
         }
-        let _no_compaction = partition.compaction.interrupt();
-        partition.keep_tail_after_rebuild(position, truncation)?;
+
         // The replica must not become the leader and append before the checkpoints are written.
         let _no_new_role = partition.transition.lock();
 
@@ -116,6 +117,8 @@ impl Partition {
         if let (Truncation::To(offset) | Truncation::AtGap(offset), Some(last_epoch)) =
             (truncation, position.last_epoch)
             && position.leader_epoch.is_rebuilt_since(last_epoch)
+            && let wanted = (offset..position.log_end_offset, last_epoch)
+            && self.saved_tail.lock().as_deref() != Some(&wanted)
         {
             let log = self.log.lock();
             self.check_position(&log, position)?;
@@ -133,6 +136,7 @@ impl Partition {
                     false => FollowerFault::Outdated,
                 }
             })?;
+            *self.saved_tail.lock() = Some(wanted.into());
             warn!(partition = %self.name, from = offset, dir = %dir.display(), data_at_risk = true, "set records aside that the leader of the rebuilt quorum does not have");
         }
         Ok(())

@@ -182,7 +182,11 @@ fn a_hanging_commit_holds_up_no_producer() {
 #[test]
 fn a_file_that_does_not_open_holds_up_only_its_readers() {
     skip_unless_barnabas!();
-    let (mut node, _, _) = start_node(&[]);
+    let (mut node, _, mut client) = start_node(&[("log.segment.bytes", "1048576")]);
+    // A start opens only the last segment.
+    for _ in 0..3 {
+        client.produce("bad", 1, &[&vec![0; 600_000]]);
+    }
     node.stop();
     node.restart();
     let held = hold(&node, "?open,openat", &other_dir(&node));
@@ -197,7 +201,7 @@ fn a_file_that_does_not_open_holds_up_only_its_readers() {
     held.release();
     for mut reader in readers {
         let (_, response): (_, FetchResponse) = reader.receive_response(11);
-        assert_eq!(response.responses[0].partitions[0].high_watermark, 1);
+        assert_eq!(response.responses[0].partitions[0].high_watermark, 4);
     }
 }
 
