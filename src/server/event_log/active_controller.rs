@@ -22,7 +22,12 @@ pub(crate) fn start(node_id: NodeId, quorum: &QuorumView, tasks: &Tasks) {
 
     let observed = has_controller.clone();
     let observe = move || (!*observed.borrow()).then_some(());
-    let log = |state, seconds: u64| match state {
+    let disk = quorum.disk_watch().clone();
+    let log = move |state, seconds: u64| match state {
+        Some(()) if disk.is_hanging() => warn!(
+            seconds,
+            "this node has no active controller: the disk of its metadata log does not respond"
+        ),
         Some(()) => warn!(
             seconds,
             "this node has no active controller: a majority of the controllers is down or \
