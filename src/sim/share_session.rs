@@ -249,6 +249,11 @@ impl Session {
         debug!(?exchange, ?acks, code, "records were acknowledged");
         let outcome = if code == ErrorCode::InvalidRecordState.code() {
             Outcome::NotHeld
+        } else if code == ErrorCode::InvalidRequest.code()
+            && exchange.epochs.start() < exchange.epochs.end()
+        {
+            // As in Kafka, a leader that is elected again refuses offsets beyond its own deliveries.
+            Outcome::Unknown
         } else {
             succeeded(code, PARTITION_ERRORS).map_or(Outcome::Unknown, |()| Outcome::Confirmed)
         };
