@@ -101,8 +101,10 @@ async fn time_a_move(client: &mut Client, sides: &[&str]) {
         let target = world.cluster.node(path(index).1);
         let copied = stored::stored_log(target, &format!("{BULK}-{index}")).len();
         let percent = 100 * copied * sources.len() / usize::try_from(BULK_BATCHES).unwrap();
+        // Each log directory has its own fetcher, so one of three partitions may get half the rate.
+        let most = if partitions == 3 { 90 } else { 75 };
         assert!(
-            (25..=75).contains(&percent),
+            (25..=most).contains(&percent),
             "unfair throttle: {BULK}-{index} has {percent} % after half of the time"
         );
     }
