@@ -54,6 +54,7 @@ pub struct TokenSettings {
     pub max_lifetime_ms: i64,
     pub expiry_time_ms: i64,
     pub expiry_check_interval: Duration,
+    pub memory_bytes_max: usize,
 }
 
 /// The partition limit of a periodic election (MAX_ELECTIONS_PER_IMBALANCE in Kafka).

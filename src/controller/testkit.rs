@@ -81,6 +81,7 @@ pub fn test_settings() -> Arc<ControllerSettings> {
         balance_interval: Some(secs(300)),
         unclean_election_interval: secs(300),
         tokens: TokenSettings {
+            memory_bytes_max: 32 << 20,
             secret: Some("the secret".to_owned()),
             max_lifetime_ms: 7_000,
             expiry_time_ms: 2_000,

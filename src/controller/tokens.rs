@@ -26,6 +26,9 @@ const MAX_REMOVALS: usize = 1_000;
 /// The size of all principals of a token. Every user may create tokens, and Apache Kafka's nodes
 /// cannot store a record of more than 8 MiB.
 const PRINCIPALS_BYTES_MAX: usize = 1 << 20;
+/// The memory of a token and of each of its principals, apart from their names.
+const TOKEN_BYTES: usize = 256;
+const PRINCIPAL_BYTES: usize = 48;
 
 impl ControllerState {
     /// Handles CreateDelegationToken.
@@ -68,6 +71,7 @@ impl ControllerState {
         let lengths = || record.principals().map(str::len);
         if lengths().any(|length| length > STRING_BYTES_MAX)
             || lengths().sum::<usize>() > PRINCIPALS_BYTES_MAX
+            || !self.has_memory_for(&record)
         {
             return Err(ErrorCode::InvalidRequest);
         }
@@ -79,6 +83,25 @@ impl ControllerState {
             max_ms: record.max_timestamp,
         };
         Ok((record, token))
+    }
+
+    /// Every node keeps all tokens, and every user may create them.
+    fn has_memory_for(&self, new: &DelegationTokenRecord) -> bool {
+        let size = |token: &DelegationTokenRecord| {
+            TOKEN_BYTES
+                + token
+                    .principals()
+                    .map(|it| PRINCIPAL_BYTES + it.len())
+                    .sum::<usize>()
+        };
+        let (mut all, mut own) = (size(new), size(new));
+        for token in self.image.tokens.values() {
+            all += size(token);
+            if token.requester == new.requester {
+                own += size(token);
+            }
+        }
+        all.max(4 * own) <= self.settings.tokens.memory_bytes_max
     }
 
     /// Handles RenewDelegationToken, and returns the new expiry time.

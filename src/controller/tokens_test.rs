@@ -208,6 +208,23 @@ fn renewers_are_users_and_all_principals_fit_into_a_record() {
 }
 
 #[test]
+fn one_requester_gets_a_quarter_of_the_memory_of_tokens() {
+    let mut cluster = new_cluster();
+    let mut create = |requester| {
+        let request = CreateToken {
+            requester: user(requester),
+            renewers: vec![user("a"); 150_000],
+            ..creation(-1)
+        };
+        cluster.send(request).unwrap().is_ok()
+    };
+    assert_eq!(
+        ["a", "a", "b", "c", "d", "e"].map(&mut create),
+        [true, false, true, true, true, false]
+    );
+}
+
+#[test]
 fn expired_tokens_are_removed_by_a_timer_that_runs_only_while_there_are_tokens() {
     let mut cluster = new_cluster();
     assert!(!cluster.has_token_timer());

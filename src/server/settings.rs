@@ -145,6 +145,10 @@ pub(super) fn controller_settings(
         tokens: barnabas_controller::state::TokenSettings {
             secret: token::secret(config).map(|secret| secret.reveal().to_owned()),
             max_lifetime_ms: config.delegation_token_max_lifetime_ms,
+            memory_bytes_max: config
+                .delegation_token_memory_max_bytes
+                .try_into()
+                .unwrap_or(usize::MAX),
             expiry_time_ms: config.delegation_token_expiry_time_ms,
             expiry_check_interval: duration_from_ms(
                 config.delegation_token_expiry_check_interval_ms,

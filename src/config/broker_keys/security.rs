@@ -14,6 +14,9 @@ macro_rules! security_keys {
     /// are disabled.
     "delegation.token.secret.key"
         delegation_token_secret_key: Option<Password> = Null, Any, ReadOnly;
+    /// The memory of all delegation tokens, of which those of one requester may have a quarter.
+    "delegation.token.memory.max.bytes"
+        delegation_token_memory_max_bytes: i64 = "33554432", AtLeast(1), ReadOnly, Own;
     /// The longest time for which a delegation token can be renewed.
     "delegation.token.max.lifetime.ms"
         delegation_token_max_lifetime_ms: i64 = "604800000", AtLeast(1), ReadOnly;

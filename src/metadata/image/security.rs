@@ -59,6 +59,11 @@ impl Tokens {
         self.0.is_empty()
     }
 
+    /// All delegation tokens, in any order.
+    pub fn values(&self) -> impl Iterator<Item = &Arc<DelegationTokenRecord>> {
+        self.0.values()
+    }
+
     /// All delegation tokens, sorted by id.
     pub fn sorted(&self) -> Vec<&Arc<DelegationTokenRecord>> {
         let mut all: Vec<_> = self.0.values().collect();
