@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use barnabas_base::logging::{info, warn};
 use barnabas_metadata::names;
 use barnabas_os::clock;
+use barnabas_os::log_limit::LogLimit;
 use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::api::state::creation_failures";
@@ -15,9 +16,9 @@ const LOGGER: &str = "barnabas::api::state::creation_failures";
 /// The time between two warnings about one internal topic. Clients retry several times a second.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The time of the last warning about each internal topic.
+/// The time of the last warning about each internal topic, and the limit for all others.
 #[derive(Default)]
-pub struct CreationFailures(Mutex<BTreeMap<&'static str, Instant>>);
+pub struct CreationFailures(Mutex<BTreeMap<&'static str, Instant>>, LogLimit);
 
 impl CreationFailures {
     /// Logs a failure; that of an internal topic as a warning, since it blocks all its users.
@@ -27,7 +28,18 @@ impl CreationFailures {
             names::GROUP_METADATA_TOPIC => ("consumer group", "offsets.topic"),
             names::TRANSACTION_STATE_TOPIC => ("transaction", "transaction.state.log"),
             names::SHARE_GROUP_STATE_TOPIC => ("share group", "share.coordinator.state.topic"),
-            _ => return info!(topic, error, reason, "cannot create a topic automatically"),
+            _ => {
+                if let Some(line) = self.1.admit() {
+                    info!(
+                        topic,
+                        error,
+                        reason,
+                        omitted = line.omitted,
+                        "cannot create a topic automatically"
+                    );
+                }
+                return;
+            }
         };
         let (mut warned, now) = (self.0.lock(), clock::now());
         if warned
