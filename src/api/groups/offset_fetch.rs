@@ -3,6 +3,7 @@
 //! v2 an error for the group, null for all topics · v5 leader epochs · v6 flexible · v7 RequireStable
 //! (KIP-447) · v8 many groups (KIP-709) · v9 member ids and epochs · v10 topic ids (KIP-848)
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use kafka_protocol::messages::OffsetFetchResponse;
@@ -64,7 +65,19 @@ pub(crate) async fn fetch(
     request: Arc<OffsetFetchRequest>,
 ) -> Result<Reply<OffsetFetchResponse>, Refusal> {
     let mut results = Vec::new();
+    let mut whole_groups = HashMap::new();
     for requested in requested_groups(&request, ctx.version) {
+        // A few bytes ask for all offsets of a group, so these are repeated only once.
+        if requested.topics.is_none()
+            && *whole_groups
+                .entry(requested.group)
+                .and_modify(|it| *it += 1)
+                .or_insert(1)
+                > 2
+        {
+            continue;
+        }
+
         let fetched = fetch_group_offsets(&ctx, &requested, request.require_stable).await;
         let fetched = match fetched {
             Ok(topics) => (topics, ErrorCode::None),
