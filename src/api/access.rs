@@ -85,6 +85,12 @@ impl NodeContext {
     /// (AuthHelper.authorizeClusterOperation). Kafka's message also lists the request's fields.
     pub(crate) fn authorize_on_cluster(&self, operation: Operation) -> Result<(), Refusal> {
         let authorized = self.authorize(operation, Resource::Cluster);
+        if authorized.is_ok()
+            && operation == Operation::ClusterAction
+            && self.session.kind == ListenerKind::Controller
+        {
+            self.session.end.is_protected.get_or_init(|| ());
+        }
         authorized.map_err(|code| {
             if code == NOT_LOADED {
                 return Refusal::new(code, NOT_LOADED_MESSAGE);

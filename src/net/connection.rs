@@ -21,6 +21,7 @@ use super::authenticate::{
 };
 use super::budget::{RequestBudget, ReservedBytes};
 use super::handshake::{self, HandshakeError};
+use super::memory_pool::Reservation;
 use super::receive::{Socket, describe_bad_frame, read_available, release_buffer};
 use super::registry::ConnectionGuard;
 use super::stats::ListenerStats;
@@ -41,6 +42,9 @@ const LOGGER: &str = "barnabas::net::connection";
 /// No further request of a connection is executed while this many bytes of responses are unsent.
 /// Without this limit, many small requests could fill the memory with large responses.
 const UNSENT_BYTES_MAX: usize = 1 << 20;
+
+/// A connection may keep this much of a frame, and of responses, outside the pools of the node.
+const UNCOUNTED_BYTES: usize = 128 << 10;
 
 /// Consecutive responses up to this size are copied into one buffer and sent together.
 const SMALL_RESPONSE_BYTES: usize = 1 << 10;
@@ -251,7 +255,8 @@ enum NextFrame {
     /// A frame that is not executed, because of the limit of the session.
     Interrupting(Admission, Bytes),
     Incomplete,
-    OverBudget,
+    /// A frame of this size has to wait for memory.
+    OverBudget(usize),
 }
 
 impl Connection {
@@ -297,6 +302,8 @@ impl Connection {
                 guard: &self.guard,
                 transport: &mut self.transport,
                 frames: &mut self.frames,
+                memory: &context.budget.logins,
+                session: &self.session,
             },
             service: &*context.service,
             authentication,
@@ -367,7 +374,7 @@ impl Connection {
     /// for the next event: input, a finished response, free budget or the node's stop.
     async fn process_events(&mut self) -> Result<(), EndReason> {
         let stopping = self.context.tasks.is_stopping();
-        let mut refused = false;
+        let mut refused = None;
         while !stopping && self.may_execute_next() {
             match self.next_frame()? {
                 NextFrame::Complete(size, taken) => {
@@ -378,8 +385,8 @@ impl Connection {
                     Box::pin(self.interrupt(admission, frame)).await?;
                 }
                 NextFrame::Incomplete => break,
-                NextFrame::OverBudget => {
-                    refused = true;
+                NextFrame::OverBudget(size) => {
+                    refused = Some(size);
                     break;
                 }
             }
@@ -396,9 +403,10 @@ impl Connection {
         if self.session.read_pause.is_set() && !self.owes_responses() {
             return Box::pin(self.pause_reading()).await;
         }
-        if refused {
+        let _unsent = self.charge_unsent(0);
+        if let Some(size) = refused {
             release_buffer(&mut self.frames);
-            return Box::pin(self.wait_for_budget()).await;
+            return Box::pin(self.wait_for_budget(size)).await;
         }
         self.wait_for_event(stopping).await
     }
@@ -413,10 +421,18 @@ impl Connection {
             return Ok(NextFrame::Incomplete);
         };
         let taken = self.reserved_bytes.take();
-        let Some(reserved) = taken.or_else(|| self.context.budget.try_reserve(size)) else {
-            return Ok(NextFrame::OverBudget);
+        let Some(mut reserved) = taken.or_else(|| self.context.budget.try_reserve(size)) else {
+            return Ok(NextFrame::OverBudget(size));
         };
         let Some(frame) = self.frames.complete_frame(size) else {
+            // A size alone takes nothing from other connections.
+            if self.frames.received().len() > UNCOUNTED_BYTES && reserved.in_pool.is_none() {
+                reserved.in_pool = self.context.budget.frames.try_reserve(size, &self.session);
+                if reserved.in_pool.is_none() {
+                    self.reserved_bytes = Some(reserved);
+                    return Ok(NextFrame::OverBudget(size));
+                }
+            }
             self.frames.reserve_for(size);
             self.reserved_bytes = Some(reserved);
             return Ok(NextFrame::Incomplete);
@@ -479,6 +495,13 @@ impl Connection {
         push_reply(&mut self.responses, &mut self.unsent_bytes, reply);
     }
 
+    /// Counts the queued responses and `more` bytes while the connection waits.
+    fn charge_unsent(&self, more: usize) -> Option<Reservation> {
+        let bytes = self.unsent_bytes + more;
+        (bytes > UNCOUNTED_BYTES && self.session.end.is_protected.get().is_none())
+            .then(|| self.context.budget.responses.charge(bytes, &self.session))
+    }
+
     fn owes_responses(&self) -> bool {
         self.executing.is_some() || !self.responses.is_empty()
     }
@@ -532,10 +555,30 @@ impl Connection {
     /// Sends all chunks, however slowly the client reads. Once the node stops, the client has only
     /// [`FINAL_WRITE_TIMEOUT`] left.
     async fn write_until_stopped(&mut self, mut chunks: Chunks) -> Result<(), EndReason> {
+        let _unsent = self.charge_unsent(bytes_in_memory(&chunks));
         let (guard, tasks) = (&self.guard, &self.context.tasks);
         let stop_timeout = async {
             tasks.stopped().await;
             clock::sleep(FINAL_WRITE_TIMEOUT).await;
+        };
+        // A waiting handler may hold what other connections need, so it must not wait for this client.
+        let finish_handler = async {
+            let mut _unsent = None;
+            if let Some(request) = &mut self.executing {
+                let reply = (&mut request.reply).await;
+                if let Ok(EncodedReply::Now(chunks)) = &reply
+                    && bytes_in_memory(chunks) > UNCOUNTED_BYTES
+                {
+                    _unsent = Some(
+                        self.context
+                            .budget
+                            .responses
+                            .charge(bytes_in_memory(chunks), &self.session),
+                    );
+                }
+                request.reply = Box::pin(std::future::ready(reply));
+            }
+            std::future::pending().await
         };
         let progress = || guard.record_activity();
         let began = clock::stopwatch_nanos();
@@ -546,6 +589,7 @@ impl Connection {
                 Ok(written?)
             }
             () = stop_timeout => Err(EndReason::ServerStopped),
+            never = finish_handler => never,
         }
     }
 
@@ -583,13 +627,22 @@ impl Connection {
     }
 
     /// Waits until the request budget has free bytes or a response is ready, without reading.
-    async fn wait_for_budget(&mut self) -> Result<(), EndReason> {
+    async fn wait_for_budget(&mut self, size: usize) -> Result<(), EndReason> {
+        let budget = &self.context.budget;
+        let available = async {
+            match &mut self.reserved_bytes {
+                Some(reserved) => {
+                    reserved.in_pool = Some(budget.frames.reserve(size, &self.session).await)
+                }
+                None => budget.wait_for_free_bytes().await,
+            }
+        };
         tokio::select! {
             biased;
             response = first_pending(&mut self.responses) => {
                 set_ready(&mut self.responses, response)?
             }
-            () = self.context.budget.wait_for_free_bytes() => {}
+            () = available => {}
             () = self.context.tasks.stopped() => {}
         }
         Ok(())
@@ -625,6 +678,7 @@ impl Connection {
                 Ok(false) => {}
                 Err(end) => return log_end(&self.session, &end),
             }
+            let _unsent = self.charge_unsent(0);
             let completed = tokio::select! {
                 biased;
                 response = first_pending(&mut self.responses) => {

@@ -3,6 +3,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
 use crate::limits::ConnectionLimits;
+use crate::memory_limits::MemoryLimits;
 use crate::registry::{AcceptingListener, Connections};
 use barnabas_os::net::connected_sockets;
 use barnabas_security::principal::Principal;
@@ -121,7 +122,7 @@ pub(crate) async fn register_connection(stream: TcpStream) -> (ConnectionGuard, 
 pub(crate) fn listener_context() -> Arc<ListenerContext> {
     Arc::new(ListenerContext {
         service: Arc::new(EchoService),
-        budget: RequestBudget::new(-1, 1),
+        budget: RequestBudget::new(-1, 1, MemoryLimits::within(1 << 30)),
         queued_responses_max: 64,
         tasks: Tasks::new(),
         tls: None,
@@ -137,7 +138,7 @@ async fn the_task_of_a_connection_is_small() {
     let (guard, session) = register_connection(server).await;
     let size = size_of_val(&serve_connection(guard, session, listener_context()));
     println!("the task of a connection has {size} bytes");
-    assert!(size <= 640, "{size}");
+    assert!(size <= 656, "{size}");
 }
 
 #[tokio::test]

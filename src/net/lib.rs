@@ -9,6 +9,8 @@
 //! - `authenticate`: the SASL login of a connection.
 //! - `receive`: reads frames.
 //! - `budget`: the memory and the number of requests that all connections share.
+//! - `memory_limits`: the shares in the memory of a node.
+//! - `memory_pool`: hands out one such share.
 //! - `buffers`: one read buffer for each thread.
 //! - `transport`: sends and receives with or without TLS.
 //! - `writer`: sends responses, also from files.
@@ -26,6 +28,8 @@ mod connection;
 mod handshake;
 mod limits;
 pub mod listener;
+pub mod memory_limits;
+pub mod memory_pool;
 mod receive;
 pub mod registry;
 mod send;

@@ -6,6 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt;
+use futures_util::future::Abortable;
+
 use super::Service;
 use super::address_quotas::AddressQuotas;
 use super::authenticate::Authentication;
@@ -24,7 +27,7 @@ use barnabas_os::tasks::Tasks;
 use barnabas_os::workers::WorkerPool;
 use barnabas_security::principal::Principal;
 use barnabas_security::quota::addresses::AddressRates;
-use barnabas_security::session::{ListenerKind, ReadPause, Session};
+use barnabas_security::session::{ListenerKind, ReadPause, Session, SessionEnd};
 
 const LOGGER: &str = "barnabas::net::listener";
 
@@ -260,6 +263,7 @@ impl Acceptor {
             warn!(%listener, %peer, client = "unknown", cause, "connection closed");
             return;
         };
+        let (end, abort) = SessionEnd::abortable();
         let session = Arc::new(Session {
             listener: listener.clone(),
             kind: self.listener.kind,
@@ -269,13 +273,17 @@ impl Acceptor {
             election_waits: Default::default(),
             refused_batches: Default::default(),
             read_pause: ReadPause::default(),
-            end: Default::default(),
+            end,
             watches_exit: Default::default(),
             traffic: Default::default(),
             software: Default::default(),
         });
         let run = connection::serve_connection(guard, session, self.context.clone());
-        self.context.tasks.spawn_on_worker(slot, "connection", run);
+        self.context.tasks.spawn_on_worker(
+            slot,
+            "connection",
+            Abortable::new(run, abort).map(drop),
+        );
     }
 }
 

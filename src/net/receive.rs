@@ -2,22 +2,30 @@
 
 use std::future::poll_fn;
 use std::io;
+use std::sync::Arc;
 use std::task::Poll;
 
 use bytes::Bytes;
 
 use super::buffers;
+use super::memory_pool::MemoryPool;
 use super::registry::ConnectionGuard;
 use super::transport::Transport;
 use barnabas_os::net::TcpStream;
 use barnabas_protocol::chunk::Chunks;
 use barnabas_protocol::frame::{BadFrame, FrameBuffer};
+use barnabas_security::session::Session;
+
+/// The part of an unfinished message that is not counted. Usual messages are smaller.
+const UNCOUNTED_BYTES: usize = 16 << 10;
 
 /// A connection on which requests and responses alternate, as during a login.
 pub(super) struct Socket<'a> {
     pub(super) guard: &'a ConnectionGuard,
     pub(super) transport: &'a mut Transport,
     pub(super) frames: &'a mut FrameBuffer,
+    pub(super) memory: &'a Arc<MemoryPool>,
+    pub(super) session: &'a Arc<Session>,
 }
 
 impl Socket<'_> {
@@ -26,6 +34,7 @@ impl Socket<'_> {
         &mut self,
         limit: usize,
     ) -> io::Result<Result<Option<Bytes>, BadFrame>> {
+        let mut charged = None;
         loop {
             // A client that never lets the socket run dry must not keep the thread.
             tokio::task::coop::consume_budget().await;
@@ -36,6 +45,11 @@ impl Socket<'_> {
             // Memory is reserved only for bytes that have arrived.
             if let Some(size) = size.filter(|size| self.frames.has_frame(*size)) {
                 return Ok(Ok(self.frames.take_frame(size)));
+            }
+            if let Some(size) = size
+                && self.frames.received().len() > UNCOUNTED_BYTES
+            {
+                charged.get_or_insert_with(|| self.memory.charge(size, self.session));
             }
             if read_available(self.guard.stream(), self.transport, self.frames).await? == 0 {
                 return Ok(Ok(None));

@@ -14,6 +14,7 @@ pub mod job_thread;
 pub mod limits;
 pub mod log_levels;
 pub mod log_limit;
+pub mod memory;
 pub mod net;
 pub mod node_denial;
 pub mod node_threads;

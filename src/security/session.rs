@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use futures_util::future::{AbortHandle, AbortRegistration};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -75,14 +76,35 @@ pub struct ClientSoftware {
     pub version: Box<str>,
 }
 
-/// Reports the end of a session. It allocates nothing until it is watched.
+/// Reports the end of a session. Its channels exist only once it is watched.
 #[derive(Clone, Debug, Default)]
 pub struct SessionEnd {
     whole: OnceLock<watch::Sender<()>>,
     input: OnceLock<watch::Sender<bool>>,
+    abort: Option<AbortHandle>,
+    /// Set once the client has acted as a node. Its unsent responses then never end the session.
+    pub is_protected: OnceLock<()>,
 }
 
 impl SessionEnd {
+    /// The end of a connection whose task can be aborted through this registration.
+    pub fn abortable() -> (Self, AbortRegistration) {
+        let (handle, registration) = AbortHandle::new_pair();
+        (
+            Self {
+                abort: Some(handle),
+                ..Self::default()
+            },
+            registration,
+        )
+    }
+
+    /// Drops the connection with all its requests. Returns false if there is none, or none any more.
+    pub fn abort(&self) -> bool {
+        let open = self.abort.as_ref().filter(|it| !it.is_aborted());
+        open.map(AbortHandle::abort).is_some()
+    }
+
     /// Returns a channel that closes when the connection and all its requests have ended.
     pub fn watch(&self) -> watch::Receiver<()> {
         self.whole.get_or_init(watch::Sender::default).subscribe()

@@ -15,6 +15,7 @@ use barnabas_metadata::record::Endpoint;
 use barnabas_net::authenticate::Authentication;
 use barnabas_net::budget::RequestBudget;
 use barnabas_net::listener::{Listener, ListenerGroup};
+use barnabas_net::memory_limits::MemoryLimits;
 use barnabas_net::registry::Connections;
 use barnabas_os::disk::Disk;
 use barnabas_os::net::{self, BoundSocket, SocketOptions};
@@ -97,7 +98,11 @@ impl OpenListeners {
         let group = ListenerGroup {
             connections: self.connections,
             address_rates: Arc::default(),
-            budget: RequestBudget::new(config.queued_max_request_bytes, config.queued_max_requests),
+            budget: RequestBudget::new(
+                config.queued_max_request_bytes,
+                config.queued_max_requests,
+                MemoryLimits::of(config),
+            ),
             workers: node.workers.clone(),
             options: node.options.clone(),
             protected_listener: among_others.then(|| config.endpoints.inter_broker.clone()),

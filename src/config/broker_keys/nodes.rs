@@ -85,6 +85,12 @@ macro_rules! node_keys {
     "queued.max.requests" queued_max_requests: i32 = "500", AtLeast(1), ReadOnly;
     /// The bytes of requests in memory at which the node stops reading; -1 for no limit.
     "queued.max.request.bytes" queued_max_request_bytes: i64 = "-1", Any, ReadOnly;
+    /// The memory of this node, from which its [limits](limits.md) follow; -1 for that of its control
+    /// group or its machine.
+    "node.memory.bytes" node_memory_bytes: i64 = "-1", AtLeast(-1), ReadOnly, Own;
+    /// The most memory that one request may need, apart from its frame; -1 for a quarter of
+    /// `node.memory.bytes`, up to 192 MiB.
+    "request.memory.max.bytes" request_memory_max_bytes: i64 = "-1", AtLeast(-1), ReadOnly, Own;
     /// The largest request in bytes. A connection that sends a larger one is closed.
     "socket.request.max.bytes" socket_request_max_bytes: i32 = "104857600", AtLeast(1), ReadOnly;
     /// The size of the send buffer of a connection. If it is not set, or -1, the system decides.

@@ -99,6 +99,21 @@ fn responses_during_a_login_match_apache_kafka() {
 }
 
 #[test]
+fn unfinished_logins_share_a_budget_and_keep_nobody_out() {
+    skip_unless_barnabas!();
+    let mut broker = prepare("hunter2");
+    broker.restart();
+    let mut strangers = [(); 40].map(|()| Connection::open(&broker));
+    for stranger in &mut strangers {
+        stranger
+            .send(&with_length_prefix(&vec![0; 500_000])[..20_000])
+            .unwrap();
+    }
+    broker.wait_for_log("for a login");
+    log_in(&broker);
+}
+
+#[test]
 fn the_first_version_of_the_handshake_is_followed_by_bare_messages() {
     let broker = start();
     let mut client = handshake(&broker, 0, "PLAIN");

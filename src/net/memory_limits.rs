@@ -1,0 +1,50 @@
+//! Divides the memory of a node among the things that clients can make it keep. docs/limits.md has the table.
+
+use barnabas_config::BrokerConfig;
+use barnabas_os::memory;
+
+/// The messages between nodes must fit into the limits of the smallest node.
+const NODE_BYTES_MIN: usize = 128 << 20;
+const REQUEST_BYTES_MIN: usize = 1 << 20;
+/// A commit of 600,000 partitions fits.
+const DEFAULT_REQUEST_BYTES_MAX: usize = 192 << 20;
+const LOGINS_BYTES: usize = 8 << 20;
+
+/// The limits in bytes, for each role of a node.
+#[derive(Clone, Copy, Debug)]
+pub struct MemoryLimits {
+    pub one_frame: usize,
+    pub(crate) frames: usize,
+    pub one_request: usize,
+    pub requests: usize,
+    pub(crate) responses: usize,
+    pub(crate) logins: usize,
+    pub fetch_sessions: usize,
+}
+
+impl MemoryLimits {
+    pub fn of(config: &BrokerConfig) -> Self {
+        let node =
+            usize::try_from(config.node_memory_bytes).unwrap_or_else(|_| memory::limit_of_node());
+        let mut limits = Self::within(node.max(NODE_BYTES_MIN));
+        limits.one_frame = limits
+            .one_frame
+            .min(config.socket_request_max_bytes.try_into().unwrap_or(0));
+        if let Ok(bytes) = usize::try_from(config.request_memory_max_bytes) {
+            limits.one_request = bytes.max(REQUEST_BYTES_MIN);
+        }
+        limits
+    }
+
+    pub(crate) fn within(node: usize) -> Self {
+        Self {
+            one_frame: node / 8,
+            frames: node / 8,
+            one_request: DEFAULT_REQUEST_BYTES_MAX.min(node / 4),
+            requests: node / 4,
+            responses: node / 8,
+            logins: LOGINS_BYTES,
+            fetch_sessions: node / 8,
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! The memory that this process may use.
+
+use std::path::Path;
+use std::sync::LazyLock;
+
+use nix::sys::resource::{Resource, getrlimit};
+
+use super::node_threads;
+
+/// The memory of a machine without `/proc`.
+const ASSUMED_BYTES: u64 = 4 << 30;
+
+/// The least of the machine's memory, the limits of the control groups and half the address space,
+/// divided among the nodes of this process.
+pub fn limit_of_node() -> usize {
+    static LIMIT: LazyLock<u64> = LazyLock::new(|| {
+        let read = |path: &Path| std::fs::read_to_string(path).ok();
+        let address_space = getrlimit(Resource::RLIMIT_AS).map_or(u64::MAX, |(soft, _)| soft / 2);
+        let machine = of_machine(&read).unwrap_or(ASSUMED_BYTES);
+        of_control_groups(&read)
+            .unwrap_or(machine)
+            .min(machine)
+            .min(address_space)
+    });
+    let nodes = node_threads::current().map_or(1, |node| node.nodes_in_process);
+    usize::try_from(*LIMIT).unwrap_or(usize::MAX) / nodes
+}
+
+type ReadFile<'a> = &'a dyn Fn(&Path) -> Option<String>;
+
+fn of_machine(read: ReadFile<'_>) -> Option<u64> {
+    let text = read("/proc/meminfo".as_ref())?;
+    let kib = text.strip_prefix("MemTotal:")?.split_whitespace().next()?;
+    Some(kib.parse::<u64>().ok()? << 10)
+}
+
+/// The limits of all groups above that of the process apply too. In a container, the root is its group.
+fn of_control_groups(read: ReadFile<'_>) -> Option<u64> {
+    let limit_in = |line: &str| {
+        let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
+        let (root, file) = match controllers {
+            "" => ("/sys/fs/cgroup", "memory.max"),
+            "memory" => ("/sys/fs/cgroup/memory", "memory.limit_in_bytes"),
+            _ => return None,
+        };
+        let limit = |group| {
+            read(&Path::new(root).join(group).join(file))?
+                .trim()
+                .parse::<u64>()
+                .ok()
+        };
+        Path::new(group).ancestors().filter_map(limit).min()
+    };
+    read("/proc/self/cgroup".as_ref())?
+        .lines()
+        .filter_map(limit_in)
+        .min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn limit(groups: &str, files: &[(&str, &str)]) -> Option<u64> {
+        of_control_groups(&|path| match path.strip_prefix("/sys/fs/cgroup") {
+            Ok(path) => Some(files.iter().find(|it| Path::new(it.0) == path)?.1.into()),
+            Err(_) => Some(groups.into()),
+        })
+    }
+
+    #[test]
+    fn the_lowest_limit_up_to_the_root_applies() {
+        let files = [
+            ("a/b/memory.max", "max\n"),
+            ("a/memory.max", "7\n"),
+            ("memory.max", "9\n"),
+        ];
+        assert_eq!(limit("0::/a/b\n", &files), Some(7));
+        assert_eq!(limit("0::/\n", &files), Some(9));
+        assert_eq!(limit("0::/a/b\n", &files[..1]), None);
+        let version_1 = [("memory/memory.limit_in_bytes", "5\n")];
+        assert_eq!(
+            limit("5:cpu:/x\n4:memory:/docker/x\n0::/\n", &version_1),
+            Some(5)
+        );
+    }
+}
