@@ -40,6 +40,7 @@ use barnabas_share::ShareManager;
 
 use super::errors::partition_error;
 use super::state::advertised::AdvertisedAddresses;
+use super::state::budgets::Budgets;
 use super::state::client_metrics::ClientMetrics;
 use super::state::creation_failures::CreationFailures;
 use super::state::fetch_session::FetchSessionCache;
@@ -51,7 +52,7 @@ use super::text::{invalid_request, to_arc_str};
 use super::throttle::ClientThrottle;
 use barnabas_os::clock;
 use barnabas_os::per_worker::WorkerRef;
-use barnabas_os::tasks::Tasks;
+use barnabas_os::tasks::{self, Tasks};
 
 /// The longest time that a response waits until this broker has applied the controller's change.
 const METADATA_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -77,6 +78,7 @@ pub struct NodeServices {
     pub authorizer: Option<Arc<Authorizer>>,
     /// What the clients of this role have used of their quotas.
     pub client_rates: Arc<ClientRates>,
+    pub budgets: Budgets,
     /// `None` unless the node serves metrics.
     pub request_stats: Option<Arc<RequestStats>>,
 }
@@ -164,6 +166,26 @@ impl NodeContext {
         let protocol = endpoints.protocol(&self.session.listener);
         self.session.principal == Principal::ANONYMOUS
             && protocol.is_some_and(SecurityProtocol::uses_sasl)
+    }
+
+    /// Runs work that would delay the other connections of this thread. It counts for the client's quota.
+    pub(crate) async fn compute<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> Result<T, ErrorCode> {
+        let (ctx, thread) = (
+            self.clone(),
+            self.node.budgets.threads.clone().acquire_owned().await,
+        );
+        let done = tasks::spawn_blocking(move || {
+            let (_thread, began) = (thread, clock::now());
+            let output = work(&ctx);
+            if let Some(throttle) = &ctx.throttle {
+                throttle.count_other_thread(clock::now() - began);
+            }
+            output
+        });
+        done.await.map_err(|_| ErrorCode::UnknownServerError)
     }
 
     pub fn image(&self) -> &MetadataImage {

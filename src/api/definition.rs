@@ -156,14 +156,14 @@ pub enum Pipelining {
     Always,
 }
 
-/// The largest request body for [`Pipelining::IfSmall`].
-const SMALL_BYTES: usize = 64 << 10;
+/// The most memory of a request for [`Pipelining::IfSmall`].
+const SMALL_BYTES: usize = 16 << 10;
 
 impl Pipelining {
-    pub(crate) fn allows(self, body: &Bytes) -> bool {
+    pub(crate) fn allows(self, memory_bytes: usize) -> bool {
         match self {
             Self::Never => false,
-            Self::IfSmall => body.len() <= SMALL_BYTES,
+            Self::IfSmall => memory_bytes <= SMALL_BYTES,
             Self::Always => true,
         }
     }

@@ -4,15 +4,17 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kafka_protocol::protocol::Request;
 use tracing::{Level, enabled};
 
 use super::admin::loggers::REQUEST_LOG_TARGET;
+use super::admission::{Demand, UNCOUNTED_BYTES, admit};
 use super::context::{NodeContext, NodeServices, RequestContext};
 use super::controller::{ControllerContext, ControllerServices, RequestOrigin};
 use super::data::simple_fetch::fetch_immediately;
 use super::data::simple_produce::produce_immediately;
 use super::definition::{API_VERSIONS_KEY, Api, Handler, Interceptor, METADATA_KEY, find_api};
-use super::serve::{ReceivedRequest, ReplyFuture, RequestFacts};
+use super::serve::{Execution, ReceivedRequest, ReplyFuture, RequestFacts};
 use super::text::to_str_bytes;
 use super::throttle::ClientThrottle;
 use super::versions;
@@ -21,9 +23,11 @@ use barnabas_base::logging::debug;
 use barnabas_net::{CloseConnection, EncodedReply, Received, Replies};
 use barnabas_os::per_worker::WorkerRef;
 use barnabas_protocol::header::{self, RequestPrefix};
+use barnabas_protocol::layout::{self, Estimate};
 use barnabas_protocol::response::EncodeResponse;
 use barnabas_protocol::simple_fetch::{FETCH_KEY, SimpleFetch};
 use barnabas_protocol::simple_produce::{PRODUCE_KEY, ProduceTarget};
+use barnabas_protocol::voter::VoterMessageRequest;
 use barnabas_quorum::PublishedImage;
 use barnabas_security::acl::{Operation, Resource};
 use barnabas_security::session::Session;
@@ -31,7 +35,7 @@ use barnabas_security::session::Session;
 const LOGGER: &str = REQUEST_LOG_TARGET;
 
 pub(crate) fn call_broker(
-    apis: &[Api],
+    apis: &'static [Api],
     handles: &BrokerHandles,
     session: &Arc<Session>,
     frame: Bytes,
@@ -43,34 +47,42 @@ pub(crate) fn call_broker(
 
 /// Like [`call_broker`], with injected faults and a journal for the requests of clients.
 pub(crate) fn call_controlled_broker(
-    apis: &[Api],
+    apis: &'static [Api],
     handles: &BrokerHandles,
-    interceptor: &dyn Interceptor,
+    interceptor: Arc<dyn Interceptor>,
     session: &Arc<Session>,
     frame: Bytes,
 ) -> ReplyFuture {
-    enter_broker(apis, handles, session, frame, |api, handler, ctx, call| {
-        // The nodes of `barnabas dev` have a listener of their own for each other.
-        let endpoints = &ctx.node.options.startup_config().endpoints;
-        let is_exempt = *session.listener == *endpoints.inter_broker
-            || api.is_between_nodes(session.kind, ctx.version);
-        match is_exempt {
-            true => handler(ctx, call),
-            false => interceptor.intercept(ctx, call, handler),
-        }
-    })
+    enter_broker(
+        apis,
+        handles,
+        session,
+        frame,
+        move |api, handler, ctx, call| {
+            // The nodes of `barnabas dev` have a listener of their own for each other.
+            let endpoints = &ctx.node.options.startup_config().endpoints;
+            let is_exempt = *ctx.session.listener == *endpoints.inter_broker
+                || api.is_between_nodes(ctx.session.kind, ctx.version);
+            match is_exempt {
+                true => handler(ctx, call),
+                false => interceptor.intercept(ctx, call, handler),
+            }
+        },
+    )
 }
 
-fn enter_broker<'a>(
-    apis: &'a [Api],
+fn enter_broker(
+    apis: &'static [Api],
     handles: &BrokerHandles,
     session: &Arc<Session>,
     frame: Bytes,
-    execute: impl FnOnce(&Api, Handler<RequestContext>, RequestContext, ReceivedRequest) -> ReplyFuture,
+    execute: impl FnOnce(&Api, Handler<RequestContext>, RequestContext, ReceivedRequest) -> ReplyFuture
+    + Send
+    + 'static,
 ) -> ReplyFuture {
-    let select = |api: &'a Api| Some((api, api.handlers.broker?));
+    let select = |api: &'static Api| Some((api, api.handlers.broker?));
     let WorkerServices { broker, node } = handles.services();
-    let ((api, handler), common, call) = match accept_request(
+    let ((api, handler), common, call, demand) = match accept_request(
         apis,
         (node.clone(), handles.metadata()),
         session,
@@ -85,7 +97,9 @@ fn enter_broker<'a>(
         broker.reachability.request_received(session);
     }
     let broker = broker.clone();
-    execute(api, handler, RequestContext { broker, common }, call)
+    admit(demand, common, move |common| {
+        execute(api, handler, RequestContext { broker, common }, call)
+    })
 }
 
 /// Executes leading Produce or Fetch requests of the simple form, and returns the bytes of their
@@ -167,22 +181,26 @@ pub(crate) fn call_controller(
     let metadata = WorkerRef::new(controller.node.metadata.borrow().clone());
     let node = (WorkerRef::new(controller.node.clone()), metadata);
     match accept_request(apis, node, session, &origin, frame, select) {
-        Ok((handler, common, call)) => {
+        Ok((handler, common, call, demand)) => {
             let controller = controller.clone();
-            handler(
-                ControllerContext {
-                    controller,
-                    origin,
-                    common,
-                },
-                call,
-            )
+            admit(demand, common, move |common| {
+                handler(
+                    ControllerContext {
+                        controller,
+                        origin,
+                        common,
+                    },
+                    call,
+                )
+            })
         }
         Err(reply) => Box::pin(std::future::ready(reply)),
     }
 }
 
-/// Reads the header of a request and selects the handler of its API; an error is the final reply.
+type Accepted<H> = (H, NodeContext, ReceivedRequest, Option<Demand>);
+
+/// Reads the header of a request, checks its body and selects its handler; an error is the final reply.
 fn accept_request<'a, H>(
     apis: &'a [Api],
     (node, metadata): (WorkerRef<Arc<NodeServices>>, WorkerRef<PublishedImage>),
@@ -190,7 +208,7 @@ fn accept_request<'a, H>(
     origin: &RequestOrigin,
     mut frame: Bytes,
     select: impl FnOnce(&'a Api) -> Option<H>,
-) -> Result<(H, NodeContext, ReceivedRequest), Result<EncodedReply, CloseConnection>> {
+) -> Result<Accepted<H>, Result<EncodedReply, CloseConnection>> {
     let close = |cause, client_id| Err(Err(CloseConnection { cause, client_id }));
     let Some(prefix) = RequestPrefix::parse(&frame) else {
         let len = frame.len();
@@ -234,17 +252,47 @@ fn accept_request<'a, H>(
     if !matches!(origin, RequestOrigin::ThisNode) {
         context.throttle = client_throttle(&context, api);
     }
-    let facts = RequestFacts {
+    let mut facts = RequestFacts {
         api_key: api.key,
         size,
         correlation_id,
         // A forwarded request is counted by its broker, and here as an Envelope.
         is_counted: matches!(origin, RequestOrigin::Connection),
         shared_work: None,
-        allows_pipelining: api.pipelining.allows(&frame),
+        allows_pipelining: false,
     };
+    let limit = context.node.budgets.limits.one_request;
+    let estimate = match layout::check(api.key, version, &mut frame, limit) {
+        Ok(estimate) => estimate,
+        // This body is one byte string, which only the quorum reads.
+        Err(_) if api.key == VoterMessageRequest::KEY => Estimate::default(),
+        Err(error) => {
+            let cause = format!("the body of the {name} request cannot be decoded: {error}");
+            return Err(Execution::begin(&context, facts).close(cause));
+        }
+    };
+    facts.allows_pipelining = api.pipelining.allows(estimate.bytes);
+    let demand =
+        (estimate.bytes > UNCOUNTED_BYTES).then(|| demand(&context, api, &frame, estimate));
     let call = ReceivedRequest { facts, body: frame };
-    Ok((handler, context, call))
+    Ok((handler, context, call, demand))
+}
+
+#[cold]
+fn demand(ctx: &NodeContext, api: &Api, body: &[u8], estimate: Estimate) -> Demand {
+    // A follower's id is the first field of its Fetch, and a tagged field in later versions.
+    let is_of_follower = api.key == FETCH_KEY
+        && (estimate.has_known_tags || (ctx.version < 15 && matches!(body, [0..0x80, ..])));
+    let is_of_node = (is_of_follower || api.is_between_nodes(ctx.session.kind, ctx.version))
+        && ctx.may_quietly(Operation::ClusterAction, Resource::Cluster);
+    let pool = match is_of_node {
+        true => &ctx.node.budgets.of_nodes,
+        false => &ctx.node.budgets.of_clients,
+    };
+    Demand {
+        pool: pool.clone(),
+        bytes: estimate.bytes,
+    }
 }
 
 /// Returns `None` if no quota applies to a request. Those between nodes are exempt if their sender

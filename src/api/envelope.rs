@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::{Buf, Bytes};
 use kafka_protocol::messages::{DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse};
+use kafka_protocol::protocol::Decodable;
 
 use super::controller::{ControllerContext, RequestOrigin};
 use super::definition::{Api, find_api};
@@ -15,7 +16,8 @@ use super::serve::response_bytes;
 use barnabas_base::logging::warn;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::header::RequestPrefix;
-use barnabas_protocol::{request, tags};
+use barnabas_protocol::tags;
+use barnabas_protocol::text::STRING_BYTES_MAX;
 use barnabas_security::principal::Principal;
 use barnabas_security::session::Session;
 
@@ -47,6 +49,8 @@ pub async fn open(
     let session = Arc::new(Session {
         principal,
         peer,
+        // The connection is the broker's, which would send the request again if it ended.
+        end: Default::default(),
         ..Session::clone(&ctx.session)
     });
     let was_inactive = Arc::new(AtomicBool::new(false));
@@ -78,7 +82,10 @@ pub async fn open(
 
 fn decode_principal(mut bytes: Bytes) -> Option<Principal> {
     let version = bytes.try_get_i16().ok()?;
-    let data: DefaultPrincipalData = request::decode(&bytes, version).ok()?;
+    // Tagged fields beyond the two strings would take many times their size.
+    bytes.truncate(3 * STRING_BYTES_MAX);
+    let data = DefaultPrincipalData::decode(&mut bytes, version).ok();
+    let data = data.filter(|it| it._type.len().max(it.name.len()) <= STRING_BYTES_MAX)?;
     let principal = Principal::new(data._type.to_string(), data.name.to_string());
     Some(match data.token_authenticated {
         true => principal.authenticated_by_token(),

@@ -3,6 +3,7 @@
 //! From a frame to its handler:
 //! - `service`: takes requests from listeners and from the node itself.
 //! - `dispatch`: reads the header of a request and calls its handler.
+//! - `admission`: lets a large request wait for its memory.
 //! - `definition`: one row of the table of APIs, which `router` has.
 //! - `frequent`: the handlers that are optimized.
 //!
@@ -37,6 +38,7 @@
 
 mod access;
 pub mod admin;
+mod admission;
 pub mod auto_creation;
 pub mod cluster;
 pub mod context;

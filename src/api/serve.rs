@@ -22,7 +22,6 @@ use barnabas_os::clock;
 use barnabas_protocol::chunk::{Chunk, Chunks};
 use barnabas_protocol::error::Refusal;
 use barnabas_protocol::frame::SIZE_LEN;
-use barnabas_protocol::request;
 use barnabas_protocol::response::EncodeResponse;
 
 const LOGGER: &str = "barnabas::api::serve";
@@ -65,7 +64,7 @@ pub trait Refuse {
     }
 }
 
-/// A request whose header was decoded; the body is not decoded yet.
+/// A request whose header was decoded; the body is checked, but not decoded yet.
 pub struct ReceivedRequest {
     pub facts: RequestFacts,
     pub body: Bytes,
@@ -89,7 +88,7 @@ pub struct RequestFacts {
 /// its role, or the part that both roles have.
 pub async fn handle_request<C, D, R, T, H, F>(
     context: C,
-    call: ReceivedRequest,
+    mut call: ReceivedRequest,
     handler: H,
 ) -> Result<EncodedReply, CloseConnection>
 where
@@ -101,7 +100,7 @@ where
 {
     let mut execution = Execution::begin(&context, call.facts);
     let version = execution.version;
-    let decoded = execution.measure(|| request::decode::<R>(&call.body, version).map(Arc::new));
+    let decoded = execution.measure(|| R::decode(&mut call.body, version).map(Arc::new));
     // The decoded request refers to the parts of the frame that it needs; the rest can be freed.
     drop(call.body);
     let reply = match decoded {
@@ -200,7 +199,7 @@ impl Execution {
         })
     }
 
-    fn close(mut self, cause: String) -> Result<EncodedReply, CloseConnection> {
+    pub(crate) fn close(mut self, cause: String) -> Result<EncodedReply, CloseConnection> {
         let client_id = self.client_id.clone();
         if let Some(meter) = &mut self.meter {
             meter.closes_connection();

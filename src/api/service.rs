@@ -31,7 +31,7 @@ pub struct ApiDispatcher {
 enum Role {
     Broker(BrokerHandles),
     /// A broker of `barnabas dev`, with injected faults and a journal.
-    ControlledBroker(BrokerHandles, Box<dyn Interceptor>),
+    ControlledBroker(BrokerHandles, Arc<dyn Interceptor>),
     Controller(Arc<ControllerServices>),
 }
 
@@ -43,7 +43,7 @@ impl ApiDispatcher {
     ) -> Self {
         let handles = BrokerHandles::new(broker);
         let role = match interceptor {
-            Some(interceptor) => Role::ControlledBroker(handles, interceptor),
+            Some(interceptor) => Role::ControlledBroker(handles, interceptor.into()),
             None => Role::Broker(handles),
         };
         Self { apis, role }
@@ -64,8 +64,7 @@ impl ApiDispatcher {
 
 impl Service for ApiDispatcher {
     fn frame_limit(&self) -> usize {
-        let config = self.node().options.startup_config();
-        usize::try_from(config.socket_request_max_bytes).unwrap_or(0)
+        self.node().budgets.limits.one_frame
     }
 
     fn address_limits(&self) -> Arc<AddressLimits> {
@@ -76,7 +75,7 @@ impl Service for ApiDispatcher {
         match &self.role {
             Role::Broker(broker) => call_broker(self.apis, broker, session, frame),
             Role::ControlledBroker(broker, interceptor) => {
-                call_controlled_broker(self.apis, broker, &**interceptor, session, frame)
+                call_controlled_broker(self.apis, broker, interceptor.clone(), session, frame)
             }
             Role::Controller(controller) => call_controller(
                 self.apis,

@@ -249,6 +249,13 @@ impl ClientThrottle {
         millis.max(0).unsigned_abs()
     }
 
+    /// Counts the time that the request has taken on another thread.
+    pub(crate) fn count_other_thread(&self, time: Duration) {
+        if self.is_timed() {
+            self.quotas.record_time(clock::now(), time);
+        }
+    }
+
     /// Counts what the response has cost.
     pub(crate) fn request_ended(&self, summary: &RequestSummary) {
         let mut progress = self.progress.lock();

@@ -140,7 +140,6 @@ pub(crate) fn run() -> ExitCode {
         Err(why) => return fail(&why),
     };
     limits::raise_open_file_limit();
-    limits::warn_of_limited_address_space();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build();
@@ -157,7 +156,6 @@ pub(crate) fn run() -> ExitCode {
 fn run_dev(args: dev::DevArgs) -> ExitCode {
     let _log = logging::initialize(Stream::Stderr);
     limits::raise_open_file_limit();
-    limits::warn_of_limited_address_space();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();

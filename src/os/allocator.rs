@@ -1,6 +1,6 @@
 //! The global allocator: mimalloc for ordinary blocks, mmap(2) for very large ones.
 //!
-//! The decoder allocates an array by the length that a request states, before it notices missing
+//! The decoder allocates an array by the length that a response states, before it notices missing
 //! elements. Such a length may exceed the memory of the machine, and most allocators then abort the
 //! process. mmap(2) with MAP_NORESERVE only reserves addresses.
 //!
@@ -12,7 +12,7 @@ use std::ptr::{self, NonNull};
 
 use mimalloc::MiMalloc;
 
-/// Blocks of this size and more come from mmap(2). No valid request needs one as large.
+/// Blocks of this size and more come from mmap(2). No valid message needs one as large.
 const LARGE_BLOCK_BYTES: usize = 256 << 20;
 /// The smallest page size of the kernel, to which mmap(2) aligns every block.
 const MIN_PAGE_BYTES: usize = 4096;

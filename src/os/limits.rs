@@ -1,4 +1,4 @@
-//! Resource limits of the process: open files and address space.
+//! The limit of open files of the process.
 
 use std::os::fd::{AsFd, AsRawFd};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -67,22 +67,5 @@ impl Shortage {
             left if left > reserved / 4 => Self::Severe,
             _ => Self::Critical,
         }
-    }
-}
-
-/// Warns if the system limits address space. The decoder reserves memory by lengths in requests
-/// before it checks them; with such a limit this can fail, which aborts the process.
-pub fn warn_of_limited_address_space() {
-    let strict = std::fs::read_to_string("/proc/sys/vm/overcommit_memory")
-        .is_ok_and(|mode| mode.trim() == "2");
-    let capped = getrlimit(Resource::RLIMIT_AS)
-        .is_ok_and(|(soft, _)| soft != nix::sys::resource::RLIM_INFINITY);
-    if strict || capped {
-        warn!(
-            vm.overcommit_memory = if strict { 2 } else { 0 },
-            address_space_limited = capped,
-            "address space is limited (vm.overcommit_memory=2 or ulimit -v): a malicious request \
-             could crash this process; remove the limit, or let only trusted clients connect"
-        );
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! - `frame`: the frames of requests and responses.
 //! - `header`: their headers.
-//! - `request`: decodes request bodies.
+//! - `layout`: checks requests before they are decoded.
+//! - `request`: checks and decodes small requests.
 //! - `response`: encodes responses.
 //! - `text`: decodes strings that are not valid UTF-8.
 //! - `chunk`: the parts of a response, in memory or in a file.
@@ -35,6 +36,7 @@ pub mod follower_fetch;
 pub mod frame;
 pub mod header;
 pub mod inspect;
+pub mod layout;
 pub mod newer;
 pub mod otlp;
 pub mod process_check;

@@ -21,6 +21,7 @@ use super::table::APIS;
 use barnabas_api::context::{BrokerServices, NodeServices};
 use barnabas_api::controller::{ActiveController, ControllerServices};
 use barnabas_api::definition::find_api;
+use barnabas_api::state::budgets::Budgets;
 use barnabas_api::state::client_metrics::ClientMetrics;
 use barnabas_api::state::fetch_session::FetchSessionCache;
 use barnabas_api::{ApiDispatcher, LocalDispatcher};
@@ -199,6 +200,7 @@ impl TestBroker {
             shutdown: Tasks::new(),
             authorizer,
             request_stats: None,
+            budgets: Budgets::new(node.options.startup_config()),
             client_rates: ClientRates::new(node.options.startup_config()),
         });
         let controller = Arc::new(ControllerServices {

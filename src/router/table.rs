@@ -329,7 +329,10 @@ pub(super) mod tests {
 
     use super::*;
     use barnabas_api::serve::Refuse;
+    use barnabas_os::allocator::allocated_bytes;
     use barnabas_protocol::error::ErrorCode;
+    use barnabas_protocol::layout;
+    use barnabas_protocol::layout::testkit::random_body;
     use barnabas_protocol::response::EncodeResponse;
 
     #[test]
@@ -353,18 +356,51 @@ pub(super) mod tests {
         true
     }
 
-    #[test]
-    fn every_request_has_an_encodable_refusal_in_every_version() {
-        for api in APIS {
+    fn for_each_sample(test: impl Fn(&Api, i16, Vec<u8>)) {
+        for api in APIS.iter().filter(|it| it.name() != "VoterMessage") {
             for version in api.min..=api.max {
-                let mut read = 0;
-                for seed in 0..400 {
-                    read += u32::from(refuses(api.key, &small_bytes(seed), version));
-                }
-                let name = api.name();
-                assert!(read > 0, "{name} v{version}: no bytes are a request");
+                (0..30).for_each(|seed| test(api, version, random_body(api.key, version, seed)));
             }
         }
+    }
+
+    #[test]
+    fn every_request_has_the_layout_of_its_decoder_and_an_encodable_refusal() {
+        for_each_sample(|api, version, body| {
+            let (name, mut body) = (api.name(), Bytes::from(body));
+            layout::check(api.key, version, &mut body, usize::MAX).unwrap();
+            assert!(
+                refuses(api.key, &body, version),
+                "{name} v{version}: {body:?}"
+            );
+            let is_too_long = body
+                .split_last()
+                .is_some_and(|(_, rest)| refuses(api.key, rest, version));
+            assert!(!is_too_long, "{name} v{version}: {body:?}");
+        });
+    }
+
+    #[test]
+    fn no_mutation_that_passes_the_check_makes_the_decoder_allocate_much() {
+        for_each_sample(|api, version, body| {
+            for (at, byte) in (0..body.len())
+                .step_by(5)
+                .zip([0x7f, 0xff, 3].into_iter().cycle())
+            {
+                let mut mutated = body.clone();
+                mutated[at] = byte;
+                let mut mutated = mutated.into();
+                if layout::check(api.key, version, &mut mutated, 1 << 16).is_ok() {
+                    let before = allocated_bytes();
+                    refuses(api.key, &mutated, version);
+                    assert!(
+                        allocated_bytes() - before < 1 << 17,
+                        "{} v{version}: {mutated:?}",
+                        api.name()
+                    );
+                }
+            }
+        });
     }
 
     /// Pseudo-random bytes from 0 to 2. They often decode as requests, since they are short counts,

@@ -8,6 +8,7 @@ use super::authentication::NodeSasl;
 use super::credentials::UsersOnDisk;
 use barnabas_api::context::NodeServices;
 use barnabas_api::state::advertised::AdvertisedAddresses;
+use barnabas_api::state::budgets::Budgets;
 use barnabas_api::stats::RequestStats;
 use barnabas_authentication::tls::TlsListeners;
 use barnabas_base::{LockId, NodeId, ProducerId, Uuid};
@@ -81,6 +82,7 @@ impl NodeParts {
             quorum: self.quorum.clone(),
             shutdown: listener_tasks.clone(),
             authorizer: self.authorizer.clone(),
+            budgets: Budgets::new(self.options.startup_config()),
             client_rates: ClientRates::new(self.options.startup_config()),
             request_stats: self.request_stats.clone(),
         })

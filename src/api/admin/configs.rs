@@ -30,6 +30,9 @@ use barnabas_metadata::names;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::{self, Operation};
 
+/// The memory of one described option, with its synonyms, its documentation and their encoding.
+const ENTRY_BYTES: usize = 1024;
+
 impl Refuse for DescribeConfigsRequest {
     type Response = DescribeConfigsResponse;
 
@@ -64,12 +67,31 @@ pub async fn describe(
             resource.configuration_keys.as_deref(),
         ))
     });
-    let results = distinct.map(
-        |resource| match describe_resource(&ctx, &options, resource) {
-            Ok(entries) => described_resource(&request, ctx.version, resource, entries),
+    // A topic has to exist, but a request can invent any number of other resources.
+    let mut topics = HashSet::new();
+    let mut entries_left = ctx.node.budgets.limits.one_request / ENTRY_BYTES;
+    let results = distinct.map(|resource| {
+        let is_counted =
+            known(resource) != Some(ResourceType::Topic) || !topics.insert(&resource.resource_name);
+        if is_counted && entries_left == 0 {
+            return refused_resource(
+                resource,
+                &invalid_request("The response exceeds request.memory.max.bytes."),
+            );
+        }
+        match describe_resource(&ctx, &options, resource) {
+            Ok(entries) => {
+                if is_counted {
+                    entries_left = entries_left.saturating_sub(entries.len());
+                }
+                let keys = resource.configuration_keys.iter().flatten();
+                let keys: Vec<String> = keys.map(|key| key.to_string()).collect();
+                let entries = describe::retain_named(entries, &keys);
+                described_resource(&request, ctx.version, resource, entries)
+            }
             Err(refusal) => refused_resource(resource, &refusal),
-        },
-    );
+        }
+    });
     Ok(DescribeConfigsResponse::default()
         .with_results(results.collect())
         .into())
@@ -130,9 +152,7 @@ fn describe_resource(
         }
         ResourceType::Group => describe::describe_group(&own, layers, config, release),
     };
-    let keys = requested.configuration_keys.iter().flatten();
-    let keys: Vec<String> = keys.map(|key| key.to_string()).collect();
-    Ok(describe::retain_named(all, &keys))
+    Ok(all)
 }
 
 /// The options that are set for a resource itself.

@@ -27,7 +27,6 @@ use barnabas_base::logging::warn;
 use barnabas_base::order::OrderBy;
 use barnabas_controller::requests::{CreateAcls, DeleteAcls};
 use barnabas_os::log_limit::LogLimit;
-use barnabas_os::tasks;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::{
     Acl, AclFilter, AclIndex, CLUSTER_NAME, Operation, OperationCode, PatternType, Permission,
@@ -120,10 +119,10 @@ pub async fn describe(
         let message = "No Authorizer is configured on the broker";
         return Err(Refusal::new(ErrorCode::SecurityDisabled, message));
     }
-    // A search of many ACLs would delay the other connections of this thread.
-    let (image, filter) = (ctx.metadata.image.clone(), acl_filter!(request));
-    let found = tasks::spawn_blocking(move || described_resources(&image.acls, &filter)).await;
-    let resources = found.map_err(|_| ErrorCode::UnknownServerError)?;
+    let filter = acl_filter!(request);
+    let resources = ctx
+        .compute(move |ctx| described_resources(&ctx.image().acls, &filter))
+        .await?;
     Ok(DescribeAclsResponse::default()
         .with_resources(resources)
         .into())

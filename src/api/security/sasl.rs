@@ -10,7 +10,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
-use kafka_protocol::protocol::Decodable;
+use kafka_protocol::protocol::Request;
 
 use crate::context::NodeContext;
 use crate::serve::{Refuse, Reply};
@@ -40,7 +40,7 @@ pub async fn authenticate(
 /// Encodes the refusal of a request that has arrived in the middle of a login.
 pub fn encode_refusal<R>(prefix: RequestPrefix, body: &Bytes, refusal: &Refusal) -> Option<Chunks>
 where
-    R: Decodable + Refuse<Response: EncodeResponse>,
+    R: Request + Refuse<Response: EncodeResponse>,
 {
     let version = prefix.api_version;
     let request = request::decode::<R>(body, version).ok();

@@ -6,9 +6,11 @@
 //! - `advertised`: the addresses that clients of `barnabas dev` get.
 //! - `creation_failures`: logs why a missing topic cannot be created.
 //! - `streams_topics`: the internal topics of streams groups that are being created.
+//! - `budgets`: the memory and the threads that requests share.
 //! - `client_metrics`: the metrics that clients push.
 
 pub mod advertised;
+pub mod budgets;
 pub mod client_metrics;
 pub(crate) mod creation_failures;
 pub mod fetch_session;

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use kafka_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
 use kafka_protocol::messages::{
@@ -12,14 +13,14 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::context::RequestContext;
+use crate::context::{NodeContext, RequestContext};
 use crate::serve::{Refuse, Reply};
 use crate::text::{to_arc_str, to_str_bytes, topic_name};
 use barnabas_base::order::CollectTree;
 use barnabas_base::re2::TopicRegex;
 use barnabas_coordinator::txn::records::TxnState;
 use barnabas_coordinator::txn::requests::{DescribeTransaction, ListedTransaction};
-use barnabas_os::{clock, clock_jumps, tasks};
+use barnabas_os::{clock, clock_jumps};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::{Operation, Resource};
 
@@ -93,18 +94,23 @@ fn refused_state(id: &TransactionalId, code: ErrorCode) -> TransactionState {
         .with_error_code(code.code())
 }
 
+/// A usual pattern matches a million ids in this time.
+const MATCHING_TIME_MAX: Duration = Duration::from_secs(2);
+
 pub async fn list(
     ctx: RequestContext,
     request: Arc<ListTransactionsRequest>,
 ) -> Result<Reply<ListTransactionsResponse>, Refusal> {
     let all = ctx.broker.transactions.list().await?;
     // A pattern may take long on many ids.
-    let listed = tasks::spawn_blocking(move || filtered(&ctx, &request, all)).await;
-    Ok(listed.unwrap_or(Err(ErrorCode::UnknownServerError))?.into())
+    Ok(ctx
+        .compute(move |ctx| filtered(ctx, &request, all))
+        .await??
+        .into())
 }
 
 fn filtered(
-    ctx: &RequestContext,
+    ctx: &NodeContext,
     request: &ListTransactionsRequest,
     mut all: Vec<ListedTransaction>,
 ) -> Result<ListTransactionsResponse, ErrorCode> {
@@ -136,11 +142,19 @@ fn filtered(
         (states.is_empty() || states.contains(it.state.name()))
             && (producers.is_empty() || producers.contains(&it.producer_id.0))
             && (request.duration_filter < 0 || age_ms(it.started_ms) > request.duration_filter)
-            && pattern
-                .as_ref()
-                .is_none_or(|pattern| pattern.matches(&as_ascii(&it.transactional_id)))
             && ctx.visible(Resource::TransactionalId(&it.transactional_id))
     });
+    if let Some(pattern) = pattern {
+        let deadline = clock::now() + MATCHING_TIME_MAX;
+        let mut is_late = false;
+        all.retain(|it| {
+            is_late = clock::now() > deadline;
+            !is_late && pattern.matches(&as_ascii(&it.transactional_id))
+        });
+        if is_late {
+            return Err(ErrorCode::RequestTimedOut);
+        }
+    }
     let listed = all.iter().map(|it| {
         list_transactions_response::TransactionState::default()
             .with_transactional_id(to_str_bytes(&it.transactional_id).into())

@@ -3,7 +3,7 @@
 use kafka_protocol::protocol::buf::ByteBuf;
 
 use crate::codec::{self, Field, Limits, Reader};
-use crate::request::READS_MAX;
+use crate::layout::{ARRAY_ELEMENTS_MAX, TAGGED_FIELDS_MAX};
 use crate::text::STRING_BYTES_MAX;
 
 /// Makes two structs the request and the response of an API. All versions are flexible unless
@@ -92,12 +92,11 @@ pub(super) fn decode<M: Field>(
     Ok(message)
 }
 
-/// The limits of `protocol/request.rs`, where an element takes two reads or more, and those of
-/// Kafka 4.4 for one array and one tagged section.
+/// Responses have only these limits, since they have no layout.
 pub(super) const LIMITS: Limits = Limits {
-    elements: READS_MAX as usize / 2,
-    array_elements: 1_000_000,
-    tags: 10_000,
+    elements: 2 << 20,
+    array_elements: ARRAY_ELEMENTS_MAX,
+    tags: TAGGED_FIELDS_MAX,
     string_bytes: STRING_BYTES_MAX,
 };
 

@@ -31,7 +31,6 @@ use super::streams_heartbeat::StreamsGroupHeartbeatRequest;
 use super::txn_markers::{WritableTxnMarker, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use super::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
 use crate::inspect::{Content, Inspect};
-use crate::request;
 use barnabas_base::varint;
 use barnabas_os::random::TestRng;
 
@@ -133,6 +132,10 @@ fn describe(value: &dyn Inspect, version: i16, out: &mut String) {
     write!(out, "={text}").unwrap();
 }
 
+fn decode_body<M: Decodable>(body: &Bytes, version: i16) -> anyhow::Result<M> {
+    M::decode(&mut body.clone(), version)
+}
+
 #[test]
 fn every_version_has_the_fields_and_bytes_of_kafka() {
     #[expect(clippy::extra_unused_type_parameters, reason = "all checks take both")]
@@ -141,7 +144,7 @@ fn every_version_has_the_fields_and_bytes_of_kafka() {
         assert_eq!(versions, Vec::from_iter(M::VERSIONS.min..=M::VERSIONS.max));
         for sample in samples::<M>() {
             let version = sample.version;
-            let message: M = request::decode(&sample.with_values, version).unwrap();
+            let message: M = decode_body(&sample.with_values, version).unwrap();
             let mut values = String::new();
             describe(&message, version, &mut values);
             assert_eq!(values.trim_start(), sample.values, "v{version}");
@@ -162,11 +165,11 @@ fn the_crate_agrees_about_the_versions_that_it_has() {
         assert!(M::VERSIONS.max > T::VERSIONS.max, "the crate has caught up");
         // The fields of the newest version are left out.
         let newest = samples::<M>().pop().unwrap();
-        let message: M = request::decode(&newest.with_values, newest.version).unwrap();
+        let message: M = decode_body(&newest.with_values, newest.version).unwrap();
         for version in T::VERSIONS.min..=T::VERSIONS.max {
             assert_eq!(M::header_version(version), T::header_version(version));
             let bytes = encoded(&message, version);
-            let of_crate: T = request::decode(&bytes, version).unwrap();
+            let of_crate: T = decode_body(&bytes, version).unwrap();
             assert_eq!(encoded(&of_crate, version), bytes);
         }
     }
@@ -185,14 +188,14 @@ fn truncated_messages_are_refused_and_mutated_ones_cause_no_panic() {
         {
             let (bytes, version) = (sample.with_values, sample.version);
             for end in 0..bytes.len() {
-                assert!(request::decode::<M>(&bytes.slice(..end), version).is_err());
+                assert!(decode_body::<M>(&bytes.slice(..end), version).is_err());
             }
             for _ in 0..300 {
                 let mut mutated = bytes.to_vec();
                 for _ in 0..=random.next_below(3) {
                     mutated[random.next_below(bytes.len())] = random.next_u64().to_be_bytes()[0];
                 }
-                if let Ok(message) = request::decode::<M>(&mutated.into(), version) {
+                if let Ok(message) = decode_body::<M>(&mutated.into(), version) {
                     encoded(&message, version);
                 }
             }
@@ -212,7 +215,7 @@ fn a_string_has_at_most_32767_bytes_after_its_repair() {
         let groups = vec![group];
         let bytes = encoded(&DescribeShareGroupOffsetsRequest { groups }, 1);
         let bytes = bytes.iter().map(|it| if *it == b'#' { byte } else { *it });
-        let decoded = request::decode::<DescribeShareGroupOffsetsRequest>(&bytes.collect(), 1);
+        let decoded = decode_body::<DescribeShareGroupOffsetsRequest>(&bytes.collect(), 1);
         decoded.ok().map(|it| it.groups[0].group_id.len())
     };
     assert_eq!(decode(32_767, b'a'), Some(32_767));
@@ -226,9 +229,9 @@ fn the_messages_of_the_crate_have_the_bytes_of_kafka_in_their_newest_version() {
     fn check<M: Message + Encodable + Decodable>() {
         let newest = samples::<M>().pop().unwrap();
         assert_eq!(newest.version, M::VERSIONS.max);
-        let message: M = request::decode(&newest.with_values, newest.version).unwrap();
+        let message: M = decode_body(&newest.with_values, newest.version).unwrap();
         assert_eq!(encoded(&message, newest.version), newest.with_values);
-        assert!(request::decode::<M>(&newest.with_values, newest.version + 1).is_err());
+        assert!(decode_body::<M>(&newest.with_values, newest.version + 1).is_err());
     }
     check::<ApiVersionsResponse>();
     check::<UnregisterControllerRequest>();
@@ -246,13 +249,12 @@ fn a_marker_with_the_next_epoch_is_recognized_in_each_version() {
     markers[1].set_has_next_epoch();
     let sent = WriteTxnMarkersRequest { markers };
     for version in [1, 2] {
-        let read: WriteTxnMarkersRequest =
-            request::decode(&encoded(&sent, version), version).unwrap();
+        let read: WriteTxnMarkersRequest = decode_body(&encoded(&sent, version), version).unwrap();
         let flags = read.markers.iter().map(WritableTxnMarker::has_next_epoch);
         assert_eq!(Vec::from_iter(flags), [false, true]);
     }
     // Nodes of earlier releases read the tag with the crate.
-    let read: theirs::WriteTxnMarkersRequest = request::decode(&encoded(&sent, 1), 1).unwrap();
+    let read: theirs::WriteTxnMarkersRequest = decode_body(&encoded(&sent, 1), 1).unwrap();
     assert!(read.markers[1].unknown_tagged_fields.contains_key(&1000));
 }
 
@@ -273,7 +275,7 @@ fn a_request_with_too_many_fields_is_refused() {
         };
         let mut bytes = BytesMut::new();
         sent.encode(&mut bytes, 10).unwrap();
-        let read = request::decode::<OffsetFetchRequest>(&bytes.freeze(), 10);
+        let read = decode_body::<OffsetFetchRequest>(&bytes.freeze(), 10);
         read.map(drop).map_err(|error| error.to_string())
     };
     let refused = Err("the message has too many fields".to_owned());
@@ -291,7 +293,7 @@ fn a_tagged_section_has_at_most_10000_fields() {
             varint::put_unsigned(&mut bytes, tag);
             bytes.push(0);
         }
-        request::decode::<DeleteGroupsRequest>(&bytes.into(), 3)
+        decode_body::<DeleteGroupsRequest>(&bytes.into(), 3)
     };
     assert!(decode(10_000).is_ok());
     assert!(decode(10_001).is_err());

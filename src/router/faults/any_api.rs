@@ -20,7 +20,6 @@ use barnabas_api::throttle::ThrottledResponse;
 use barnabas_protocol::chunk::Chunks;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::fetch::FetchResponseFrame;
-use barnabas_protocol::request;
 use barnabas_protocol::response::EncodeResponse;
 
 /// What the table of APIs has for one that clients send.
@@ -60,7 +59,7 @@ pub(crate) fn decode<R>(
 where
     R: Decodable + Injectable<Response: Response>,
 {
-    let request = request::decode(body, version).ok()?;
+    let request = R::decode(&mut body.clone(), version).ok()?;
     Some(Box::new(Decoded { request, handler }))
 }
 

@@ -1,0 +1,31 @@
+//! What the requests of one role may use together.
+
+use std::sync::Arc;
+
+use tokio::sync::Semaphore;
+
+use barnabas_config::BrokerConfig;
+use barnabas_net::memory_limits::MemoryLimits;
+use barnabas_net::memory_pool::MemoryPool;
+use barnabas_os::per_worker;
+
+pub struct Budgets {
+    pub(crate) limits: MemoryLimits,
+    pub(crate) of_clients: Arc<MemoryPool>,
+    /// Replication and the quorum do not wait for the memory of clients.
+    pub(crate) of_nodes: Arc<MemoryPool>,
+    /// The threads that compute for requests beside the workers.
+    pub(crate) threads: Arc<Semaphore>,
+}
+
+impl Budgets {
+    pub fn new(config: &BrokerConfig) -> Self {
+        let limits = MemoryLimits::of(config);
+        Self {
+            limits,
+            of_clients: MemoryPool::new("a request", limits.requests),
+            of_nodes: MemoryPool::new("a request", limits.requests),
+            threads: Semaphore::new(per_worker::worker_count().div_ceil(2)).into(),
+        }
+    }
+}
