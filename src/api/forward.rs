@@ -2,6 +2,7 @@
 //! the address of the client (KIP-590). `envelope.rs` is the controller's side.
 
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use kafka_protocol::protocol::{Encodable, Request};
 
 use super::context::{NodeContext, RequestContext, wait_until_applied};
 use super::serve::Reply;
-use super::text::to_str_bytes;
+use super::text::{invalid_request, to_str_bytes};
 use barnabas_base::logging::warn;
 use barnabas_client::ControllerChannel;
 use barnabas_client::encoding::{decode_response, encode_request};
@@ -31,6 +32,13 @@ const FORWARDING_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The usual `request.timeout.ms`. A client waits this long whatever limit its request names.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A controller closes the connection after a request that is too large for it. So a request is sent
+/// again only up to this many bytes in all, within the bounds of [`ATTEMPTS`].
+const RESENT_BYTES_MAX: usize = 1 << 20;
+const ATTEMPTS: RangeInclusive<usize> = 2..=10;
+/// The header of an Envelope is not longer than this.
+const HEADER_BYTES: usize = 64;
 
 /// The handler of requests to which a broker adds nothing.
 pub async fn forward<R: Request>(
@@ -112,16 +120,25 @@ impl NodeContext {
             IpAddr::V4(address) => address.octets().to_vec(),
             IpAddr::V6(address) => address.octets().to_vec(),
         };
+        let attempts = (RESENT_BYTES_MAX / request.len()).clamp(*ATTEMPTS.start(), *ATTEMPTS.end());
         let envelope = EnvelopeRequest::default()
             .with_request_data(request)
             .with_request_principal(encode_principal(&self.session.principal))
             .with_client_host_address(host.into());
         let response = tokio::select! {
             biased;
-            response = channel.call(&envelope, FORWARDING_TIMEOUT) => response.ok(),
+            response = channel.call_at_most(&envelope, FORWARDING_TIMEOUT, attempts) => response.ok(),
             () = self.node.shutdown.stopped(), if !self.node.quorum.is_only_voter() => None,
         };
-        let response = response.ok_or(ErrorCode::RequestTimedOut)?;
+        let response = response.ok_or_else(|| {
+            let size = envelope.compute_size(0).unwrap_or(0) + HEADER_BYTES;
+            match size > self.node.budgets.limits.one_frame {
+                true => {
+                    invalid_request("The request is too large to be forwarded to the controller.")
+                }
+                false => ErrorCode::RequestTimedOut.into(),
+            }
+        })?;
         if response.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
             static DENIAL: LazyLock<NodeDenialLog> = LazyLock::new(NodeDenialLog::default);
             DENIAL.log("the controller", "requests of clients cannot be forwarded");

@@ -81,13 +81,29 @@ impl ControllerChannel {
         request: &R,
         timeout: Duration,
     ) -> Result<R::Response, ClientError> {
+        self.call_at_most(request, timeout, usize::MAX).await
+    }
+
+    /// Also gives up after `attempts` connections have ended instead of a response, since the request
+    /// itself may be the cause.
+    pub async fn call_at_most<R: ControllerRequest>(
+        &self,
+        request: &R,
+        timeout: Duration,
+        attempts: usize,
+    ) -> Result<R::Response, ClientError> {
         let mut call = Call::misdirected_if(request, R::is_not_controller);
-        self.exchange(&mut call, timeout).await?;
+        self.exchange(&mut call, timeout, attempts).await?;
         Ok(call.into_response())
     }
 
     #[inline(never)]
-    fn exchange<'a>(&'a self, call: &'a mut dyn AnyCall, timeout: Duration) -> Exchange<'a> {
+    fn exchange<'a>(
+        &'a self,
+        call: &'a mut dyn AnyCall,
+        timeout: Duration,
+        mut attempts: usize,
+    ) -> Exchange<'a> {
         Box::pin(async move {
             let deadline = clock::now() + timeout;
             let mut locations = self.route.location.clone();
@@ -96,7 +112,7 @@ impl ControllerChannel {
                 let location = locations.borrow_and_update().clone();
                 tokio::select! {
                     biased;
-                    ended = self.call_until_answered(location, call, timeout, &mut failure) => {
+                    ended = self.call_until_answered(location, call, timeout, &mut attempts, &mut failure) => {
                         return ended;
                     }
                     () = clock::sleep_until(deadline) => return Err(failure),
@@ -116,6 +132,7 @@ impl ControllerChannel {
         location: Option<ControllerLocation>,
         call: &mut dyn AnyCall,
         timeout: Duration,
+        attempts: &mut usize,
         failure: &mut ClientError,
     ) -> Result<(), ClientError> {
         let Some(location) = location else {
@@ -133,11 +150,12 @@ impl ControllerChannel {
                     self.call_local(local, call).await?;
                     Ok(())
                 }
-                None => self.call_remote(&location, call, timeout).await,
+                None => self.call_remote(&location, call, timeout, attempts).await,
             };
             *failure = match result {
                 Ok(()) if call.is_misdirected() => ClientError::NoController,
                 Ok(()) => return Ok(()),
+                Err(error) if *attempts == 0 => return Err(error),
                 Err(error) => error,
             };
             clock::sleep(backoff.next_delay(RETRY_DELAY_MAX)).await;
@@ -167,11 +185,17 @@ impl ControllerChannel {
         location: &ControllerLocation,
         call: &mut dyn AnyCall,
         timeout: Duration,
+        attempts: &mut usize,
     ) -> Result<(), ClientError> {
         let _permit = self.permits.acquire().await;
         let mut connection = self.take_connection(location, timeout).await?;
         let version = connection.version_for(call)?;
-        connection.exchange(call, version).await?;
+        if let Err(error) = connection.exchange(call, version).await {
+            // The other connections may have ended too, and must not use up attempts.
+            self.idle.lock().clear();
+            *attempts = attempts.saturating_sub(1);
+            return Err(error);
+        }
         if call.is_misdirected() {
             // The address may have led to another node, and so may all connections opened with it.
             self.idle.lock().clear();
