@@ -11,7 +11,7 @@ pub const SHARE_GROUP_STATE_TOPIC: &str = "__share_group_state";
 /// The name of the metadata log, which is not an ordinary topic.
 pub const CLUSTER_METADATA_TOPIC: &str = "__cluster_metadata";
 
-const NAME_LENGTH_MAX: usize = 249;
+pub const NAME_LENGTH_MAX: usize = 249;
 
 /// Returns whether the name belongs to an internal topic of Kafka.
 pub fn is_internal_topic(name: &str) -> bool {

@@ -246,7 +246,7 @@ impl TestBroker {
             shares: new_share_manager(&node),
             lag,
             producer_ids: Default::default(),
-            fetch_sessions: FetchSessionCache::new(10),
+            fetch_sessions: FetchSessionCache::new(10, 1 << 20),
             reachability: Default::default(),
             creation_failures: Default::default(),
             streams_topics: Default::default(),

@@ -16,6 +16,7 @@ use barnabas_coordinator::group_coordinator::GroupCoordinator;
 use barnabas_coordinator::lag::LagLookup;
 use barnabas_coordinator::share_state::{Persister, ShareCoordinator};
 use barnabas_coordinator::txn_coordinator::TxnCoordinator;
+use barnabas_net::memory_limits::MemoryLimits;
 use barnabas_os::tasks::Tasks;
 use barnabas_replica::manager::ReplicaManager;
 use barnabas_share::ShareManager;
@@ -102,7 +103,10 @@ pub(super) fn create(
             node.request_stats.is_some(),
             config.telemetry_max_bytes,
         ),
-        fetch_sessions: FetchSessionCache::new(config.max_incremental_fetch_session_cache_slots),
+        fetch_sessions: FetchSessionCache::new(
+            config.max_incremental_fetch_session_cache_slots,
+            MemoryLimits::of(config).fetch_sessions,
+        ),
     };
     (services, parts)
 }

@@ -49,6 +49,7 @@ use crate::data::traffic;
 use crate::serve::{Refuse, Reply};
 use crate::state::fetch_session::parked::ReadConditions;
 use crate::state::fetch_session::{FetchContext, SessionUse};
+use barnabas_metadata::names::NAME_LENGTH_MAX;
 use barnabas_os::clock;
 use barnabas_protocol::error::Refusal;
 use barnabas_protocol::fetch::FetchResponseFrame;
@@ -108,6 +109,15 @@ pub(crate) async fn fetch(
     let by_id = carries_topic_ids(ctx.version);
     let requested = partitions::requested_partitions(&ctx, &request);
     let sessions = &ctx.broker.fetch_sessions;
+    // A session counts its memory by the lengths that the names of topics can have.
+    if request
+        .topics
+        .iter()
+        .any(|it| it.topic.len() > NAME_LENGTH_MAX)
+    {
+        sessions.close(request.session_id);
+    }
+
     let now = clock::now();
     let options = ctx.node.options.startup_config();
     let selects = options.selects_replicas_by_rack();

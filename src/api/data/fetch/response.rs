@@ -21,10 +21,15 @@ use crate::state::fetch_session::requested::TopicKey;
 use crate::state::fetch_session::{FetchSession, NO_SESSION, SessionUse};
 use crate::text::topic_name;
 use barnabas_base::NodeId;
+use barnabas_metadata::names::NAME_LENGTH_MAX;
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::fetch::FetchResponseFrame;
 use barnabas_replica::partition::idle_reads::EmptyRead;
+use barnabas_security::acl::{Operation, Resource};
+
+/// The partitions of a consumer's session that this broker lacks or refuses.
+const REFUSED_PARTITIONS_MAX: usize = 200;
 
 /// Builds the response and updates the fetch session.
 pub(super) fn build_response(
@@ -43,10 +48,18 @@ pub(super) fn build_response(
             leaders.extend(add_current_leader(ctx, partition, &mut outcome.data));
         }
     }
+    let is_follower =
+        || client.is_follower() && ctx.may_quietly(Operation::ClusterAction, Resource::Cluster);
+    let may_keep = may_keep_in_session(&read, is_follower);
     let session_id = match session_use {
         SessionUse::Sessionless => NO_SESSION,
-        SessionUse::New => open_session(ctx, &read, client.is_follower()),
+        SessionUse::New if !may_keep => NO_SESSION,
+        SessionUse::New => open_session(ctx, &read, is_follower()),
         SessionUse::Existing { session, epoch } => {
+            if !may_keep {
+                let id = session.lock().id();
+                ctx.broker.fetch_sessions.close(id);
+            }
             match continue_session(session, *epoch, &mut read, client) {
                 Ok(id) => id,
                 Err(refused) => return refused,
@@ -84,6 +97,26 @@ fn adapt_to_version(version: i16, data: &mut PartitionData) {
     }
 }
 
+/// Partitions that a client only claims must not take the memory of sessions. A follower may learn of
+/// many new partitions before their leader.
+fn may_keep_in_session(
+    read: &[(ResolvedPartition, PartitionResult)],
+    is_follower: impl Fn() -> bool,
+) -> bool {
+    let mut count = 0;
+    read.iter()
+        .filter(|(it, _)| it.replica.is_err())
+        .all(|(it, _)| {
+            count += 1;
+            (count != REFUSED_PARTITIONS_MAX + 1 || is_follower())
+                && it
+                    .requested
+                    .topic_name
+                    .as_ref()
+                    .is_none_or(|name| name.len() <= NAME_LENGTH_MAX)
+        })
+}
+
 fn open_session(
     ctx: &RequestContext,
     read: &[(ResolvedPartition, PartitionResult)],
@@ -93,7 +126,13 @@ fn open_session(
     let partitions = read.map(|(partition, outcome)| (partition.requested.clone(), &outcome.data));
     let by_id = carries_topic_ids(ctx.version);
     let sessions = &ctx.broker.fetch_sessions;
-    sessions.create_session(is_follower, by_id, partitions, clock::now())
+    sessions.create_session(
+        is_follower,
+        &ctx.session.principal,
+        by_id,
+        partitions,
+        clock::now(),
+    )
 }
 
 /// Removes the partitions that have not changed since the session's last response. Returns the

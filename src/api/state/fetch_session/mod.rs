@@ -3,8 +3,8 @@
 //!
 //! A session has an id, an epoch that counts its requests, and the partitions in the order in which
 //! they are read. `max.incremental.fetch.session.cache.slots` limits the number of sessions. A
-//! session is evicted only when a new one needs its slot (org.apache.kafka.server.FetchSession,
-//! FetchManager).
+//! session is evicted only when another needs its slot (org.apache.kafka.server.FetchSession,
+//! FetchManager) or its memory. A client that gets no session lists its partitions in each request.
 
 mod contents;
 pub(crate) mod parked;
@@ -26,12 +26,16 @@ use barnabas_protocol::error::ErrorCode;
 use barnabas_replica::partition::Partition;
 use barnabas_replica::partition::idle_reads::EmptyRead;
 use barnabas_replica::partition::parked_fetch::SessionActivity;
+use barnabas_security::principal::Principal;
 use parked::{Parked, ReadConditions};
 use requested::{RequestedKey, RequestedPartition};
 
 /// An unused session may be evicted after this time. A session in use may be evicted once it is
 /// this old, for one with more partitions.
 const SESSION_EVICTION_AGE: Duration = Duration::from_secs(120);
+
+/// The memory of one partition in a session.
+const PARTITION_BYTES: usize = 320;
 
 /// The session id of requests and responses without a session.
 pub const NO_SESSION: i32 = 0;
@@ -42,6 +46,8 @@ const FINAL_EPOCH: i32 = -1;
 
 pub struct FetchSessionCache {
     sessions_max: usize,
+    /// The partitions of all consumers, and those of all followers. One user's consumers get half.
+    partitions_max: usize,
     sessions: Box<ReadMostly<HashMap<i32, CachedSession>>>,
 }
 
@@ -49,6 +55,7 @@ pub struct FetchSessionCache {
 struct CachedSession {
     session: Arc<Mutex<FetchSession>>,
     is_follower: bool,
+    user: Principal,
     created: Instant,
     last_use: Mutex<LastUse>,
 }
@@ -178,10 +185,11 @@ impl SessionUse {
 }
 
 impl FetchSessionCache {
-    /// Creates a cache for at most `slots` sessions.
-    pub fn new(slots: i32) -> Self {
+    /// Creates a cache for at most `slots` sessions with `bytes_max` in all.
+    pub fn new(slots: i32, bytes_max: usize) -> Self {
         Self {
             sessions_max: usize::try_from(slots).unwrap_or(0),
+            partitions_max: bytes_max / PARTITION_BYTES,
             sessions: Box::default(),
         }
     }
@@ -219,7 +227,10 @@ impl FetchSessionCache {
         let due = open.parked.begin_request(conditions, now);
         open.partitions.extend(due);
         let partitions = open.requested_partitions(image);
-        self.record_session_use(id, open.ranks.len(), now);
+        if !self.record_session_use(id, open.ranks.len().max(partitions.len()), now) {
+            self.close(id);
+            return Err(ErrorCode::FetchSessionIdNotFound);
+        }
         drop(open);
         let session_use = SessionUse::Existing { session, epoch };
         Ok(FetchContext::new(partitions, session_use))
@@ -238,24 +249,53 @@ impl FetchSessionCache {
         sessions.get(&id).map(|slot| slot.session.clone())
     }
 
-    fn record_session_use(&self, id: i32, size: usize, now: Instant) {
-        if let Some(slot) = self.sessions.read().get(&id) {
-            *slot.last_use.lock() = LastUse { at: now, size };
+    /// Returns false if the session has grown beyond the memory of the cache.
+    fn record_session_use(&self, id: i32, size: usize, now: Instant) -> bool {
+        let cache = self.sessions.read();
+        cache.get(&id).is_none_or(|slot| {
+            let before = std::mem::replace(&mut *slot.last_use.lock(), LastUse { at: now, size });
+            size <= before.size || self.has_room(&cache, slot.is_follower, &slot.user, 0)
+        })
+    }
+
+    fn has_room(
+        &self,
+        cache: &HashMap<i32, CachedSession>,
+        is_follower: bool,
+        user: &Principal,
+        more: usize,
+    ) -> bool {
+        let (mut all, mut own) = (more, more);
+        for slot in cache.values().filter(|it| it.is_follower == is_follower) {
+            let size = slot.last_use.lock().size;
+            all += size;
+            if slot.user == *user {
+                own += size;
+            }
         }
+        all <= self.partitions_max && (is_follower || own <= self.partitions_max / 2)
     }
 
     /// Creates a session and returns its id, or [`NO_SESSION`] if the cache is full.
     pub(crate) fn create_session<'a>(
         &self,
         is_follower: bool,
+        user: &Principal,
         by_id: bool,
         partitions: impl ExactSizeIterator<Item = (RequestedPartition, &'a PartitionData)>,
         now: Instant,
     ) -> i32 {
         // The partitions of an evicted session are released after the lock of the cache.
         let evicted;
+        let mut unused = Vec::new();
         let mut cache = self.sessions.write();
         let size = partitions.len();
+        if !self.has_room(&cache, is_follower, user, size) {
+            unused.extend(cache.extract_if(|_, it| it.last_used() + SESSION_EVICTION_AGE < now));
+            if !self.has_room(&cache, is_follower, user, size) {
+                return NO_SESSION;
+            }
+        }
         if cache.len() >= self.sessions_max {
             evicted = evict_session(&mut cache, is_follower, size, now);
             if evicted.is_none() {
@@ -288,6 +328,7 @@ impl FetchSessionCache {
         let slot = CachedSession {
             session: Arc::new(Mutex::new(session)),
             is_follower,
+            user: user.clone(),
             created: now,
             last_use: Mutex::new(LastUse { at: now, size }),
         };

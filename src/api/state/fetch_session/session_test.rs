@@ -12,14 +12,16 @@ const INVALID_EPOCH: Option<ErrorCode> = Some(ErrorCode::InvalidFetchSessionEpoc
 struct Scenario {
     sessions: FetchSessionCache,
     image: MetadataImage,
+    user: Principal,
     conditions: ReadConditions,
     now: Instant,
 }
 
 fn scenario(slots: i32) -> Scenario {
     Scenario {
-        sessions: FetchSessionCache::new(slots),
+        sessions: FetchSessionCache::new(slots, 100_000 * PARTITION_BYTES),
         image: MetadataImage::default(),
+        user: Principal::ANONYMOUS,
         conditions: ReadConditions::default(),
         now: clock::now(),
     }
@@ -64,8 +66,13 @@ impl Scenario {
         let data = partition_data(5);
         let partitions = (0..count).map(|index| (requested_partition(index, 5), &data));
         let partitions: Vec<_> = partitions.collect();
-        self.sessions
-            .create_session(is_follower, false, partitions.into_iter(), self.now)
+        self.sessions.create_session(
+            is_follower,
+            &self.user,
+            false,
+            partitions.into_iter(),
+            self.now,
+        )
     }
 
     fn send_request(
@@ -269,4 +276,22 @@ fn a_session_of_a_follower_evicts_one_of_a_consumer_at_once() {
 #[test]
 fn a_cache_without_slots_creates_no_sessions() {
     assert_eq!(scenario(0).open_session(1), NO_SESSION);
+}
+
+#[test]
+fn partitions_are_limited_for_each_user_and_in_all() {
+    let mut it = scenario(100);
+    it.sessions.partitions_max = 20;
+    let id = it.open_session(10);
+    assert_eq!(it.open_session(1), NO_SESSION);
+    it.user = Principal::user("ann".into());
+    assert_ne!(it.open_session(10), NO_SESSION);
+    it.user = Principal::user("bob".into());
+    assert_eq!(it.open_session(1), NO_SESSION);
+    assert_ne!(it.open_session_as(true, 20), NO_SESSION);
+    let grown = it.send_request(id, 1, vec![requested_partition(10, 0)], &[]);
+    assert_eq!(grown.err(), Some(ErrorCode::FetchSessionIdNotFound));
+    assert_ne!(it.open_session(10), NO_SESSION);
+    it.advance_clock(121);
+    assert_ne!(it.open_session(10), NO_SESSION);
 }
