@@ -53,6 +53,7 @@ pub mod stock;
 pub mod storage;
 pub mod stored_cluster;
 pub mod streams;
+pub mod swollen;
 pub mod telemetry;
 pub mod text;
 pub mod timeouts;

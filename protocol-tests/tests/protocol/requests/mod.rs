@@ -7,6 +7,7 @@ mod fetches_of_one_partition_are_like_others;
 mod hostile_bytes_do_no_harm;
 mod listeners_enforce_connection_limits;
 mod mutated_requests_do_no_harm;
+mod no_request_exhausts_a_node;
 mod pipelined_requests_are_answered_in_order;
 mod recorded_requests_get_the_responses_of_kafka;
 mod reported_protocol_bugs_are_absent;

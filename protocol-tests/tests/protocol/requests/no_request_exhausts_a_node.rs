@@ -1,0 +1,352 @@
+//! Requests that would take far more memory or time than their bytes, and what they leave behind.
+
+use std::thread;
+use std::time::Duration;
+
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::describe_producers_request::TopicRequest;
+use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
+use kafka_protocol::messages::offset_fetch_request::{
+    OffsetFetchRequestGroup, OffsetFetchRequestTopic,
+};
+use kafka_protocol::messages::{
+    DescribeConfigsRequest, DescribeProducersRequest, ElectLeadersRequest, ListTransactionsRequest,
+    OffsetFetchRequest,
+};
+use kafka_protocol::protocol::Request;
+use protocol_tests::acls::{self, acl};
+use protocol_tests::cluster::{Cluster, Roles};
+use protocol_tests::metrics::commit;
+use protocol_tests::quotas::set_quota;
+use protocol_tests::swollen::{self, NAME, Shape};
+use protocol_tests::transactions::{TRANSACTION, find_coordinator, init_request};
+use protocol_tests::wire::{
+    Connection, api_versions, create_topics, fetch, frame, group_id, produce, str_bytes, topic_name,
+};
+use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
+
+const MIB: usize = 1 << 20;
+const INVALID_REQUEST: i16 = 42;
+const SMALL_NODE: (&str, &str) = ("node.memory.bytes", "268435456");
+const NO_NEW_TOPICS: (&str, &str) = ("auto.create.topics.enable", "false");
+
+fn api_keys(port: u16) -> Vec<i16> {
+    let listed = Connection::open_to_port(port)
+        .call(3, &api_versions())
+        .api_keys;
+    listed.iter().map(|it| it.api_key).collect()
+}
+
+/// Each API with a port that serves it.
+fn all_apis(node: &Broker) -> Vec<(i16, u16)> {
+    let of = |port| api_keys(port).into_iter().map(move |key| (key, port));
+    let mut all: Vec<_> = of(node.port()).chain(of(node.controller_port())).collect();
+    all.sort_by_key(|it| it.0);
+    all.dedup_by_key(|it| it.0);
+    all
+}
+
+/// Returns whether the request has got a response.
+fn send(port: u16, frame: &[u8]) -> bool {
+    let mut client = Connection::open_to_port(port);
+    // A Produce with acks=0 has no response, so a second request marks the end.
+    let sent = client
+        .send(frame)
+        .and_then(|()| client.send(&self::frame(3, 2, &api_versions())));
+    sent.is_ok() && matches!(client.receive(), Ok(Some(_)))
+}
+
+/// The most memory so far, without the code.
+fn peak_mib(node: &Broker) -> usize {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", node.process().pid())).unwrap();
+    let kib = |name| -> usize {
+        status
+            .split_once(name)
+            .unwrap()
+            .1
+            .split_whitespace()
+            .next()
+            .unwrap()
+            .parse()
+            .unwrap()
+    };
+    kib("VmHWM:").saturating_sub(kib("RssFile:")) >> 10
+}
+
+fn limit_address_space(node: &mut Broker) {
+    node.run_under(&["sh", "-c", "ulimit -v 6000000 && exec \"$@\"", "sh"]);
+}
+
+fn start_with_group(limit: usize) -> Broker {
+    let mut node = Broker::prepare(&[
+        NO_NEW_TOPICS,
+        ("request.memory.max.bytes", &limit.to_string()),
+    ]);
+    limit_address_space(&mut node);
+    restart_with_group(&mut node);
+    node
+}
+
+fn restart_with_group(node: &mut Broker) {
+    node.restart();
+    let mut client = Connection::open(node);
+    client.create_topic(NAME, 1);
+    commit(&mut client, NAME, NAME, 0);
+}
+
+#[test]
+fn every_api_bears_swollen_requests_with_a_limited_address_space() {
+    skip_unless_barnabas!();
+    let node = start_with_group(MIB);
+    let mut responses = 0;
+    for (key, port) in all_apis(&node) {
+        for request in swollen::requests(key, MIB) {
+            let has_response = send(port, &request.frame);
+            assert!(
+                node.is_alive() && peak_mib(&node) < 60,
+                "{}",
+                request.description
+            );
+            assert!(
+                !has_response || request.shape != Shape::FalseLength,
+                "{}",
+                request.description
+            );
+            responses += usize::from(has_response);
+        }
+    }
+    assert!(
+        responses > 250,
+        "only {responses} requests have reached their handlers"
+    );
+}
+
+/// A failure asks for a larger number in `src/protocol/layout/requests.txt`.
+#[test]
+fn no_api_needs_much_more_than_its_estimate() {
+    skip_unless_barnabas!();
+    let (limit, mut too_large) = (32, Vec::new());
+    let mut node = start_with_group(limit * MIB);
+    for (key, port) in all_apis(&node) {
+        for request in swollen::requests(key, limit * MIB)
+            .iter()
+            .filter(|it| it.shape != Shape::FalseLength)
+        {
+            let before = peak_mib(&node);
+            send(port, &request.frame);
+            let grown = peak_mib(&node).saturating_sub(before);
+            if grown > limit * 3 / 2 {
+                too_large.push(format!("{}: {grown} MiB", request.description));
+            }
+            if grown > 2 {
+                node.kill();
+                std::fs::remove_dir_all(node.log_dir()).unwrap();
+                restart_with_group(&mut node);
+            }
+        }
+    }
+    assert!(too_large.is_empty(), "{too_large:#?}");
+}
+
+#[test]
+fn three_small_nodes_serve_clients_beside_fifty_heavy_ones() {
+    skip_unless_barnabas!();
+    let mut cluster = acls::prepare_cluster(
+        &[(BrokerKind::Barnabas, Roles::Both); 3],
+        &[SMALL_NODE, NO_NEW_TOPICS],
+    );
+    (1..=3).for_each(|id| limit_address_space(cluster.node_mut(id)));
+    cluster.start_all();
+    let target = cluster.active_controller() % 3 + 1;
+    cluster.create_topic_on("orders", &[&[target, target % 3 + 1]], &[]);
+    let (mut ordinary, port) = (cluster.connect(target), cluster.node(target).port());
+    for is_denied in [false, true] {
+        if is_denied {
+            let denials = [
+                "Deny All Topic t",
+                "Deny All Group *",
+                "Deny All TransactionalId *",
+                "Deny Alter Cluster",
+                "Deny ClusterAction Cluster",
+                "Allow Describe Cluster",
+            ];
+            acls::create(&mut ordinary, denials.map(acl));
+        }
+        for key in api_keys(port) {
+            let [largest, many] = [64, 8].map(|limit| swollen::requests(key, limit * MIB));
+            thread::scope(|scope| {
+                let heavy = largest.iter().chain(many.iter().cycle().take(50));
+                let heavy: Vec<_> = heavy
+                    .map(|it| scope.spawn(|| send(port, &it.frame)))
+                    .collect();
+                while !heavy.iter().all(|it| it.is_finished()) {
+                    let offset = ordinary.produce("orders", -1, &[b"one"]);
+                    assert_eq!(ordinary.fetch("orders", offset).len(), 1);
+                    assert!(ordinary.is_silent(Duration::from_millis(20)));
+                }
+            });
+            let peaks = [1, 2, 3].map(|id| peak_mib(cluster.node(id)));
+            println!("API {key}: {peaks:?} MiB");
+            assert!(peaks.iter().all(|it| *it < 240), "API {key}: {peaks:?} MiB");
+        }
+    }
+}
+
+#[track_caller]
+fn expect_refusal<R: Request>(node: &Broker, version: i16, request: &R, cause: &str) {
+    assert!(!send(node.port(), &frame(version, 1, request)), "{cause}");
+    node.wait_for_log(cause);
+}
+
+#[test]
+fn long_arrays_long_names_and_repeats_are_refused_with_their_cause() {
+    skip_unless_barnabas!();
+    let node = Broker::start();
+    let topic = TopicPartitions::default().with_partitions(vec![0; 1_000_001]);
+    expect_refusal(
+        &node,
+        2,
+        &ElectLeadersRequest::default().with_topic_partitions(Some(vec![topic])),
+        "more than 1000000 elements",
+    );
+    let topic = TopicRequest::default()
+        .with_name(topic_name(&"n".repeat(30_000)))
+        .with_partition_indexes((0..2_000).collect());
+    expect_refusal(
+        &node,
+        0,
+        &DescribeProducersRequest::default().with_topics(vec![topic]),
+        "request.memory.max.bytes",
+    );
+    let groups = vec![OffsetFetchRequestGroup::default().with_topics(None); 2_000];
+    expect_refusal(
+        &node,
+        8,
+        &OffsetFetchRequest::default().with_groups(groups),
+        "repeats an entry",
+    );
+}
+
+#[test]
+fn a_small_node_returns_the_offsets_of_200_000_partitions() {
+    let node = Broker::start_with(&[SMALL_NODE, ("offsets.topic.replication.factor", "1")]);
+    let mut client = Connection::open(&node);
+    client.create_topic("t0", 1);
+    commit(&mut client, "g", "t0", 7);
+    let topic = |it| {
+        OffsetFetchRequestTopic::default()
+            .with_name(topic_name(&format!("t{it}")))
+            .with_partition_indexes((0..100).collect())
+    };
+    let request = OffsetFetchRequest::default()
+        .with_group_id(group_id("g"))
+        .with_topics(Some((0..2_000).map(topic).collect()));
+    let topics = client.call(7, &request).topics;
+    assert_eq!(
+        (topics.len(), topics[0].partitions[0].committed_offset),
+        (2_000, 7)
+    );
+}
+
+fn describe_groups(count: usize) -> DescribeConfigsRequest {
+    let group = |it: usize| {
+        DescribeConfigsResource::default()
+            .with_resource_type(32)
+            .with_resource_name(str_bytes(&it.to_string()))
+    };
+    DescribeConfigsRequest::default().with_resources((0..count).map(group).collect())
+}
+
+#[test]
+fn invented_resources_are_described_up_to_the_limit() {
+    skip_unless_barnabas!();
+    let node = Broker::start_with(&[("request.memory.max.bytes", "1048576")]);
+    let results = Connection::open(&node)
+        .call(4, &describe_groups(500))
+        .results;
+    assert_eq!(
+        [0, 499].map(|it| results[it].error_code),
+        [0, INVALID_REQUEST]
+    );
+}
+
+#[test]
+fn unread_responses_are_bounded() {
+    skip_unless_barnabas!();
+    let node = Broker::start_with(&[SMALL_NODE]);
+    let mut request = describe_groups(400);
+    for it in &mut request.resources {
+        it.resource_name = str_bytes(&format!("{:30000}", it.resource_name.as_str()));
+    }
+    let mut clients = [(); 10].map(|()| Connection::open(&node));
+    clients
+        .iter_mut()
+        .for_each(|it| it.send(&frame(4, 1, &request)).unwrap());
+    node.wait_for_log("for unsent responses");
+}
+
+#[test]
+fn an_unfinished_frame_gives_way_and_delays_no_smaller_one() {
+    skip_unless_barnabas!();
+    let node = Broker::start_with(&[SMALL_NODE]);
+    let large = frame(9, 1, &produce("t", 1, &[&vec![0; 30 * MIB]]));
+    let [mut slow, mut other] = [(); 2].map(|()| Connection::open(&node));
+    other.create_topic("t", 1);
+    slow.send(&large[..large.len() - 1]).unwrap();
+    other.produce("t", 1, &[&vec![0; 900_000]]);
+    assert!(slow.is_silent(Duration::from_millis(10)));
+    assert!(send(node.port(), &large));
+    node.wait_for_log("for a frame");
+}
+
+#[test]
+fn claimed_partitions_get_no_fetch_session() {
+    skip_unless_barnabas!();
+    let node = Broker::start();
+    let mut client = Connection::open(&node);
+    let mut call = |id, epoch, partitions: std::ops::Range<i32>| {
+        let mut request = fetch("none", 0)
+            .with_session_id(id)
+            .with_session_epoch(epoch);
+        let one = request.topics[0].partitions[0].clone();
+        request.topics[0].partitions = partitions
+            .map(|it| one.clone().with_partition(it))
+            .collect();
+        client.call(12, &request).session_id
+    };
+    assert_eq!(call(0, 0, 0..300), 0);
+    let id = call(0, 0, 0..150);
+    assert_ne!(id, 0);
+    call(id, 1, 150..300);
+    assert_eq!(call(id, 2, 0..0), 0);
+}
+
+#[test]
+fn a_request_that_no_envelope_can_carry_is_refused() {
+    skip_unless_barnabas!();
+    let cluster = Cluster::start_combined(3, &[("socket.request.max.bytes", "30000")]);
+    let length = 30_004 - frame(4, 1, &create_topics("", 1)).len();
+    let mut client = cluster.connect(cluster.active_controller() % 3 + 1);
+    let response = client.call(4, &create_topics(&"n".repeat(length), 1));
+    assert_eq!(response.topics[0].error_code, INVALID_REQUEST);
+}
+
+#[test]
+fn the_time_of_a_pattern_counts_for_the_quota() {
+    skip_unless_barnabas!();
+    let node = Broker::start();
+    let (mut client, id) = (Connection::open(&node), "a".repeat(30_000));
+    find_coordinator(&mut client, TRANSACTION, &id);
+    node.wait_until("the id exists", || {
+        client.call(4, &init_request(&id, 60_000)).error_code == 0
+    });
+    set_quota(
+        &node,
+        &[("client-id", Some("slow"))],
+        "request_percentage",
+        Some(0.1),
+    );
+    let request = ListTransactionsRequest::default()
+        .with_transactional_id_pattern(Some(str_bytes("(.*a){60}b")));
+    assert!(client.call_as_client("slow", 2, &request).throttle_time_ms > 0);
+}
