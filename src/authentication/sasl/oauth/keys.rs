@@ -1,8 +1,11 @@
 //! The keys of an issuer, from a JSON Web Key Set (RFC 7517), and the check of a signature.
 
+use std::str::FromStr;
+
+use aws_lc_rs::signature::{self, EcdsaVerificationAlgorithm, UnparsedPublicKey};
 use base64::Engine;
+use jsonwebtoken::DecodingKey;
 use jsonwebtoken::jwk::{AlgorithmParameters, Jwk};
-use jsonwebtoken::{Algorithm, DecodingKey};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -14,7 +17,62 @@ struct Key {
     id: Option<String>,
     /// The only algorithm for which the key may be used.
     algorithm: Option<String>,
-    key: DecodingKey,
+    material: Material,
+}
+
+enum Material {
+    /// A point of a curve, in the uncompressed form of SEC 1.
+    Point(&'static Curve, Vec<u8>),
+    Other(DecodingKey),
+}
+
+/// The algorithm of a signature. `jsonwebtoken` lacks ES512, so it gets none of ECDSA.
+#[derive(Clone, Copy)]
+pub(super) enum Algorithm {
+    Ecdsa(&'static Curve),
+    Other(jsonwebtoken::Algorithm),
+}
+
+pub(super) struct Curve {
+    name: &'static str,
+    algorithm: &'static str,
+    coordinate_bytes: usize,
+    verification: &'static EcdsaVerificationAlgorithm,
+}
+
+static CURVES: [Curve; 3] = [
+    Curve {
+        name: "P-256",
+        algorithm: "ES256",
+        coordinate_bytes: 32,
+        verification: &signature::ECDSA_P256_SHA256_FIXED,
+    },
+    Curve {
+        name: "P-384",
+        algorithm: "ES384",
+        coordinate_bytes: 48,
+        verification: &signature::ECDSA_P384_SHA384_FIXED,
+    },
+    Curve {
+        name: "P-521",
+        algorithm: "ES512",
+        coordinate_bytes: 66,
+        verification: &signature::ECDSA_P521_SHA512_FIXED,
+    },
+];
+
+impl FromStr for Algorithm {
+    type Err = InvalidToken;
+
+    fn from_str(name: &str) -> Result<Self, InvalidToken> {
+        match CURVES.iter().find(|it| it.algorithm == name) {
+            Some(curve) => Ok(Self::Ecdsa(curve)),
+            None => name
+                .parse()
+                .map(Self::Other)
+                .or(Err(InvalidToken::Algorithm)),
+        }
+    }
 }
 
 impl KeySet {
@@ -42,15 +100,13 @@ impl KeySet {
         let fitting = self.0.iter().filter(|it| {
             id.is_none_or(|id| it.id.as_deref() == Some(id))
                 && it.algorithm.as_deref().is_none_or(|own| Some(own) == name)
-                && it.key.family() == algorithm.family()
         });
-        let (signature, signed) = (jwt.signature.trim_end_matches('='), jwt.signed.as_bytes());
         let mut error = InvalidToken::UnknownKey;
-        for Key { key, .. } in fitting {
-            match jsonwebtoken::crypto::verify(signature, signed, key, algorithm) {
-                Ok(true) => return Ok(()),
-                Ok(false) | Err(_) => error = InvalidToken::Signature,
+        for is_right in fitting.filter_map(|it| it.material.verify(jwt, algorithm)) {
+            if is_right {
+                return Ok(());
             }
+            error = InvalidToken::Signature;
         }
         Err(error)
     }
@@ -65,6 +121,19 @@ impl Key {
         {
             return None;
         }
+        Some(Self {
+            id: text("kid"),
+            algorithm: text("alg"),
+            material: Material::parse(json, is_private)?,
+        })
+    }
+}
+
+impl Material {
+    fn parse(json: &Value, is_private: bool) -> Option<Self> {
+        if json["kty"] == "EC" {
+            return Self::parse_point(json);
+        }
         let jwk = Jwk::deserialize(json).ok()?;
         let key = if let AlgorithmParameters::RSA(rsa) = &jwk.algorithm {
             // Issuers in Java may write the modulus with a zero byte in front.
@@ -76,10 +145,74 @@ impl Key {
         } else {
             DecodingKey::from_jwk(&jwk).ok()?
         };
-        Some(Self {
-            id: text("kid"),
-            algorithm: text("alg"),
-            key,
-        })
+        Some(Self::Other(key))
+    }
+
+    /// Some issuers drop the leading zeros of a coordinate, or add one for the sign.
+    fn parse_point(json: &Value) -> Option<Self> {
+        let curve = CURVES.iter().find(|it| json["crv"] == it.name)?;
+        let mut point = vec![4];
+        for name in ["x", "y"] {
+            let bytes = BASE64.decode(json[name].as_str()?).ok()?;
+            let digits = bytes.strip_prefix(&[0]).unwrap_or(&bytes);
+            let zeros = curve.coordinate_bytes.checked_sub(digits.len())?;
+            point.resize(point.len() + zeros, 0);
+            point.extend(digits);
+        }
+        Some(Self::Point(curve, point))
+    }
+
+    /// Whether the signature is right; `None` if the key is not one for the algorithm.
+    fn verify(&self, jwt: &Jwt<'_>, algorithm: Algorithm) -> Option<bool> {
+        let (signature, signed) = (jwt.signature.trim_end_matches('='), jwt.signed.as_bytes());
+        match (self, algorithm) {
+            (Self::Point(own, point), Algorithm::Ecdsa(curve)) if own.name == curve.name => {
+                let key = UnparsedPublicKey::new(curve.verification, point);
+                let signature = BASE64.decode(signature);
+                Some(signature.is_ok_and(|it| key.verify(signed, &it).is_ok()))
+            }
+            (Self::Other(key), Algorithm::Other(it)) if key.family() == it.family() => {
+                Some(jsonwebtoken::crypto::verify(signature, signed, key, it).unwrap_or(false))
+            }
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use aws_lc_rs::rand::SystemRandom;
+    use aws_lc_rs::signature::{EcdsaKeyPair, KeyPair};
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn each_curve_verifies_with_coordinates_of_any_length() {
+        let signing = [
+            &signature::ECDSA_P256_SHA256_FIXED_SIGNING,
+            &signature::ECDSA_P384_SHA384_FIXED_SIGNING,
+            &signature::ECDSA_P521_SHA512_FIXED_SIGNING,
+        ];
+        for (curve, signing) in CURVES.iter().zip(signing) {
+            let mut pairs = std::iter::repeat_with(|| EcdsaKeyPair::generate(signing).unwrap());
+            let pair = pairs.find(|it| it.public_key().as_ref()[1] == 0).unwrap();
+            let (x, y) = pair.public_key().as_ref()[1..].split_at(curve.coordinate_bytes);
+            let (x, y) = (BASE64.encode(&x[1..]), BASE64.encode([&[0], y].concat()));
+            let key =
+                json!({"kty": "EC", "crv": curve.name, "alg": curve.algorithm, "x": x, "y": y});
+            let keys = KeySet::parse(json!({"keys": [key]}).to_string().as_bytes(), false).unwrap();
+            let header = BASE64.encode(json!({"alg": curve.algorithm}).to_string());
+            let signature = pair.sign(&SystemRandom::new(), format!("{header}.a").as_bytes());
+            let signature = BASE64.encode(signature.unwrap());
+            for (claims, expected) in [("a", Ok(())), ("b", Err(InvalidToken::Signature))] {
+                let token = format!("{header}.{claims}.{signature}");
+                let algorithm = curve.algorithm.parse().unwrap();
+                assert_eq!(
+                    keys.verify(&Jwt::parse(&token).unwrap(), algorithm),
+                    expected
+                );
+            }
+        }
     }
 }

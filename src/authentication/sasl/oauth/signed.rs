@@ -2,12 +2,10 @@
 
 use std::sync::Arc;
 
-use jsonwebtoken::Algorithm;
-
 use super::endpoint::Endpoint;
 use super::jwt::{Claims, InvalidToken, Jwt};
 use super::key_source::KeySource;
-use super::keys::KeySet;
+use super::keys::{Algorithm, KeySet};
 use barnabas_base::logging::warn;
 use barnabas_config::ConfigError;
 use barnabas_config::sasl::SaslOptions;
