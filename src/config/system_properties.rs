@@ -22,6 +22,15 @@ pub const TRUST_STORE: [(&str, &str); 3] = [
     ("javax.net.ssl.trustStoreType", "ssl.truststore.type"),
 ];
 
+/// The properties for the proxies of requests to an issuer of tokens.
+const PROXIES: [&str; 5] = [
+    "http.proxyHost",
+    "http.proxyPort",
+    "https.proxyHost",
+    "https.proxyPort",
+    "http.nonProxyHosts",
+];
+
 /// The properties in the value of the variable, which Kafka's scripts split at white space.
 pub fn parse(value: &str) -> RawOptions {
     RawOptions(value.split_whitespace().filter_map(property).collect_tree())
@@ -30,7 +39,9 @@ pub fn parse(value: &str) -> RawOptions {
 /// Whether the value of the variable has other words than the properties above.
 pub fn has_unused_words(value: &str) -> bool {
     let is_used = |name: &str| {
-        [JAAS_FILE, ALLOWED_URLS].contains(&name) || TRUST_STORE.iter().any(|it| it.0 == name)
+        [JAAS_FILE, ALLOWED_URLS].contains(&name)
+            || PROXIES.contains(&name)
+            || TRUST_STORE.iter().any(|it| it.0 == name)
     };
     let mut words = value.split_whitespace();
     words.any(|word| property(word).is_none_or(|(name, _)| !is_used(&name)))

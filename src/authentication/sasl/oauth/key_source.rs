@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use tokio::sync::{Notify, watch};
 
-use super::endpoint::{Endpoint, HttpError};
+use super::endpoint::Endpoint;
+use super::http::{HttpError, Request};
 use super::keys::KeySet;
 use barnabas_base::Backoff;
 use barnabas_base::logging::{info, warn};
@@ -94,14 +95,19 @@ impl KeySource {
         let (mut backoff, mut document) = (Backoff::doubling(self.backoff_min), None::<Bytes>);
         loop {
             let began = clock::now();
-            let read = self.endpoint.read(None).await.and_then(|new| {
-                if document.as_ref() != Some(&new) || backoff.failures() > 0 {
-                    let keys = self.replace_keys(&new)?;
-                    info!(from = %self.endpoint, keys, "read the keys that verify tokens");
-                    document = Some(new);
-                }
-                Ok(())
-            });
+            let read = self
+                .endpoint
+                .read(&Request::default())
+                .await
+                .map(|it| it.body)
+                .and_then(|new| {
+                    if document.as_ref() != Some(&new) || backoff.failures() > 0 {
+                        let keys = self.replace_keys(&new)?;
+                        info!(from = %self.endpoint, keys, "read the keys that verify tokens");
+                        document = Some(new);
+                    }
+                    Ok(())
+                });
             self.state.send_modify(|it| it.attempted = Some(began));
             let delay = match read {
                 Ok(()) => {

@@ -9,13 +9,17 @@
 //! - [`key_source`]: keeps these keys current
 //! - [`token_source`]: obtains the token of this process
 //! - [`endpoint`]: reads a file or a URL
+//! - [`http`]: the requests to an issuer
+//! - [`proxies`]: the proxy for such a request
 
 mod check;
 mod endpoint;
+mod http;
 mod jwt;
 mod key_source;
 mod keys;
 mod message;
+mod proxies;
 mod signed;
 #[cfg(test)]
 mod signed_test;
@@ -23,6 +27,6 @@ mod token_source;
 mod unsecured;
 
 pub(super) use self::check::TokenCheck;
-pub(crate) use self::endpoint::HttpError;
+pub(crate) use self::http::HttpError;
 pub(super) use self::message::ACKNOWLEDGEMENT;
 pub(super) use self::token_source::TokenSource;

@@ -11,7 +11,8 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 use tokio::sync::Mutex;
 
-use super::endpoint::{Endpoint, Form, HttpError};
+use super::endpoint::Endpoint;
+use super::http::{HttpError, Request};
 use super::jwt::Jwt;
 use super::message;
 use super::unsecured::UnsecuredIssuer;
@@ -38,7 +39,7 @@ enum Origin {
 
 struct Issuer {
     endpoint: Endpoint,
-    form: Form,
+    form: Request,
     /// The share of its lifetime after which a token is renewed.
     renewal_factor: f64,
     /// The lock lets logins at the same time share one request.
@@ -87,7 +88,7 @@ impl TokenSource {
     pub(crate) async fn first_message(&self) -> Result<Vec<u8>, HttpError> {
         let token = match &self.origin {
             Origin::Unsecured(issuer) => issuer.token(clock::wall_ms()),
-            Origin::File(file) => String::from_utf8_lossy(&file.read(None).await?).into_owned(),
+            Origin::File(file) => file.read_token().await?,
             Origin::Issuer(issuer) => issuer.token().await?,
         };
         Ok(message::encode(token.trim(), &self.extensions))
@@ -123,7 +124,7 @@ impl Issuer {
     }
 
     async fn request_token(&self) -> Result<IssuedToken, HttpError> {
-        let body = self.endpoint.read(Some(&self.form)).await?;
+        let body = self.endpoint.read(&self.form).await?.body;
         let json: Value = serde_json::from_slice(&body).unwrap_or_default();
         let mut fields = ["access_token", "id_token"].into_iter();
         let text = fields.find_map(|name| json.get(name)?.as_str().filter(|it| !it.is_empty()));
@@ -148,7 +149,7 @@ impl Issuer {
 }
 
 /// An option takes precedence over the option of the JAAS entry that it has replaced (KIP-1139).
-fn request_form(options: &SaslOptions<'_>) -> Result<Form, ConfigError> {
+fn request_form(options: &SaslOptions<'_>) -> Result<Request, ConfigError> {
     let value = |option: &str, in_jaas: &str| {
         let found = options.text(&format!("sasl.oauthbearer.{option}"));
         found.or_else(|| options.jaas(in_jaas).map(str::trim))
@@ -164,9 +165,12 @@ fn request_form(options: &SaslOptions<'_>) -> Result<Form, ConfigError> {
         false => format!("{id}:{secret}"),
     };
     let scope = value("scope", "scope").map(|scope| format!("&scope={}", url_encode(scope)));
-    Ok(Form {
-        authorization: format!("Basic {}", STANDARD.encode(credentials)),
-        body: format!("grant_type=client_credentials{}", scope.unwrap_or_default()),
+    Ok(Request {
+        authorization: Some(format!("Basic {}", STANDARD.encode(credentials))),
+        form: Some(format!(
+            "grant_type=client_credentials{}",
+            scope.unwrap_or_default()
+        )),
     })
 }
 
