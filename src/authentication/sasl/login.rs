@@ -1,6 +1,7 @@
 //! The credentials with which a node or a tool logs in, and its side of the exchange.
 
 use std::fmt;
+use std::sync::Arc;
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 
@@ -34,7 +35,7 @@ pub enum LoginError {
     #[error(transparent)]
     NoCredentials(ConfigError),
     #[error("no token could be obtained: {0}")]
-    NoToken(#[from] HttpError),
+    NoToken(#[from] Arc<HttpError>),
     #[error("the server's SCRAM challenge is invalid")]
     InvalidChallenge,
     #[error("the server has not proved that it has the SCRAM credential of this user")]
@@ -93,7 +94,7 @@ impl Login {
         self.mechanism.name()
     }
 
-    /// Returns the first message. This may wait for the issuer of tokens.
+    /// Returns the first message. Without a valid token, this waits for its issuer.
     pub async fn begin(&self) -> Result<(LoginExchange<'_>, Vec<u8>), LoginError> {
         let secret = self.secret.as_ref();
         let secret = secret.map_err(|why| LoginError::NoCredentials(why.clone()))?;

@@ -61,9 +61,9 @@ macro_rules! security_keys {
     /// The random share of its lifetime by which the token of this node is renewed later.
     "sasl.login.refresh.window.jitter": f64 = "0.05", Any, PerBroker, Inert;
     /// The first delay after a failed request to the token issuer.
-    "sasl.login.retry.backoff.ms": i64 = "100", Any, ReadOnly, Inert;
+    "sasl.login.retry.backoff.ms": i64 = "100", Any, ReadOnly;
     /// The longest delay after a failed request to the token issuer.
-    "sasl.login.retry.backoff.max.ms": i64 = "10000", Any, ReadOnly, Inert;
+    "sasl.login.retry.backoff.max.ms": i64 = "10000", Any, ReadOnly;
     /// The Kerberos service name of the brokers.
     "sasl.kerberos.service.name": Option<String> = Null, Any, PerBroker, Kerberos;
     /// The rules that map Kerberos principals to short names.

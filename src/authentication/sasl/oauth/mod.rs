@@ -8,11 +8,14 @@
 //! - [`keys`]: the public keys of the issuer
 //! - [`key_source`]: keeps these keys current
 //! - [`token_source`]: obtains the token of this process
+//! - [`client_credentials`]: requests it from the issuer
+//! - [`renewal`]: renews it in the background
 //! - [`endpoint`]: reads a file or a URL
 //! - [`http`]: the requests to an issuer
 //! - [`proxies`]: the proxy for such a request
 
 mod check;
+mod client_credentials;
 mod endpoint;
 mod http;
 mod jwt;
@@ -20,6 +23,7 @@ mod key_source;
 mod keys;
 mod message;
 mod proxies;
+mod renewal;
 mod signed;
 #[cfg(test)]
 mod signed_test;

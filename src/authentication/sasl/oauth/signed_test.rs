@@ -327,27 +327,27 @@ async fn a_client_pauses_after_a_failed_request_and_reuses_its_token() {
     let client = login(
         "OAUTHBEARER",
         &format!("{OAUTH} clientId=id clientSecret=secret scope='a b'"),
-        &format!("sasl.oauthbearer.token.endpoint.url={}", tokens.url),
+        &format!(
+            "sasl.oauthbearer.token.endpoint.url={}\nsasl.login.retry.backoff.max.ms=10",
+            tokens.url
+        ),
     );
+    let began = clock::now();
     let error = client.begin().await.err().unwrap().to_string();
     assert!(error.contains("503"), "{error}");
-    let began = clock::now();
     for _ in 0..20 {
         assert!(client.begin().await.is_err());
     }
-    let failed = tokens.requests.lock().drain(1..).count() as u64;
-    assert!(failed <= (clock::now() - began).as_secs() + 1, "{failed}");
-    clock::sleep(Duration::from_secs(1)).await;
-    for body in [
-        Some(json!({"access_token": signer.token(&json!({}))}).to_string()),
-        None,
-    ] {
-        *tokens.body.lock() = body;
-        let identity = log_in(&client, &server, &Stored::default()).await.unwrap();
-        assert_eq!(identity.principal.name(), "ann");
+    let failed = tokens.requests.lock().len() as u64;
+    assert!(failed <= (clock::now() - began).as_secs() + 2, "{failed}");
+    *tokens.body.lock() = Some(json!({"access_token": signer.token(&json!({}))}).to_string());
+    while client.begin().await.is_err() {
+        clock::sleep(Duration::from_millis(10)).await;
     }
     let requests = tokens.requests.lock().clone();
-    assert_eq!(requests.len(), 2);
+    let identity = log_in(&client, &server, &Stored::default()).await.unwrap();
+    assert_eq!(identity.principal.name(), "ann");
+    assert_eq!(*tokens.requests.lock(), requests);
     assert!(requests[1].starts_with("POST /path?q "), "{requests:?}");
     assert!(
         requests[1].contains("Basic aWQ6c2VjcmV0\r\n"),
