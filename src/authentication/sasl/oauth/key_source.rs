@@ -5,10 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::endpoint::Endpoint;
-use super::http::{HttpError, Request};
+use super::http::{Document, HttpError, Request};
+use super::key_requests::{self, Admission, KeyRequests};
 use super::keys::KeySet;
 use barnabas_base::Backoff;
 use barnabas_base::logging::{info, warn};
@@ -25,6 +27,9 @@ const REQUEST_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// The longest time for which a login waits for new keys.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 
+/// The shortest interval that the header `Cache-Control` of the issuer can set.
+const MAX_AGE_MIN: Duration = Duration::from_secs(300);
+
 pub(super) struct KeySource {
     endpoint: Endpoint,
     refresh_interval: Duration,
@@ -32,6 +37,7 @@ pub(super) struct KeySource {
     backoff_max: Duration,
     state: watch::Sender<State>,
     wanted: Notify,
+    requests: Mutex<KeyRequests>,
 }
 
 #[derive(Default)]
@@ -55,6 +61,7 @@ impl KeySource {
             backoff_max: time("retry.backoff.max.ms")?,
             state: watch::Sender::default(),
             wanted: Notify::new(),
+            requests: Mutex::default(),
         };
         if let Endpoint::File(path) = &source.endpoint {
             let read = Disk.read(path).map_err(HttpError::from);
@@ -71,48 +78,61 @@ impl KeySource {
 
     /// The keys for a login. A file is read again, so that a removed key is void at once.
     pub(super) async fn current(&self) -> Option<Arc<KeySet>> {
-        match self.endpoint.is_file() {
-            true => self.refreshed().await,
-            false => self.state.borrow().keys.clone(),
+        if !self.endpoint.is_file() {
+            return self.keys_when(|it| it.keys.is_some()).await;
         }
+        let asked = clock::now();
+        self.wanted.notify_one();
+        self.keys_when(|it| it.attempted >= Some(asked)).await
     }
 
-    /// The keys after the next attempt to read them, or the old ones if that takes too long.
-    pub(super) async fn refreshed(&self) -> Option<Arc<KeySet>> {
-        let (asked, mut state) = (clock::now(), self.state.subscribe());
-        let had_keys = state.borrow().keys.is_some();
-        self.wanted.notify_one();
-        let is_new = |it: &State| it.attempted >= Some(asked) || (it.keys.is_some() && !had_keys);
-        tokio::select! {
-            biased;
-            () = async { drop(state.wait_for(is_new).await) } => {}
-            () = clock::sleep(WAIT_MAX) => {}
+    /// Whether the issuer was asked so recently that a wrong signature is no reason to ask again.
+    pub(super) fn is_recent(&self) -> bool {
+        let attempted = self.state.borrow().attempted;
+        attempted.is_some_and(|it| clock::now() < it + key_requests::PERIOD)
+    }
+
+    /// The keys after a request for the one with this id; `None` if no request is allowed.
+    pub(super) async fn refreshed_for(&self, key_id: &str) -> Option<Arc<KeySet>> {
+        if self.endpoint.is_file() {
+            return None;
         }
+        let now = clock::now();
+        let asked = match self.requests.lock().admit(key_id, now) {
+            Admission::Granted => {
+                self.wanted.notify_one();
+                now
+            }
+            Admission::Repeated(asked) => asked,
+            Admission::Refused => return None,
+        };
+        self.keys_when(|it| it.attempted >= Some(asked)).await
+    }
+
+    /// The keys once a condition holds, or the present ones if that takes too long.
+    async fn keys_when(&self, condition: impl Fn(&State) -> bool) -> Option<Arc<KeySet>> {
+        let mut state = self.state.subscribe();
+        let _ = clock::timeout(WAIT_MAX, state.wait_for(condition)).await;
         self.state.borrow().keys.clone()
     }
 
     pub(super) async fn keep_current(self: Arc<Self>) {
-        let (mut backoff, mut document) = (Backoff::doubling(self.backoff_min), None::<Bytes>);
+        let (mut backoff, mut known) = (Backoff::doubling(self.backoff_min), None::<Bytes>);
         loop {
             let began = clock::now();
-            let read = self
-                .endpoint
-                .read(&Request::default())
-                .await
-                .map(|it| it.body)
-                .and_then(|new| {
-                    if document.as_ref() != Some(&new) || backoff.failures() > 0 {
-                        let keys = self.replace_keys(&new)?;
-                        info!(from = %self.endpoint, keys, "read the keys that verify tokens");
-                        document = Some(new);
-                    }
-                    Ok(())
-                });
+            let read = self.read().await.and_then(|Document { body, max_age }| {
+                if known.as_ref() != Some(&body) || backoff.failures() > 0 {
+                    let keys = self.replace_keys(&body)?;
+                    info!(from = %self.endpoint, keys, "read the keys that verify tokens");
+                    known = Some(body);
+                }
+                Ok(max_age.unwrap_or(Duration::MAX).max(MAX_AGE_MIN))
+            });
             self.state.send_modify(|it| it.attempted = Some(began));
             let delay = match read {
-                Ok(()) => {
+                Ok(max_age) => {
                     backoff = Backoff::doubling(self.backoff_min);
-                    self.refresh_interval
+                    self.refresh_interval.min(max_age)
                 }
                 Err(error) => {
                     if backoff.failures() == 0 {
@@ -122,15 +142,22 @@ impl KeySource {
                             "the keys that verify tokens cannot be read; earlier ones stay in use"
                         );
                     }
-                    backoff.next_delay(self.backoff_max)
+                    backoff
+                        .next_delay(self.backoff_max)
+                        .max(error.requested_pause())
                 }
             };
+            let follows_logins = backoff.failures() == 0 || self.endpoint.is_file();
             tokio::select! {
                 biased;
-                () = self.requested(began) => {}
+                () = self.requested(began), if follows_logins => {}
                 () = clock::sleep(delay) => {}
             }
         }
+    }
+
+    async fn read(&self) -> Result<Document, HttpError> {
+        self.endpoint.read(&Request::default()).await
     }
 
     async fn requested(&self, last_attempt: Instant) {

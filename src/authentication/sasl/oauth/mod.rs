@@ -7,6 +7,7 @@
 //! - [`unsecured`]: the rules for Kafka's tokens without a signature, and how they are made
 //! - [`keys`]: the public keys of the issuer
 //! - [`key_source`]: keeps these keys current
+//! - [`key_requests`]: limits how often logins cause a request for them
 //! - [`token_source`]: obtains the token of this process
 //! - [`client_credentials`]: requests it from the issuer
 //! - [`renewal`]: renews it in the background
@@ -19,6 +20,7 @@ mod client_credentials;
 mod endpoint;
 mod http;
 mod jwt;
+mod key_requests;
 mod key_source;
 mod keys;
 mod message;

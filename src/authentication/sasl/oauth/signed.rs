@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::endpoint::Endpoint;
 use super::jwt::{Claims, InvalidToken, Jwt};
 use super::key_source::KeySource;
-use super::keys::{Algorithm, KeySet};
+use super::keys::Algorithm;
 use barnabas_base::logging::warn;
 use barnabas_config::ConfigError;
 use barnabas_config::sasl::SaslOptions;
@@ -49,13 +49,17 @@ impl SignedTokens {
         if jwt.header.crit.is_some() {
             return Err(InvalidToken::CriticalHeader);
         }
-        let verify =
-            |keys: Option<Arc<KeySet>>| keys.ok_or(InvalidToken::NoKeys)?.verify(jwt, algorithm);
-        if verify(self.keys.current().await).is_err() {
-            // The issuer may have begun to sign with a new key.
-            verify(self.keys.refreshed().await)?;
+        let keys = self.keys.current().await.ok_or(InvalidToken::NoKeys)?;
+        let Err(invalid) = keys.verify(jwt, algorithm) else {
+            return Ok(());
+        };
+        // The issuer may have begun to sign with a new key. Few give it the id of the old one.
+        let id = jwt.header.kid.as_deref();
+        if invalid == InvalidToken::Signature && id.is_some() && self.keys.is_recent() {
+            return Err(invalid);
         }
-        Ok(())
+        let keys = self.keys.refreshed_for(id.unwrap_or_default()).await;
+        keys.ok_or(invalid)?.verify(jwt, algorithm)
     }
 
     /// Returns the name of the user, and the time at which its session ends.

@@ -285,7 +285,8 @@ async fn a_token_cannot_choose_how_it_is_verified() {
 async fn keys_rotate_and_outlast_an_outage_of_the_issuer() {
     let (old, new, none) = (Signer::new("old"), Signer::new("new"), json!({}));
     let issuer = Issuer::start(None);
-    let server = issuer.listener(AUDIENCES);
+    let backoff = "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms=100";
+    let server = issuer.listener(&format!("{AUDIENCES}\n{backoff}"));
     assert!(
         outcome(&server, &old.token(&none))
             .await
@@ -300,7 +301,11 @@ async fn keys_rotate_and_outlast_an_outage_of_the_issuer() {
         Some(" ".repeat(2 << 20) + &new.key_set()),
     ] {
         *issuer.body.lock() = broken;
-        assert!(outcome(&server, &new.token(&none)).await.contains("no key"));
+        let before = issuer.requests.lock().len();
+        while issuer.requests.lock().len() < before + 2 {
+            assert!(outcome(&server, &new.token(&none)).await.contains("no key"));
+            clock::sleep(Duration::from_millis(10)).await;
+        }
         assert_eq!(outcome(&server, &old.token(&none)).await, "User:ann");
     }
     *issuer.body.lock() = Some(new.key_set());
