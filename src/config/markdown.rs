@@ -208,7 +208,7 @@ mod tests {
             .lines()
             .filter(|line| line.starts_with("| `"))
             .collect();
-        assert_eq!(rows.len(), 469);
+        assert_eq!(rows.len(), 470);
         for row in rows {
             assert_eq!(row.matches('|').count(), 7, "{row}");
         }

@@ -78,6 +78,8 @@ macro_rules! security_keys {
     "sasl.kerberos.ticket.renew.window.factor": f64 = "0.8", Any, PerBroker, Kerberos;
     /// The URL or file with the keys that verify the tokens of clients.
     "sasl.oauthbearer.jwks.endpoint.url": Option<String> = Null, Any, ReadOnly;
+    /// A file with a bearer token for the URL of the keys, which is read for each request.
+    "sasl.oauthbearer.jwks.endpoint.token.file": Option<String> = Null, Any, ReadOnly, Own;
     /// The interval at which the keys that verify tokens are fetched again.
     "sasl.oauthbearer.jwks.endpoint.refresh.ms": i64 = "3600000", Any, ReadOnly;
     /// The first delay after the keys that verify tokens could not be fetched.

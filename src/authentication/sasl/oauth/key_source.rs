@@ -32,6 +32,8 @@ const MAX_AGE_MIN: Duration = Duration::from_secs(300);
 
 pub(super) struct KeySource {
     endpoint: Endpoint,
+    /// The file with the bearer token that the server requires.
+    token_file: Option<Endpoint>,
     refresh_interval: Duration,
     backoff_min: Duration,
     backoff_max: Duration,
@@ -54,8 +56,10 @@ impl KeySource {
             let millis: i64 = options.get(&format!("sasl.oauthbearer.jwks.endpoint.{name}"))?;
             Ok::<_, ConfigError>(Duration::from_millis(millis.max(1).unsigned_abs()))
         };
+        let token_file = options.text("sasl.oauthbearer.jwks.endpoint.token.file");
         let source = Self {
             endpoint,
+            token_file: token_file.map(|path| Endpoint::File(path.into())),
             refresh_interval: time("refresh.ms")?,
             backoff_min: time("retry.backoff.ms")?,
             backoff_max: time("retry.backoff.max.ms")?,
@@ -157,7 +161,13 @@ impl KeySource {
     }
 
     async fn read(&self) -> Result<Document, HttpError> {
-        self.endpoint.read(&Request::default()).await
+        let mut request = Request::default();
+        if let Some(file) = &self.token_file {
+            let unreadable = |why| std::io::Error::other(format!("{file}: {why}"));
+            let token = file.read_token().await.map_err(unreadable)?;
+            request.authorization = Some(format!("Bearer {token}"));
+        }
+        self.endpoint.read(&request).await
     }
 
     async fn requested(&self, last_attempt: Instant) {
