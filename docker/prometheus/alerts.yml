@@ -174,6 +174,15 @@ groups:
         annotations:
           summary: 'Logins on the listener {{ $labels.listener }} keep failing.'
 
+      - alert: BarnabasTokenKeysUnavailable
+        expr: |
+          barnabas_oauth_keys{job=~"barnabas.*"} == 0 or barnabas_oauth_keys_failed_reads{job=~"barnabas.*"} > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The listener {{ $labels.listener }} of {{ $labels.instance }} gets no keys from its issuer of tokens.'
+
       - alert: BarnabasCertificateExpiring
         # Truststores often keep authorities that expired long ago.
         expr: |

@@ -82,6 +82,9 @@ impl Listener {
     ) -> Arc<ListenerStats> {
         let stop_signal = tasks.clone();
         let stats = ListenerStats::new(self.name.clone(), group.connections.clone());
+        if let Some(status) = authentication.as_ref().and_then(|it| it.sasl.key_status()) {
+            stats.token_keys.get_or_init(|| status);
+        }
         let acceptor = Acceptor {
             is_protected: group.protected_listener.as_deref() == Some(&*self.name),
             context: Arc::new(ListenerContext {

@@ -1,11 +1,12 @@
 //! What has happened on one listener since the start of the node.
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
 use super::registry::Connections;
+use barnabas_authentication::sasl::KeyStatus;
 use barnabas_base::histogram::Histogram;
 
 /// The counters of a listener.
@@ -23,6 +24,8 @@ pub struct ListenerStats {
     pub failed_renewals: AtomicU64,
     /// The times of the writes that had to wait for the client or for the disk.
     pub delayed_writes: Mutex<Histogram>,
+    /// Set if the listener takes signed tokens.
+    pub token_keys: OnceLock<Arc<Mutex<KeyStatus>>>,
 }
 
 impl ListenerStats {
@@ -37,6 +40,7 @@ impl ListenerStats {
             renewed_logins: AtomicU64::new(0),
             failed_renewals: AtomicU64::new(0),
             delayed_writes: Mutex::default(),
+            token_keys: OnceLock::new(),
         })
     }
 

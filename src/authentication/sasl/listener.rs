@@ -1,9 +1,12 @@
 //! The mechanisms of a listener, and the exchange of messages with one client.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use super::credentials::StoredCredentials;
-use super::oauth::TokenCheck;
+use super::oauth::{KeyStatus, TokenCheck};
 use super::plain::Passwords;
 use super::scram::Challenged;
 use super::step::{Identity, Step};
@@ -77,6 +80,14 @@ impl ListenerSasl {
                 check.start(tasks);
             }
         }
+    }
+
+    /// The state of the keys, if the listener takes signed tokens.
+    pub fn key_status(&self) -> Option<Arc<Mutex<KeyStatus>>> {
+        self.mechanisms.iter().find_map(|it| match &it.check {
+            Check::OAuth(check) => check.key_status(),
+            Check::Plain(_) | Check::Scram(_) => None,
+        })
     }
 
     pub fn mechanism_names(&self) -> impl Iterator<Item = &'static str> {

@@ -24,3 +24,5 @@ mod scram;
 pub mod step;
 #[cfg(any(test, feature = "sim"))]
 pub mod testkit;
+
+pub use self::oauth::KeyStatus;

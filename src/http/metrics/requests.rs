@@ -12,6 +12,7 @@ use barnabas_api::stats::RequestStats;
 use barnabas_authentication::tls::TlsListeners;
 use barnabas_base::order::OrderBy;
 use barnabas_net::stats::ListenerStats;
+use barnabas_os::clock;
 use barnabas_os::workers::WorkerPool;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_security::client_traffic::ClientName;
@@ -98,6 +99,13 @@ pub(super) fn collect_listener(out: &mut Exposition, stats: &ListenerStats) {
     out.add(Metric::Connections, &[&listener], stats.open_connections());
     let delayed = stats.delayed_writes.lock().clone();
     out.add_histogram(Metric::DelayedWrites, &[&listener], &delayed);
+    if let Some(keys) = stats.token_keys.get().map(|it| *it.lock()) {
+        out.add(Metric::TokenKeys, &[&listener], keys.usable_keys);
+        out.add(Metric::TokenKeyFailures, &[&listener], keys.failures);
+        if let Some(age) = keys.read_at.map(|it| clock::now() - it) {
+            out.add(Metric::TokenKeysAge, &[&listener], age.as_secs_f64());
+        }
+    }
 }
 
 pub(super) fn collect_certificates(out: &mut Exposition, tls: &TlsListeners) {

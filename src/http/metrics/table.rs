@@ -137,6 +137,12 @@ metrics! {
         /// End of the validity of a certificate in the keystore or the truststore of a listener, in
         /// seconds since 1970; at most the 20 earliest of each store.
         CertificateExpiry: Gauge "barnabas_certificate_expiry_timestamp_seconds" [listener, store, subject];
+        /// Keys with which a listener verifies OAuth tokens.
+        TokenKeys: Gauge "barnabas_oauth_keys" [listener];
+        /// Time since they were last read; absent before the first success.
+        TokenKeysAge: Gauge "barnabas_oauth_keys_age_seconds" [listener];
+        /// Attempts to read them that have failed since the last success.
+        TokenKeyFailures: Gauge "barnabas_oauth_keys_failed_reads" [listener];
     }
     "Metrics that clients push" {
         /// Clients that have asked this broker for their subscription, or have pushed to it.

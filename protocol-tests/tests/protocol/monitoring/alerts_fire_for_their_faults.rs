@@ -244,6 +244,21 @@ fn an_old_certificate_a_wrong_password_and_leaked_connections_fire() {
 }
 
 #[test]
+fn an_issuer_that_is_away_fires() {
+    skip_unless_barnabas!();
+    let url = format!("http://127.0.0.1:{}/keys", free_port());
+    let mut broker = Broker::prepare(&[
+        ("sasl.enabled.mechanisms", "OAUTHBEARER"),
+        ("sasl.oauthbearer.jwks.endpoint.url", &url),
+    ]);
+    let (open, port) = (broker.bootstrap(), free_port());
+    let listeners = format!("PLAINTEXT://{open},SASL_PLAINTEXT://127.0.0.1:{port}");
+    broker.set_option("listeners", &listeners);
+    let prometheus = start_monitored(&mut broker);
+    prometheus.expect_alerts(&[("BarnabasTokenKeysUnavailable", "SASL_PLAINTEXT")]);
+}
+
+#[test]
 fn a_stuck_member_and_one_that_keeps_leaving_fire() {
     skip_unless_barnabas!();
     let mut broker = Broker::prepare(SETTINGS);

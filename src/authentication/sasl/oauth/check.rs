@@ -1,7 +1,12 @@
 //! The server's step of OAUTHBEARER. A listener takes either signed or unsecured tokens.
 
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
 use super::endpoint::Endpoint;
 use super::jwt::{InvalidToken, Jwt};
+use super::key_source::KeyStatus;
 use super::message;
 use super::signed::SignedTokens;
 use super::unsecured::UnsecuredTokens;
@@ -58,6 +63,13 @@ impl TokenCheck {
     pub(crate) fn start(&self, tasks: &Tasks) {
         if let Rules::Signed(signed) = &self.0 {
             tasks.spawn_until_stopped("token-keys", signed.keys.clone().keep_current());
+        }
+    }
+
+    pub(crate) fn key_status(&self) -> Option<Arc<Mutex<KeyStatus>>> {
+        match &self.0 {
+            Rules::Signed(signed) => Some(signed.keys.status.clone()),
+            Rules::Unsecured(_) => None,
         }
     }
 

@@ -38,8 +38,19 @@ pub(super) struct KeySource {
     backoff_min: Duration,
     backoff_max: Duration,
     state: watch::Sender<State>,
+    pub(super) status: Arc<Mutex<KeyStatus>>,
     wanted: Notify,
     requests: Mutex<KeyRequests>,
+}
+
+/// The state of the keys of a listener, for its metrics.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct KeyStatus {
+    pub usable_keys: usize,
+    /// When the last successful attempt to read the keys began.
+    pub read_at: Option<Instant>,
+    /// The number of attempts that have failed since then.
+    pub failures: u64,
 }
 
 #[derive(Default)]
@@ -64,6 +75,7 @@ impl KeySource {
             backoff_min: time("retry.backoff.ms")?,
             backoff_max: time("retry.backoff.max.ms")?,
             state: watch::Sender::default(),
+            status: Arc::default(),
             wanted: Notify::new(),
             requests: Mutex::default(),
         };
@@ -132,7 +144,7 @@ impl KeySource {
                 }
                 Ok(max_age.unwrap_or(Duration::MAX).max(MAX_AGE_MIN))
             });
-            self.state.send_modify(|it| it.attempted = Some(began));
+            self.record_attempt(began, read.is_ok());
             let delay = match read {
                 Ok(max_age) => {
                     backoff = Backoff::doubling(self.backoff_min);
@@ -170,6 +182,15 @@ impl KeySource {
         self.endpoint.read(&request).await
     }
 
+    fn record_attempt(&self, began: Instant, has_succeeded: bool) {
+        let mut status = self.status.lock();
+        match has_succeeded {
+            true => (status.read_at, status.failures) = (Some(began), 0),
+            false => status.failures += 1,
+        }
+        self.state.send_modify(|it| it.attempted = Some(began));
+    }
+
     async fn requested(&self, last_attempt: Instant) {
         if !self.endpoint.is_file() {
             clock::sleep_until(last_attempt + REQUEST_INTERVAL_MIN).await;
@@ -182,6 +203,7 @@ impl KeySource {
         let keys = KeySet::parse(document, self.endpoint.is_file());
         let keys = keys.ok_or(HttpError::Content("a JSON Web Key Set"))?;
         let count = keys.len();
+        self.status.lock().usable_keys = count;
         self.state.send_modify(|it| it.keys = Some(Arc::new(keys)));
         Ok(count)
     }

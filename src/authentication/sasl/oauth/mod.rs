@@ -34,5 +34,6 @@ mod unsecured;
 
 pub(super) use self::check::TokenCheck;
 pub(crate) use self::http::HttpError;
+pub use self::key_source::KeyStatus;
 pub(super) use self::message::ACKNOWLEDGEMENT;
 pub(super) use self::token_source::TokenSource;
