@@ -10,7 +10,7 @@ ARG BUILD_IMAGE=rust:1.95-bookworm
 
 FROM ${BUILD_IMAGE} AS build
 RUN apt-get update \
- && apt-get install -y --no-install-recommends busybox-static bash-static \
+ && apt-get install -y --no-install-recommends busybox-static bash-static ca-certificates \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .

@@ -59,6 +59,26 @@ fn variables_have_the_jaas_entries_of_listeners() {
 }
 
 #[test]
+fn the_image_has_authorities_for_an_issuer_with_https() {
+    let Some(mut project) = Project::new() else {
+        return;
+    };
+    let (port, more) = (
+        free_port(),
+        "KAFKA_LISTENER_NAME_HOST_SASL_ENABLED_MECHANISMS=PLAIN,OAUTHBEARER \
+         KAFKA_SASL_OAUTHBEARER_JWKS_ENDPOINT_URL=https://127.0.0.1:1/keys",
+    );
+    let mut options = variables(&format!("{NODE} {more}"), port);
+    options.push(format!(
+        "--env=KAFKA_SASL_JAAS_CONFIG={PLAIN_MODULE} username=node password=secret user_node=secret \
+         user_alice=\"alice-secret\";"
+    ));
+    project.start_with("broker", Some((port, 9092)), options, &[]);
+    log_in(&mut project, "PLAIN alice alice-secret");
+    project.check(port);
+}
+
+#[test]
 fn a_mounted_jaas_file_serves_the_node_its_health_check_and_the_tools() {
     let Some(mut project) = Project::new() else {
         return;
