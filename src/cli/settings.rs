@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
+use barnabas_authentication::sasl::java::read_system_properties;
 use barnabas_base::logging::{info, warn};
 use barnabas_config::listeners::HttpAddress;
 use barnabas_config::origin::{self, DirectoryState, Origin, Setting};
 use barnabas_config::properties::{self, DEFAULT_DATA_DIR};
-use barnabas_config::raw_options::RawOptions;
 use barnabas_config::value::parse_list;
 use barnabas_config::{
     BrokerConfig, ConfigError, OptionValues, bitnami_users, broker, encoding, foreign,
@@ -208,11 +208,6 @@ pub(super) fn load_file(path: &Path) -> Result<BrokerConfig, String> {
     Ok(config)
 }
 
-fn read_system_properties() -> RawOptions {
-    let value = std::env::var(system_properties::VARIABLE).unwrap_or_default();
-    system_properties::parse(&value)
-}
-
 /// Sets the options for Bitnami's users from the files that variables with `_FILE` name.
 fn read_files_with_users(settings: &mut Vec<Setting>) -> Result<(), String> {
     for name in bitnami_users::OPTIONS {
@@ -263,7 +258,11 @@ pub(super) fn collect_settings(start: &StartArgs) -> Result<Vec<Setting>, String
             );
         }
         if let Some((_, why)) = JVM_VARIABLES.iter().find(|(known, _)| *known == name) {
-            if !value.is_empty() {
+            if name == system_properties::JMX_VARIABLE
+                && value.contains(system_properties::JAAS_FILE)
+            {
+                info!("{name} has no effect, except for the properties of SASL: {why}");
+            } else if !value.is_empty() {
                 info!("{name} has no effect: {why}");
             }
             continue;

@@ -14,7 +14,7 @@ use barnabas_client::{ClientError, Cluster, ClusterOptions, EndpointType, Securi
 use barnabas_config::listeners::SecurityProtocol;
 use barnabas_config::sasl::SaslOptions;
 use barnabas_config::tls::TlsOptions;
-use barnabas_config::{ConfigError, encoding, properties, system_properties};
+use barnabas_config::{ConfigError, encoding, properties};
 use barnabas_os::disk::Disk;
 
 pub const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::with_value(
@@ -218,16 +218,7 @@ impl ClientProperties {
         let failed = |why: ConfigError| {
             Exception::new("org.apache.kafka.common.KafkaException", why.message)
         };
-        let variable = std::env::var(system_properties::VARIABLE).unwrap_or_default();
-        let mut properties = system_properties::parse(&variable);
-        // In a container, the variable names the file of the broker, which a tool may not need.
-        if self
-            .get("sasl.jaas.config")
-            .is_some_and(|it| !it.is_empty())
-        {
-            properties.0.remove(system_properties::JAAS_FILE);
-        }
-        let java = java::read_environment(properties).map_err(failed)?;
+        let java = java::read_environment(java::read_system_properties());
         let given = self.0.clone().into_iter().collect();
         let options = SaslOptions::of_client(&given, &java).map_err(failed)?;
         let login = Login::load(&options).map_err(failed)?;

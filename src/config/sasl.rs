@@ -123,8 +123,9 @@ impl SaslMechanism {
 #[derive(Debug, Default)]
 pub struct JavaEnvironment {
     pub system_properties: RawOptions,
-    /// The contents of the JAAS file that the system properties name.
-    pub jaas_file: Sections,
+    /// The contents of the JAAS file that the system properties name. As in Kafka, an error counts
+    /// only for a mechanism that looks for its entry there.
+    pub jaas_file: Option<Result<Sections, ConfigError>>,
 }
 
 /// The options that apply to one mechanism.
@@ -294,9 +295,11 @@ impl<'a> SaslOptions<'a> {
     fn read_modules(&self) -> Result<Vec<LoginModule>, ConfigError> {
         let option = self.find(JAAS_OPTION);
         let is_nearest = option.is_some_and(|it| *it.0 == self.nearest_name(JAAS_OPTION));
+        let file = self.java.jaas_file.as_ref().filter(|_| !is_nearest);
+        let file = file.map(Result::as_ref).transpose().map_err(Clone::clone)?;
         let mut sections = self.sections.iter();
-        let section = sections.find_map(|name| self.java.jaas_file.get(name));
-        let modules = match (option, section.filter(|_| !is_nearest)) {
+        let section = sections.find_map(|name| file?.get(name));
+        let modules = match (option, section) {
             (_, Some(section)) => self.expand_properties(section.clone())?,
             (Some((name, text)), None) => vec![
                 jaas::parse_option(text)

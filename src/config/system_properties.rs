@@ -6,6 +6,9 @@ use barnabas_base::order::CollectTree;
 /// The variable with options for the Java virtual machine of Kafka's scripts.
 pub const VARIABLE: &str = "KAFKA_OPTS";
 
+/// A second such variable, which is meant for JMX.
+pub const JMX_VARIABLE: &str = "KAFKA_JMX_OPTS";
+
 /// The path of the file with JAAS sections.
 pub const JAAS_FILE: &str = "java.security.auth.login.config";
 

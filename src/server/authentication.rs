@@ -35,11 +35,10 @@ impl NodeSasl {
         let own: Vec<_> = own.map(|it| &it.listener).filter(uses_sasl).collect();
         let of_controllers = endpoints.controller_names.first().filter(uses_sasl);
         let mut sasl = Self::default();
-        let Some(first) = own.first().copied().or(of_controllers) else {
+        if own.is_empty() && of_controllers.is_none() {
             return Ok(sasl);
-        };
-        let java =
-            java::read_environment(config.system_properties.clone()).map_err(fault(first))?;
+        }
+        let java = java::read_environment(config.system_properties.clone());
         for name in own {
             let listener = ListenerSasl::load(config, &java, name).map_err(fault(name))?;
             sasl.listeners.insert(name.clone(), Arc::new(listener));

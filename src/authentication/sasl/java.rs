@@ -1,29 +1,43 @@
-//! Reads the JAAS file that the system properties name.
+//! Reads the system properties, and the JAAS file that they name.
 
 use std::path::Path;
 
 use barnabas_config::raw_options::RawOptions;
 use barnabas_config::sasl::JavaEnvironment;
-use barnabas_config::system_properties::JAAS_FILE;
+use barnabas_config::system_properties::{self, JAAS_FILE, TRUST_STORE};
 use barnabas_config::{ConfigError, encoding, jaas};
 use barnabas_os::disk::Disk;
 
-/// Waits for the disk if the properties name a file.
-pub fn read_environment(system_properties: RawOptions) -> Result<JavaEnvironment, ConfigError> {
-    let jaas_file = match system_properties.get(JAAS_FILE) {
-        Some(location) => read_sections(location)?,
-        None => jaas::Sections::new(),
-    };
-    Ok(JavaEnvironment {
-        system_properties,
-        jaas_file,
-    })
+/// Kafka's scripts pass `KAFKA_JMX_OPTS` to Java before `KAFKA_OPTS`. A trust store or a missing JAAS
+/// file in the former is taken to belong to JMX, and is ignored.
+pub fn read_system_properties() -> RawOptions {
+    let read = |name| system_properties::parse(&std::env::var(name).unwrap_or_default()).0;
+    let mut properties = read(system_properties::JMX_VARIABLE);
+    properties.retain(|name, value| match name.as_str() {
+        JAAS_FILE => Disk.exists(Path::new(path_of(value))),
+        name => TRUST_STORE.iter().all(|it| it.0 != name),
+    });
+    properties.extend(read(system_properties::VARIABLE));
+    RawOptions(properties)
 }
 
-fn read_sections(location: &str) -> Result<jaas::Sections, ConfigError> {
-    // Java also takes a URL, and a second equals sign, which turns off its other JAAS files.
+/// Waits for the disk if the properties name a file.
+pub fn read_environment(system_properties: RawOptions) -> JavaEnvironment {
+    JavaEnvironment {
+        jaas_file: system_properties
+            .get(JAAS_FILE)
+            .map(|it| read_sections(path_of(it))),
+        system_properties,
+    }
+}
+
+/// Java also takes a URL, and a second equals sign, which turns off its other JAAS files.
+fn path_of(location: &str) -> &str {
     let path = location.strip_prefix('=').unwrap_or(location);
-    let path = path.strip_prefix("file:").unwrap_or(path);
+    path.strip_prefix("file:").unwrap_or(path)
+}
+
+fn read_sections(path: &str) -> Result<jaas::Sections, ConfigError> {
     let failed = |why: &dyn std::fmt::Display| {
         ConfigError::invalid_config(format!("the JAAS file {path} cannot be used: {why}"))
     };

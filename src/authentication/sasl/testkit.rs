@@ -27,7 +27,7 @@ pub(crate) fn try_listener(options: &str, jaas_file: &str) -> Result<ListenerSas
     let (config, _) = BrokerConfig::from_properties(&properties::parse_pairs(&text))?;
     let java = JavaEnvironment {
         system_properties: system_properties::parse("-Dsecret=from-property"),
-        jaas_file: jaas::parse_file(jaas_file).unwrap(),
+        jaas_file: Some(Ok(jaas::parse_file(jaas_file).unwrap())),
     };
     ListenerSasl::load(&config, &java, "CLIENT")
 }

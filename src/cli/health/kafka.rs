@@ -170,7 +170,7 @@ fn login(config: &BrokerConfig, listener: &str) -> Option<Arc<Login>> {
         true => "sasl.mechanism.inter.broker.protocol",
         false => "sasl.mechanism.controller.protocol",
     };
-    let java = java::read_environment(config.system_properties.clone()).ok()?;
+    let java = java::read_environment(config.system_properties.clone());
     let login = barnabas_server::load_login(config, &java, listener, option);
     login
         .ok()

@@ -385,3 +385,30 @@ fn the_built_in_tools_log_in_or_name_the_cause() {
         .arg(broker.write_properties());
     run("barnabas health", &mut health, b"", LIMIT).expect_success();
 }
+
+#[test]
+fn a_missing_jaas_file_matters_only_to_a_mechanism_without_an_entry() {
+    skip_unless_barnabas!();
+    let mut broker = prepare("hunter2");
+    let file = broker.directory().join("jaas.conf");
+    let property = format!("-Djava.security.auth.login.config={}", utf8(&file));
+    broker.set_env("KAFKA_OPTS", &property);
+    broker.restart();
+    log_in(&broker);
+    broker.stop();
+
+    broker.set_option("listener.name.sasl.plain.sasl.jaas.config", "");
+    broker.launch();
+    let (_, log) = broker.wait_for_exit();
+    assert!(log.contains("jaas.conf cannot be used"), "{log}");
+
+    fs::write(
+        file,
+        format!("KafkaServer {{ {PLAIN} user_alice=hunter2; }};"),
+    )
+    .unwrap();
+    broker.set_env("KAFKA_OPTS", "");
+    broker.set_env("KAFKA_JMX_OPTS", &property);
+    broker.restart();
+    log_in(&broker);
+}
