@@ -16,6 +16,7 @@ use barnabas_config::sasl::SaslOptions;
 use barnabas_config::tls::TlsOptions;
 use barnabas_config::{ConfigError, encoding, properties};
 use barnabas_os::disk::Disk;
+use barnabas_security::config_providers::Providers;
 
 pub const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::with_value(
     "bootstrap-server",
@@ -186,6 +187,35 @@ impl ClientProperties {
 
     /// Checks the properties, and reads the files that they name.
     pub fn cluster_options(
+        &self,
+        bootstrap_servers: &str,
+        client_id: &str,
+    ) -> Result<ClusterOptions, Exception> {
+        self.with_provided_values()?
+            .read_cluster_options(bootstrap_servers, client_id)
+    }
+
+    /// Replaces the placeholders in the options of connections. Other options may be those of a node,
+    /// whose providers and files a tool does not need.
+    fn with_provided_values(&self) -> Result<Self, Exception> {
+        let failed = |why: ConfigError| {
+            Exception::new(
+                "org.apache.kafka.common.config.ConfigException",
+                why.message,
+            )
+        };
+        let (given, mut resolved) = (self.0.clone().into_iter().collect(), self.0.clone());
+        for (name, value) in resolved.iter_mut().filter(|it| it.1.contains("${")) {
+            let mut prefixes = ["sasl.", "ssl.", "security.protocol", "client.id"].into_iter();
+            if prefixes.any(|it| name.starts_with(it)) {
+                let providers = Providers::declared_in(&given).map_err(failed)?;
+                *value = providers.resolve(name, value).map_err(failed)?;
+            }
+        }
+        Ok(Self(resolved))
+    }
+
+    fn read_cluster_options(
         &self,
         bootstrap_servers: &str,
         client_id: &str,

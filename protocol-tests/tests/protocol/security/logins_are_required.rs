@@ -412,3 +412,27 @@ fn a_missing_jaas_file_matters_only_to_a_mechanism_without_an_entry() {
     broker.restart();
     log_in(&broker);
 }
+
+#[test]
+fn a_tool_takes_its_password_from_a_config_provider() {
+    let broker = start();
+    let [secrets, file] = ["secrets", "client"].map(|name| broker.directory().join(name));
+    fs::write(&secrets, "alice=hunter2").unwrap();
+    let properties = format!(
+        r#"config.providers=file
+        config.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider
+        security.protocol=SASL_PLAINTEXT
+        sasl.mechanism=PLAIN
+        sasl.jaas.config={PLAIN} username="alice" password="${{file:{}:alice}}";"#,
+        utf8(&secrets)
+    );
+    fs::write(&file, properties).unwrap();
+    let arguments = [
+        "--bootstrap-server",
+        &broker.bootstrap(),
+        "--command-config",
+        utf8(&file),
+        "--list",
+    ];
+    run_built_in_tool("topics", &arguments, b"").expect_success();
+}
