@@ -15,7 +15,7 @@ use barnabas_config::{BrokerConfig, ConfigError};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::security::Scram;
 use barnabas_metadata::record::{Record, UserScramCredentialRecord};
-use barnabas_metadata::version::METADATA_VERSION;
+use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
 use barnabas_os::disk::Disk;
 use barnabas_quorum::{MetadataCopy, PublishedImage};
 use barnabas_security::scram::{DEFAULT_ITERATIONS, Keys, Mechanism, new_salt};
@@ -39,7 +39,7 @@ pub(super) struct UsersOnDisk {
 
 impl UsersOnDisk {
     /// Reads the metadata log; without metadata in it, the users are those of the first records.
-    /// Otherwise the node's `own` login counts too, since the log may lack a change of its password.
+    /// The node's `own` login counts too, since the disk may lack its user or its current password.
     pub(super) fn read(
         dir: &Path,
         first_records: &[Record],
@@ -49,11 +49,12 @@ impl UsersOnDisk {
         let own = own.and_then(Login::scram_user);
         let own = own.map(|(mechanism, name, password)| user_record(mechanism, name, password));
         let added = match is_bootstrapped(&copy.image) {
-            true => own.as_slice(),
+            true => &[],
             false => first_records,
         };
         for record in added
             .iter()
+            .chain(&own)
             .filter(|it| matches!(it, Record::UserScramCredential(_)))
         {
             // A credential contradicts no other record.
@@ -129,6 +130,19 @@ pub(super) fn first_users(config: &BrokerConfig) -> Result<Vec<Record>, ConfigEr
             ))
         });
     Ok(records.collect())
+}
+
+/// Adds the SCRAM user of a voter to the first records of a new cluster, unless they have it. The
+/// voters would otherwise elect a leader with that user, and refuse each other afterwards.
+pub(super) fn add_own_user(first_records: &mut Vec<Record>, own: Option<&Login>) {
+    let Some((mechanism, name, password)) = own.and_then(Login::scram_user) else {
+        return;
+    };
+    let is_own = |record: &Record| matches!(record, Record::UserScramCredential(it) if it.name == name && it.mechanism == mechanism as i8);
+    let version = first_records.iter().find_map(Record::metadata_version);
+    if version >= Some(MetadataVersion::SCRAM) && !first_records.iter().any(is_own) {
+        first_records.push(user_record(mechanism, name, password));
+    }
 }
 
 fn user_record(mechanism: Mechanism, name: &str, password: &str) -> Record {

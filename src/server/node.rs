@@ -227,7 +227,7 @@ async fn check(
             next_producer_id: dev.first_producer_id,
         }));
     }
-    let users_on_disk = users_on_disk(&config, &plan, &sasl, &first_records)?;
+    let users_on_disk = users_on_disk(&config, &plan, &sasl, &mut first_records)?;
     let broker_listeners = BoundListeners::bind(&config, ListenerKind::Broker).await?;
     let controller_listeners = BoundListeners::bind(&config, ListenerKind::Controller).await?;
     let options = Arc::new(Options::new(config));
@@ -354,12 +354,13 @@ fn first_records(
     Ok([features, users].concat())
 }
 
-/// Reads the stored users if other voters may log in at this one with SCRAM.
+/// Reads the stored users if other voters may log in at this one with SCRAM, and completes the
+/// first records for them.
 fn users_on_disk(
     config: &BrokerConfig,
     plan: &StartPlan,
     sasl: &NodeSasl,
-    first_records: &[Record],
+    first_records: &mut Vec<Record>,
 ) -> Result<Option<Arc<UsersOnDisk>>, Fault> {
     let listeners = config.endpoints.controllers.iter();
     let mut listeners = listeners.filter_map(|it| sasl.listener(&it.listener));
@@ -367,6 +368,7 @@ fn users_on_disk(
         return Ok(None);
     }
     let own = sasl.login(settings::controller_listener(config));
+    credentials::add_own_user(first_records, own.as_deref());
     let users = UsersOnDisk::read(&plan.metadata_dir, first_records, own.as_deref())?;
     Ok(Some(Arc::new(users)))
 }

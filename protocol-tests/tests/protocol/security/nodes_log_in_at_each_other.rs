@@ -138,6 +138,21 @@ fn a_quorum_with_scram_forms_renews_its_sessions_and_restarts_with_a_new_passwor
 }
 
 #[test]
+fn voters_with_scram_need_no_formatted_disks() {
+    skip_unless_barnabas!();
+    let mut cluster = prepare(&[(Barnabas, Roles::Both); 3], "SCRAM-SHA-512");
+    for id in cluster.ids() {
+        fs::remove_dir_all(cluster.node(id).log_dir()).unwrap();
+    }
+    cluster.start_all();
+    cluster.create_topic("orders", 1, 3, &[]);
+    cluster.stop(3);
+    fs::remove_dir_all(cluster.node(3).log_dir()).unwrap();
+    cluster.restart(3);
+    cluster.wait_until_in_sync("orders");
+}
+
+#[test]
 fn a_kafka_broker_logs_in_at_barnabas() {
     skip_unless_barnabas!();
     replicate_and_forward(Barnabas, ApacheKafka);
