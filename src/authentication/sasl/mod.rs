@@ -9,12 +9,14 @@
 //! - [`scram`]: SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802), also with delegation tokens
 //! - [`oauth`]: the mechanism OAUTHBEARER (RFC 7628)
 //! - [`header`]: the header with which the first message of the last two begins
+//! - [`invented_salt`]: the salt that SCRAM shows for an unknown user
 //! - [`java`]: reads the JAAS file
 
 pub mod credentials;
 #[cfg(test)]
 mod exchange_test;
 mod header;
+mod invented_salt;
 pub mod java;
 pub mod listener;
 pub mod login;

@@ -13,12 +13,13 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 
-use super::credentials::{ScramCredential, StoredCredentials};
+use super::credentials::StoredCredentials;
 use super::header::{self, PLAIN_HEADER};
+use super::invented_salt::invent_salt;
 use super::step::{Identity, Rejection};
 use barnabas_os::random;
 use barnabas_security::principal::Principal;
-use barnabas_security::scram::{DEFAULT_ITERATIONS, ITERATIONS, Keys, Mechanism, salt_from};
+use barnabas_security::scram::{DEFAULT_ITERATIONS, ITERATIONS, Keys, Mechanism};
 
 /// The longest first message. The server keeps it, and its nonce twice more, until the second one.
 const FIRST_MESSAGE_BYTES_MAX: usize = 8 << 10;
@@ -130,7 +131,7 @@ type Found = Result<(Vec<u8>, u32, Expected), &'static str>;
 fn find_user(mechanism: Mechanism, name: &str, stored: &dyn StoredCredentials) -> Found {
     // Without any user there is no name to hide.
     let example = stored.any_user(mechanism).ok_or(UNKNOWN_USER)?;
-    let invented = invent_salt(name, &example, stored.cluster_id());
+    let invented = invent_salt(name, &example.salt, stored.cluster_id());
     Ok(match stored.user(mechanism, name) {
         Some(user) => (user.salt, user.iterations, Expected::User(user.keys)),
         None => (
@@ -139,14 +140,6 @@ fn find_user(mechanism: Mechanism, name: &str, stored: &dyn StoredCredentials) -
             Expected::UnknownUser(example.keys),
         ),
     })
-}
-
-/// A salt that is the same for a name at every attempt and on every node. To recognize it, a client
-/// needs the id of the cluster and the salt of the example. A stored key would be more secret, but
-/// would let strangers test guesses of its password offline.
-fn invent_salt(name: &str, example: &ScramCredential, cluster_id: &str) -> Vec<u8> {
-    let key = [cluster_id.as_bytes(), &example.salt].concat();
-    salt_from(&Mechanism::Sha256.sign(&key, name.as_bytes()))
 }
 
 /// Token ids are random, so a refusal of the first message shows nothing that could be guessed.
