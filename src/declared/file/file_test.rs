@@ -336,6 +336,17 @@ fn a_wrong_shape_is_refused_with_its_cause() {
 }
 
 #[test]
+fn the_name_of_a_variable_is_no_password() {
+    let file = |password: &str| format!("users:\n  ann:\n    password: {password}\n");
+    for password in ["$ANN_PASSWORD", "${ann}", "$(ANN)"] {
+        assert_refused(&file(password), 3, "use password_env");
+    }
+    for password in ["$ecret", "$2A", "A$B"] {
+        assert!(parse(&file(password)).is_ok(), "{password}");
+    }
+}
+
+#[test]
 fn a_password_is_never_shown() {
     let users = [
         "{password: ab,hunter2}",

@@ -98,12 +98,23 @@ fn read_password(
             .map_err(|why| format!("the file of password_file {why}")),
         "password_env" => std::env::var(text)
             .map_err(|_| "the variable of password_env is not set, or is not UTF-8".to_owned()),
-        _ if text.starts_with("${") && text.ends_with('}') => {
+        _ if is_placeholder(text) => {
             Err("placeholders are not replaced; use password_env or password_file".to_owned())
         }
         _ => Ok(text.to_owned()),
     };
     mistakes.check(source.line, password.and_then(check_password))
+}
+
+/// Whether a text is `${...}`, `$(...)` or `$NAME`. With small letters, the last may be a password.
+fn is_placeholder(text: &str) -> bool {
+    match text.as_bytes() {
+        [b'$', b'{', .., b'}'] | [b'$', b'(', .., b')'] => true,
+        [b'$', b'A'..=b'Z' | b'_', rest @ ..] => rest
+            .iter()
+            .all(|it| matches!(it, b'A'..=b'Z' | b'0'..=b'9' | b'_')),
+        _ => false,
+    }
 }
 
 fn check_password(password: String) -> Result<Password, String> {
