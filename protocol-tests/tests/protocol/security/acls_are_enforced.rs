@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use kafka_protocol::messages::{
-    CreateAclsRequest, DeleteTopicsRequest, HeartbeatRequest, InitProducerIdRequest,
+    CreateAclsRequest, DeleteTopicsRequest, FetchResponse, HeartbeatRequest, InitProducerIdRequest,
 };
 use protocol_tests::acls::{
     self, ALLOW_EVERYONE, AUTHORIZER, NODE_PRINCIPAL, acl, prepare_cluster,
@@ -376,4 +376,32 @@ fn a_broker_warns_of_a_controller_without_an_authorizer() {
     cluster
         .node(2)
         .wait_for_log("the active controller has no authorizer");
+}
+
+#[test]
+fn waiting_fetches_get_no_records_after_their_permission_is_gone() {
+    skip_unless_barnabas!();
+    let broker = Broker::start_with(&[AUTHORIZER, ALLOW_EVERYONE]);
+    let (mut admin, mut reader) = (Connection::open(&broker), Connection::open(&broker));
+    for topic in ["t", "marker"] {
+        admin.create_topic_with_leaders(topic, 1);
+    }
+    let fetch = wire::fetch("t", 0)
+        .with_min_bytes(1)
+        .with_max_wait_ms(wire::FOR_EVER_MS);
+    reader.send(&wire::frame(12, 1, &fetch).repeat(4)).unwrap();
+    reader
+        .send(&wire::frame(9, 2, &wire::produce("marker", 1, &[b"x"])))
+        .unwrap();
+    broker.wait_until("the fetches have arrived", || {
+        admin.end_offset("marker", 0) == 1
+    });
+    acls::create(&mut admin, [acl("Allow Write Topic t")]);
+    admin.produce("t", 1, &[b"late"]);
+    for _ in 0..4 {
+        let (_, response) = reader.receive_response::<FetchResponse>(12);
+        let partition = &response.responses[0].partitions[0];
+        assert_eq!(partition.error_code, TOPIC_AUTHORIZATION_FAILED);
+        assert!(partition.records.as_ref().is_none_or(|it| it.is_empty()));
+    }
 }

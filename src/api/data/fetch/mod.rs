@@ -153,7 +153,7 @@ pub(crate) async fn fetch(
         return Ok(Reply::Now(fetch.into_response(outcomes)));
     }
     let in_order = fetch.session_use.is_existing();
-    let waiting = Box::pin(fetch.wait_for_records(sum_of_log_starts(&outcomes)));
+    let waiting = Box::pin(fetch.wait_for_records(now, sum_of_log_starts(&outcomes)));
     Ok(if in_order {
         Reply::PendingInOrder(waiting)
     } else {
@@ -200,8 +200,12 @@ impl PendingFetch {
 
     /// Reads again whenever a partition changes, until there are enough bytes or the time is over.
     /// A follower also gets a new log start offset at once, because DeleteRecords waits for it.
-    async fn wait_for_records(mut self, mut log_starts: i64) -> FetchResponseFrame {
-        let deadline = self.deadline();
+    async fn wait_for_records(
+        mut self,
+        arrival: Instant,
+        mut log_starts: i64,
+    ) -> FetchResponseFrame {
+        let deadline = self.deadline(arrival);
         let waker = Arc::new(Notify::new());
         let mut registrations: Vec<_> = self.register(&self.partitions, &waker).collect();
         let parked = self.session_use.parked_activity();
@@ -209,6 +213,10 @@ impl PendingFetch {
         loop {
             // The waker is registered before this read, so that no append in between is missed.
             let outcomes = self.read(None).await;
+            if partitions::refuse_revoked(&self.ctx, self.client, &mut self.partitions) {
+                late = true;
+                continue;
+            }
             let has_new_start =
                 self.client.is_follower() && sum_of_log_starts(&outcomes) != log_starts;
             if late || has_new_start || self.can_respond(&outcomes) {
@@ -266,9 +274,10 @@ impl PendingFetch {
             && !(self.client.is_follower() && self.partitions.len() > REREAD_PARTITIONS_MAX)
     }
 
-    fn deadline(&self) -> Instant {
+    /// The wait counts from the arrival, so that the waits of queued requests do not add up.
+    fn deadline(&self, arrival: Instant) -> Instant {
         let wait = u64::try_from(self.max_wait_ms).unwrap_or(0);
-        clock::now() + Duration::from_millis(wait)
+        arrival + Duration::from_millis(wait)
     }
 
     /// Whether the response can be sent without more records (ReplicaManager.fetchMessages).

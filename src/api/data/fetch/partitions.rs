@@ -14,6 +14,7 @@ use crate::state::fetch_session::requested::{
     FetchPosition, RequestedKey, RequestedPartition, TopicKey,
 };
 use barnabas_base::TopicId;
+use barnabas_os::per_worker::WorkerRef;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_replica::partition::Partition;
 use barnabas_security::acl::{Operation, Resource};
@@ -160,6 +161,33 @@ pub(super) fn resolve_changed_partitions(
         }
     }
     partitions
+}
+
+/// Refuses the partitions for which the client has lost its permission since its request arrived.
+/// Returns whether there are any.
+pub(super) fn refuse_revoked(
+    ctx: &RequestContext,
+    client: FetchClient,
+    partitions: &mut [ResolvedPartition],
+) -> bool {
+    if ctx.node.authorizer.is_none()
+        || ctx.node.metadata.borrow().image.acls.version() == ctx.image().acls.version()
+    {
+        return false;
+    }
+    let (mut latest, mut has_refused) = (ctx.clone(), false);
+    latest.common.metadata = WorkerRef::new(ctx.node.metadata.borrow().clone());
+    for topic in partitions.chunk_by_mut(|a, b| a.requested.topic_name == b.requested.topic_name) {
+        if topic.iter().any(|it| it.replica.is_ok())
+            && !may_fetch(&latest, client, &topic[0].requested)
+        {
+            has_refused = true;
+            for partition in topic {
+                partition.replica = Err(ErrorCode::TopicAuthorizationFailed);
+            }
+        }
+    }
+    has_refused
 }
 
 fn may_fetch(ctx: &RequestContext, client: FetchClient, requested: &RequestedPartition) -> bool {
