@@ -27,6 +27,7 @@
 //! - [`cordoned`]: the log directories that get no new replicas
 //! - [`listeners`]: the addresses of listeners and their security protocols
 //! - [`listener_options`]: reads them from the options of a node
+//! - [`authorizer`]: the classes of authorizers that are built in, ignored or refused
 //! - [`tls`]: the options of TLS, of a listener or a client
 //! - [`sasl`]: those of SASL, for one mechanism
 //! - [`jaas`]: the syntax in which these hold users and passwords
@@ -43,6 +44,7 @@
 pub mod alter;
 #[cfg(test)]
 mod alter_test;
+pub mod authorizer;
 pub mod bitnami_users;
 pub mod broker;
 pub mod broker_keys;

@@ -11,10 +11,10 @@ use super::data_dir::DataLocation;
 use super::ports::Ports;
 use barnabas_base::NodeId;
 use barnabas_config::BrokerConfig;
+use barnabas_config::authorizer::{self, STANDARD_AUTHORIZER};
 use barnabas_config::listeners::HttpAddress;
 use barnabas_config::origin::{Origin, Setting};
 use barnabas_declared::file;
-use barnabas_server::STANDARD_AUTHORIZER;
 
 /// The listener for clients. The nodes use others among each other.
 pub(super) const CLIENT_LISTENER: &str = "CLIENT";
@@ -82,7 +82,7 @@ impl NodeOptions<'_> {
             "listener.security.protocol.map",
             protocols.replace(",,", ","),
         ));
-        if given("authorizer.class.name") == STANDARD_AUTHORIZER {
+        if authorizer::is_built_in(given("authorizer.class.name")) {
             // The nodes do not log in at each other. With this user, another class would be ignored.
             let users = format!("{};User:ANONYMOUS", given("super.users"));
             fixed.push(("super.users", users.trim_start_matches(';').to_owned()));

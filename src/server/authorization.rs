@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::fault::Fault;
 use barnabas_base::logging::{info, warn};
+use barnabas_config::authorizer::{STANDARD_AUTHORIZER, is_built_in};
 use barnabas_config::{BrokerConfig, SecurityProtocol};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_security::authorizer::Authorizer;
@@ -11,21 +12,12 @@ use barnabas_security::principal::Principal;
 
 const LOGGER: &str = "barnabas::server::authorization";
 
-/// The only class whose rules are implemented.
-pub const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-/// The classes that kept their ACLs in ZooKeeper.
-const ZOOKEEPER_AUTHORIZERS: [&str; 2] = [
-    "kafka.security.authorizer.AclAuthorizer",
-    "kafka.security.auth.SimpleAclAuthorizer",
-];
-
-/// Returns `None` if every client may do everything. Another class is ignored only if the options ask
-/// for an open node anyway: every client of a PLAINTEXT listener is the user ANONYMOUS.
+/// Returns `None` if every client may do everything.
 pub(super) fn new_authorizer(config: &BrokerConfig) -> Result<Option<Arc<Authorizer>>, Fault> {
     let (class, users) = (config.authorizer_class_name.trim(), config.super_users());
     let allows_everyone = config.allow_everyone_if_no_acl_found();
-    let mut users = users.iter().map(|user| user.parse::<Principal>());
-    if class == STANDARD_AUTHORIZER {
+    let users = users.iter().map(|user| user.parse::<Principal>());
+    if is_built_in(class) {
         let users = users.collect::<Result<_, _>>();
         let users = users.map_err(|error| Fault::Option(format!("super.users: {error}")))?;
         info!(
@@ -45,22 +37,16 @@ pub(super) fn new_authorizer(config: &BrokerConfig) -> Result<Option<Arc<Authori
         authorizer.admits_voters_early = allows_everyone && !uses_sasl;
         return Ok(Some(Arc::new(authorizer)));
     }
-    if class.is_empty() || allows_everyone || users.any(|it| it == Ok(Principal::ANONYMOUS)) {
-        return Ok(None);
-    }
-    let reason = match ZOOKEEPER_AUTHORIZERS.contains(&class) {
-        true => "needs ZooKeeper",
-        false => "is a Java class that this broker cannot run",
-    };
-    Err(Fault::Option(format!(
-        "authorizer.class.name={class} {reason}: use {STANDARD_AUTHORIZER}, or leave the option out"
-    )))
+    config
+        .check_authorizer_class()
+        .map_err(|why| Fault::Option(why.message))?;
+    Ok(None)
 }
 
 /// Warns of an authorizer class or of ACLs that have no effect.
 pub(super) fn warn_of_open_access(config: &BrokerConfig, image: &MetadataImage) {
     let (class, acls) = (config.authorizer_class_name.trim(), image.acls.len());
-    if class == STANDARD_AUTHORIZER {
+    if is_built_in(class) {
         return;
     }
     if !class.is_empty() {
@@ -119,16 +105,19 @@ mod tests {
         ] {
             assert_eq!(start(STANDARD_AUTHORIZER, &[open]), Ok(true));
             assert_eq!(start("com.example.Opa", &[open]), Ok(false));
-            assert_eq!(start(ZOOKEEPER_AUTHORIZERS[0], &[open]), Ok(false));
+            for listener in ["SASL_PLAINTEXT", "SSL"] {
+                let listeners = format!("PLAINTEXT://:1,{listener}://:2");
+                let options = [
+                    open,
+                    ("listeners", &listeners),
+                    ("ssl.client.auth", "required"),
+                ];
+                assert!(start("com.example.Opa", &options).is_err(), "{listener}");
+            }
         }
-        for (class, reason) in [
-            ("com.example.Opa", "cannot run"),
-            (ZOOKEEPER_AUTHORIZERS[0], "needs ZooKeeper"),
-        ] {
-            let message = start(class, &[("super.users", "User:a")]).unwrap_err();
-            let advice = format!("{reason}: use {STANDARD_AUTHORIZER}");
-            assert!(message.contains(&advice), "{message}");
-        }
+        let message = start("com.example.Opa", &[("super.users", "User:a")]).unwrap_err();
+        let advice = format!("cannot run: use {STANDARD_AUTHORIZER}");
+        assert!(message.contains(&advice), "{message}");
     }
 
     #[test]

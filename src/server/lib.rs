@@ -61,5 +61,4 @@ mod shared_addresses;
 mod unsupported;
 
 pub use self::authentication::load_login;
-pub use self::authorization::STANDARD_AUTHORIZER;
 pub use self::unsupported::is_tiered;

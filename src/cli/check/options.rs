@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::advice;
 use super::report::{Report, Severity};
 use barnabas_config::alter::is_sasl_option;
+use barnabas_config::authorizer;
 use barnabas_config::broker::{find_option, find_warnings};
 use barnabas_config::describe::find_definition;
 use barnabas_config::key::Flag;
@@ -15,7 +16,6 @@ use barnabas_config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
 use barnabas_config::value::{ConfigType, parse_list};
 use barnabas_config::{BrokerConfig, OptionValues, SecurityProtocol, foreign, origin};
 use barnabas_security::config_providers::Providers;
-use barnabas_server::STANDARD_AUTHORIZER;
 
 pub(super) const CORRECT: &str = "Correct the options as the message says, and check again.";
 
@@ -91,7 +91,7 @@ impl NodeOptions {
     /// Whether `authorizer.class.name` names a class whose rules are not implemented.
     pub(super) fn has_foreign_authorizer(&self) -> bool {
         let class = self.values.get(AUTHORIZER);
-        class.is_some_and(|it| !["", STANDARD_AUTHORIZER].contains(&it.trim()))
+        class.is_some_and(|it| !it.trim().is_empty() && !authorizer::is_built_in(it))
     }
 
     /// A node with another authorizer may start, but only as one that is open to every client.

@@ -137,8 +137,8 @@ fn options_that_cannot_work_are_refused_with_the_cause() {
     let [metrics, http] = [first, first + 1].map(|port| format!("127.0.0.1:{port}"));
     let log = refused(2, &["--metrics", &metrics, "--http", &http]);
     assert!(log.contains("node 2 would serve metrics"), "{log}");
-    let class = "authorizer.class.name=kafka.security.authorizer.AclAuthorizer";
-    assert!(refused(1, &["--override", class]).contains("needs ZooKeeper"));
+    let class = "authorizer.class.name=com.example.Authorizer";
+    assert!(refused(1, &["--override", class]).contains("cannot run"));
 }
 
 #[test]

@@ -405,3 +405,17 @@ fn waiting_fetches_get_no_records_after_their_permission_is_gone() {
         assert!(partition.records.as_ref().is_none_or(|it| it.is_empty()));
     }
 }
+
+#[test]
+fn the_former_class_of_kafka_enforces_acls() {
+    skip_unless_barnabas!();
+    let former = (AUTHORIZER.0, "kafka.security.authorizer.AclAuthorizer");
+    let mut broker = Broker::start_with(&[former, ALLOW_EVERYONE]);
+    acls::create(&mut Connection::open(&broker), [acl("Deny All Topic t")]);
+    broker.stop();
+    broker.restart();
+    assert_eq!(
+        topic_error(&mut Connection::open(&broker), "t"),
+        TOPIC_AUTHORIZATION_FAILED
+    );
+}

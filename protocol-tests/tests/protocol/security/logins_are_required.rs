@@ -436,3 +436,17 @@ fn a_tool_takes_its_password_from_a_config_provider() {
     ];
     run_built_in_tool("topics", &arguments, b"").expect_success();
 }
+
+#[test]
+fn a_node_with_logins_does_not_start_without_its_authorizer() {
+    skip_unless_barnabas!();
+    let mut broker = prepare("hunter2");
+    broker.set_option("authorizer.class.name", "com.example.Authorizer");
+    broker.set_option("super.users", "User:ANONYMOUS");
+    broker.launch();
+    let (status, log) = broker.wait_for_exit();
+    assert!(
+        !status.success() && log.contains("StandardAuthorizer"),
+        "{log}"
+    );
+}
