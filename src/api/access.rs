@@ -15,7 +15,7 @@ use super::context::NodeContext;
 use barnabas_coordinator::group::requests::TopicFilter;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::{AclIndex, Operation, Requester, Resource};
-use barnabas_security::authorizer::{Action, Denial};
+use barnabas_security::authorizer::{Action, Denial, EarlyVoters};
 use barnabas_security::session::{ListenerKind, Session};
 
 /// The field for authorized operations if the client did not request them.
@@ -46,8 +46,17 @@ impl NodeContext {
     pub(crate) fn admits_voter_early(&self) -> bool {
         self.node.authorizer.as_deref().is_some_and(|authorizer| {
             let action = action(&self.session, Operation::ClusterAction, Resource::Cluster);
-            authorizer.admits_voters_early
-                && authorizer.decide(Some(&self.image().acls), action).is_ok()
+            match &authorizer.early_voters {
+                _ if self.loaded_acls().is_some() => false,
+                EarlyVoters::Nobody => false,
+                EarlyVoters::Principals(own) => own.contains(&self.session.principal),
+                EarlyVoters::AllowedBy { acls, end_offset } => {
+                    // The image begins at the last snapshot, so it can be older than the disk.
+                    let is_newer = self.metadata.end_offset > *end_offset;
+                    let acls = if is_newer { &self.image().acls } else { acls };
+                    authorizer.decide(Some(acls), action).is_ok()
+                }
+            }
         })
     }
 

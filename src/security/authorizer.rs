@@ -34,11 +34,21 @@ const LOGGED_CHARS_MAX: usize = 300;
 pub struct Authorizer {
     super_users: Vec<Principal>,
     allows_without_acls: bool,
-    /// Whether a controller that has not caught up decides about other voters with the ACLs it has.
-    pub admits_voters_early: bool,
+    pub early_voters: EarlyVoters,
     denials: LogLimit,
     /// The last denials of ClusterAction, with the times of their log lines.
     node_denials: Mutex<VecDeque<(Instant, String)>>,
+}
+
+/// Whom a controller takes for a voter before it has loaded the ACLs, besides the super users.
+#[derive(Debug, Default)]
+pub enum EarlyVoters {
+    #[default]
+    Nobody,
+    /// Those that share an identity with this node.
+    Principals(Vec<Principal>),
+    /// Those that the ACLs allow which the metadata log had at the start, up to this offset.
+    AllowedBy { acls: AclIndex, end_offset: i64 },
 }
 
 /// Why a client may not execute an operation.
@@ -65,7 +75,6 @@ impl Authorizer {
         Self {
             super_users,
             allows_without_acls,
-            admits_voters_early: false,
             ..Self::default()
         }
     }

@@ -1,19 +1,22 @@
 //! Creates the authorizer that the options ask for, and warns of access control that does not work.
 
-use std::sync::Arc;
-
 use super::fault::Fault;
+use super::preflight::StartPlan;
+use super::settings;
+use barnabas_authentication::tls::TlsListeners;
 use barnabas_base::logging::{info, warn};
 use barnabas_config::authorizer::{STANDARD_AUTHORIZER, is_built_in};
 use barnabas_config::{BrokerConfig, SecurityProtocol};
 use barnabas_metadata::image::MetadataImage;
-use barnabas_security::authorizer::Authorizer;
+use barnabas_os::disk::Disk;
+use barnabas_quorum::MetadataCopy;
+use barnabas_security::authorizer::{Authorizer, EarlyVoters};
 use barnabas_security::principal::Principal;
 
 const LOGGER: &str = "barnabas::server::authorization";
 
 /// Returns `None` if every client may do everything.
-pub(super) fn new_authorizer(config: &BrokerConfig) -> Result<Option<Arc<Authorizer>>, Fault> {
+pub(super) fn new_authorizer(config: &BrokerConfig) -> Result<Option<Authorizer>, Fault> {
     let (class, users) = (config.authorizer_class_name.trim(), config.super_users());
     let allows_everyone = config.allow_everyone_if_no_acl_found();
     let users = users.iter().map(|user| user.parse::<Principal>());
@@ -24,23 +27,44 @@ pub(super) fn new_authorizer(config: &BrokerConfig) -> Result<Option<Arc<Authori
             super_users = config.super_users().join(";"),
             allows_everyone, "ACLs are enforced"
         );
-        let mut authorizer = Authorizer::new(users, allows_everyone);
-        // Kafka's voters must be super users. Clusters of earlier releases run without that, and
-        // must still elect a leader. None of them has SASL, with which the rule is Kafka's.
-        let mut names = config.endpoints.controller_names.iter();
-        let uses_sasl = names.any(|it| {
-            config
-                .endpoints
-                .protocol(it)
-                .is_some_and(SecurityProtocol::uses_sasl)
-        });
-        authorizer.admits_voters_early = allows_everyone && !uses_sasl;
-        return Ok(Some(Arc::new(authorizer)));
+        return Ok(Some(Authorizer::new(users, allows_everyone)));
     }
     config
         .check_authorizer_class()
         .map_err(|why| Fault::Option(why.message))?;
     Ok(None)
+}
+
+/// Kafka's voters must be super users. Clusters of earlier releases run without that if everyone is
+/// allowed, and must still elect a leader. With SASL they do so only under a former class.
+pub(super) fn early_voters(
+    config: &BrokerConfig,
+    plan: &StartPlan,
+    tls: &TlsListeners,
+) -> Result<EarlyVoters, Fault> {
+    let endpoints = &config.endpoints;
+    let mut protocols = endpoints
+        .controller_names
+        .iter()
+        .filter_map(|it| endpoints.protocol(it));
+    let is_strict = !config.allow_everyone_if_no_acl_found()
+        || (protocols.any(SecurityProtocol::uses_sasl)
+            && config.authorizer_class_name.trim() == STANDARD_AUTHORIZER);
+    if is_strict || !config.roles.controller || plan.membership.is_only_voter() {
+        return Ok(EarlyVoters::Nobody);
+    }
+    let copy = MetadataCopy::read(Disk, &plan.metadata_dir)?;
+    let has_metadata = copy.image.features.enabled_levels().next().is_some();
+    let listener = settings::controller_listener(config);
+    if (has_metadata && !copy.is_catching_up) || !config.identifies_clients(listener) {
+        return Ok(EarlyVoters::AllowedBy {
+            acls: copy.image.acls,
+            end_offset: copy.end.end_offset,
+        });
+    }
+    Ok(tls.get(listener).map_or(EarlyVoters::Nobody, |it| {
+        EarlyVoters::Principals(it.own_principals())
+    }))
 }
 
 /// Warns of an authorizer class or of ACLs that have no effect.
@@ -69,7 +93,7 @@ pub(super) fn warn_of_refused_voters(config: &BrokerConfig, authorizer: &Authori
     let listener = config.endpoints.controller_names.first();
     let protocol = listener.and_then(|name| config.endpoints.protocol(name));
     let missing = match protocol {
-        _ if authorizer.admits_voters_early => return,
+        _ if !matches!(authorizer.early_voters, EarlyVoters::Nobody) => return,
         Some(SecurityProtocol::Plaintext) if !authorizer.is_super_user(&Principal::ANONYMOUS) => {
             "User:ANONYMOUS, which is their principal on a PLAINTEXT listener"
         }

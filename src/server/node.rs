@@ -205,7 +205,7 @@ async fn check(
     dev: Option<&DevParts>,
 ) -> Result<(Checked, RoleInputs), Fault> {
     security_hints::warn_of_ineffective_options(&config);
-    let authorizer = authorization::new_authorizer(&config)?;
+    let mut authorizer = authorization::new_authorizer(&config)?;
     if let Some(warning) = config.replica_selector_warning() {
         warn!("{warning}");
     }
@@ -216,6 +216,9 @@ async fn check(
         Ok(tls)
     });
     let tls = tls.map_err(|(listener, source)| Fault::Tls { listener, source })?;
+    if let Some(authorizer) = &mut authorizer {
+        authorizer.early_voters = authorization::early_voters(&config, &plan, &tls)?;
+    }
     let sasl = NodeSasl::load(&config, plan.membership.is_only_voter())?;
     let mut first_records = first_records(&config, &plan, dev.is_some())?;
     if let Some(dev) = dev {
@@ -241,7 +244,7 @@ async fn check(
         plan,
         tls,
         sasl,
-        authorizer,
+        authorizer: authorizer.map(Arc::new),
         users_on_disk,
     };
     let inputs = RoleInputs {

@@ -84,6 +84,14 @@ impl ListenerTls {
         Ok(Principal::user(self.mapping_rules.apply(&name)?))
     }
 
+    /// The principals of clients that present a certificate of this listener.
+    pub fn own_principals(&self) -> Vec<Principal> {
+        let own = self.loaded.lock().reloader.settings().own_certificates();
+        own.chunks(1)
+            .filter_map(|it| self.principal(Some(it)).ok())
+            .collect()
+    }
+
     /// The settings for a connection to the listener with this name on another node.
     pub(super) fn client_config(&self) -> Result<Arc<rustls::ClientConfig>, TlsError> {
         let reloader = &mut self.loaded.lock().reloader;

@@ -118,6 +118,11 @@ impl Settings {
             }
     }
 
+    /// The certificates of the keys, without those of their signers.
+    pub(super) fn own_certificates(&self) -> Vec<CertificateDer<'static>> {
+        self.keys.iter().flat_map(|it| it.certificates()).collect()
+    }
+
     /// The owners of the certificates in the key store.
     pub(super) fn identities(&self) -> &[Identity] {
         self.keys.as_ref().map_or(&[], |keys| &keys.identities)

@@ -12,3 +12,4 @@ mod quota_tools_match_kafka;
 mod scram_users_and_tokens_match_kafka;
 mod security_requests_fail_without_security;
 mod tls_connections_are_robust;
+mod voters_refuse_strangers;
