@@ -103,6 +103,15 @@ impl TlsOptions {
         Ok(options)
     }
 
+    /// Whether the options for handshakes are equal, apart from the stores.
+    pub fn has_same_handshake(&self, other: &Self) -> bool {
+        self.enabled_protocols == other.enabled_protocols
+            && self.protocol == other.protocol
+            && self.cipher_suites == other.cipher_suites
+            && self.client_auth == other.client_auth
+            && self.checks_host_name == other.checks_host_name
+    }
+
     /// The options of a client, as in the file of `--command-config`.
     pub fn of_client(given: &OptionValues) -> Result<Self, ConfigError> {
         Self::read(&|name| given.get(name))

@@ -121,12 +121,18 @@ impl ListenerTls {
         let is_first = std::mem::take(&mut loaded.is_from_file);
         let options = TlsOptions::of_listener(config, &self.listener)?;
         let reloader = &mut loaded.reloader;
-        let is_same = options == reloader.settings().options;
+        let is_same = match is_first {
+            true => options == reloader.settings().options,
+            false => options.has_same_handshake(&reloader.settings().options),
+        };
         reloader.follow(options.clone());
-        if !is_first || is_same {
+        if is_same {
             return self.refresh(reloader);
         }
-        let mut settings = Settings::load_for_listener(options)?;
+        let mut settings = match is_first {
+            true => Settings::load_for_listener(options)?,
+            false => reloader.read_all(&options)?,
+        };
         if reloader.users == Users::Nodes {
             // Changes are checked against this trust store. Connections report one that is unusable.
             let _ = settings.load_trust();

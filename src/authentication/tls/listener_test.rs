@@ -392,7 +392,7 @@ async fn files_are_read_again_without_a_request() {
 }
 
 #[test]
-fn all_options_that_were_set_at_run_time_apply_at_the_next_start() {
+fn all_options_that_were_set_at_run_time_apply_at_the_start_and_later() {
     let path = testdata("java.p12");
     let listener = load(&java_key_store(&path)).unwrap();
     let trusted = fs::read_to_string(testdata("root.pem")).unwrap();
@@ -406,8 +406,15 @@ fn all_options_that_were_set_at_run_time_apply_at_the_next_start() {
     connect(&listener, &client, "localhost").unwrap();
     listener.update(&node(&changed)).unwrap();
     connect(&listener, &client, "localhost").unwrap_err();
-    // While the node runs, only key stores and trust stores can change.
-    changed[2].1 = "none";
-    listener.update(&node(&changed)).unwrap();
-    connect(&listener, &client, "localhost").unwrap_err();
+    for client_auth in ["none", "required"] {
+        changed[2].1 = client_auth;
+        listener.check(&node(&changed)).unwrap();
+        listener.update(&node(&changed)).unwrap();
+        assert_eq!(
+            connect(&listener, &client, "localhost").is_ok(),
+            client_auth == "none"
+        );
+    }
+    changed.push(("ssl.enabled.protocols", "SSLv3"));
+    listener.check(&node(&changed)).unwrap_err();
 }

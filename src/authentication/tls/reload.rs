@@ -77,6 +77,9 @@ impl Reloader {
     /// Checks whether the stores in new options could be used. Files that changed under the same
     /// options are not read, as in Kafka: they must not prevent other changes.
     pub(super) fn check(&self, options: &TlsOptions) -> Result<(), TlsError> {
+        if !options.has_same_handshake(&self.wanted) {
+            return self.read_all(options).map(drop);
+        }
         let mut changed = ROLES.to_vec();
         changed.retain(|role| role.store(options) != role.store(&self.wanted));
         if !changed.is_empty() {
@@ -85,7 +88,7 @@ impl Reloader {
         Ok(())
     }
 
-    /// Makes refreshes follow the stores in new options. Other options cannot change.
+    /// Makes refreshes follow the stores in new options.
     pub(super) fn follow(&mut self, options: TlsOptions) {
         self.wanted = options;
     }
@@ -123,6 +126,21 @@ impl Reloader {
             }
         }
         has_changed
+    }
+
+    /// The settings of a listener for other handshakes, if they may replace the current ones.
+    pub(super) fn read_all(&self, options: &TlsOptions) -> Result<Settings, TlsError> {
+        let (old, mut new) = (
+            &self.settings,
+            Settings::load_for_listener(options.clone())?,
+        );
+        if self.users == Users::Nodes {
+            new.load_trust()?;
+        }
+        new.server_config()?;
+        identity::check_compatible(old.identities(), new.identities(), &old.options)?;
+        self.check_other_nodes(&new)?;
+        Ok(new)
     }
 
     /// The settings with these stores read anew, if they may replace the current ones.
