@@ -45,7 +45,8 @@ impl ReplicaManager {
         };
         let threads = self
             .options
-            .startup_config()
+            .current()
+            .config
             .num_recovery_threads_per_data_dir;
         self.delete_logs_without_segments(image);
         let loaded = self.dirs.load(&LoadOptions {
