@@ -162,8 +162,7 @@ impl From<RequestContext> for NodeContext {
 impl NodeContext {
     /// Whether the listener requires a login with SASL, which the client has not completed.
     pub(crate) fn awaits_login(&self) -> bool {
-        let endpoints = &self.node.options.startup_config().endpoints;
-        let protocol = endpoints.protocol(&self.session.listener);
+        let protocol = self.node.options.listener_protocol(&self.session.listener);
         self.session.principal == Principal::ANONYMOUS
             && protocol.is_some_and(SecurityProtocol::uses_sasl)
     }

@@ -3,6 +3,8 @@
 //!
 //! - `sasl`: logins, on both sides.
 //! - `tls`: keys, certificates and the settings of TLS.
+//! - `added_listener`: loads both for a listener that is added at run time.
 
+pub mod added_listener;
 pub mod sasl;
 pub mod tls;

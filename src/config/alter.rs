@@ -298,34 +298,8 @@ pub fn check_broker(
         .to_config()
         .map_err(ConfigError::into_invalid_request)?;
     check_dynamic_limits(current, &next)
-        .and_then(|()| match target {
-            BrokerTarget::Node => check_sasl_of_listeners(current, &layers.node, new_values),
-            BrokerTarget::Cluster => Ok(()),
-        })
         .map_err(|error| wrap_dynamic_error(&error).into_invalid_request())?;
     Ok(next)
-}
-
-/// Refuses new values for the options of SASL of a listener that exists, as Kafka does
-/// (`DynamicListenerConfig`). An old password would otherwise seem to be replaced.
-fn check_sasl_of_listeners(
-    current: &BrokerConfig,
-    old: &OptionValues,
-    new: &OptionValues,
-) -> Result<(), ConfigError> {
-    for listener in current.endpoints.listeners.iter().map(|it| &it.listener) {
-        let prefix = format!("listener.name.{}.", listener.to_lowercase());
-        let is_changed = |(name, value): (&String, &String)| {
-            name.starts_with(&prefix) && is_sasl_option(name) && old.get(name) != Some(value)
-        };
-        if new.iter().any(is_changed) {
-            return Err(ConfigError::invalid_config(format!(
-                "Configs cannot be updated dynamically for existing listener \
-                 ListenerName({listener}), restart broker or create a new listener for update"
-            )));
-        }
-    }
-    Ok(())
 }
 
 /// Whether an option belongs to SASL, with or without the prefix of a listener.

@@ -8,6 +8,7 @@ use super::client_metrics::CLIENT_METRICS_KEYS;
 use super::error::ConfigError;
 use super::group::GROUP_KEYS;
 use super::key::{self, ConfigKey, Flag, convert_unit};
+use super::listener_changes::LISTS;
 use super::quota::DYNAMIC_ONLY_KEYS;
 use super::raw_options::RawOptions;
 use super::release::{ChangedDefault, Release};
@@ -101,13 +102,21 @@ impl ConfigLayers {
         let (cluster, mut unreadable) = remove_unreadable(&self.cluster);
         let (node, more) = remove_unreadable(&self.node);
         unreadable.extend(more);
-        let layers = Self {
+        let mut layers = Self {
             file: self.file.clone(),
             cluster: RawOptions(cluster),
             node: RawOptions(node),
         };
         let config = layers
             .to_config()
+            .or_else(|_| {
+                // The file may have other listeners by now, which must not void the other options.
+                let stored = LISTS
+                    .into_iter()
+                    .filter(|it| layers.node.0.remove(*it).is_some());
+                unreadable.extend(stored.map(str::to_owned));
+                layers.to_config()
+            })
             .or_else(|_| BrokerConfig::from_values(self.file.0.clone()))?;
         Ok((config, unreadable))
     }

@@ -27,6 +27,7 @@
 //! - [`cordoned`]: the log directories that get no new replicas
 //! - [`listeners`]: the addresses of listeners and their security protocols
 //! - [`listener_options`]: reads them from the options of a node
+//! - [`listener_changes`]: how they may change while the node runs
 //! - [`authorizer`]: the classes of authorizers that are built in, ignored or refused
 //! - [`tls`]: the options of TLS, of a listener or a client
 //! - [`sasl`]: those of SASL, for one mechanism
@@ -63,6 +64,7 @@ pub mod group;
 pub mod group_limits;
 pub mod jaas;
 pub mod key;
+pub mod listener_changes;
 mod listener_options;
 pub mod listeners;
 mod lists;

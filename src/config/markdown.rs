@@ -36,9 +36,9 @@ takes precedence over all three. The mode of an option says what can be changed:
 | cluster-wide | for one broker, or with `--entity-default` for all |
 | any time | for one topic, group, client or address |
 
-Listeners are an exception to these modes. `kafka-configs` accepts a change of `listeners` or
-`listener.security.protocol.map`, but it has no effect, even after a restart. Changed key stores and
-trust stores apply at once, other options of TLS at the next start.
+A change that is accepted takes effect, unless the option's description says that it has none.
+`num.recovery.threads.per.data.dir` applies from the next start. [Listeners](listeners.md) have rules
+of their own.
 
 With the prefix `listener.name.NAME.` an option applies to one listener.
 

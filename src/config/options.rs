@@ -6,6 +6,8 @@ use parking_lot::RwLock;
 
 use super::broker_keys::BrokerConfig;
 use super::describe::ConfigLayers;
+use super::listener_changes;
+use super::listeners::SecurityProtocol;
 
 /// The options of a node: those it started with, and the current ones.
 pub struct Options {
@@ -71,6 +73,14 @@ impl Options {
     #[inline]
     pub fn current(&self) -> Arc<EffectiveOptions> {
         self.current.read().clone()
+    }
+
+    /// The protocol of a listener, which may have been added at run time.
+    pub fn listener_protocol(&self, listener: &str) -> Option<SecurityProtocol> {
+        match listener_changes::is_registered(&self.startup_config, listener) {
+            true => self.startup_config.endpoints.protocol(listener),
+            false => self.current().config.endpoints.protocol(listener),
+        }
     }
 
     /// Replaces the current options.

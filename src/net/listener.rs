@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use futures_util::future::Abortable;
+use tokio::sync::watch;
 
 use super::Service;
 use super::address_quotas::AddressQuotas;
@@ -64,6 +65,22 @@ pub struct ListenerGroup {
     pub queued_responses_max: usize,
 }
 
+/// A listener that accepts connections. Dropping this leaves it open.
+pub struct ServingListener {
+    pub stats: Arc<ListenerStats>,
+    connections: Arc<Connections>,
+    closing: watch::Sender<()>,
+}
+
+impl ServingListener {
+    /// Closes the port, and then all connections.
+    pub async fn close(&self) {
+        self.closing.send_replace(());
+        self.closing.closed().await;
+        self.connections.close_all_on(&self.stats.name);
+    }
+}
+
 impl Listener {
     pub fn new(name: &str, kind: ListenerKind, socket: TcpListener) -> Self {
         let name = name.into();
@@ -71,7 +88,7 @@ impl Listener {
     }
 
     /// Starts a task that accepts connections until the node stops. With `tls`, clients must use TLS;
-    /// with `authentication`, they must log in. Returns the counters of the listener.
+    /// with `authentication`, they must log in.
     pub fn serve(
         self,
         service: Arc<dyn Service>,
@@ -79,7 +96,9 @@ impl Listener {
         tls: Option<Arc<ListenerTls>>,
         authentication: Option<Authentication>,
         tasks: &Tasks,
-    ) -> Arc<ListenerStats> {
+    ) -> ServingListener {
+        let (closing, mut close_requests) = watch::channel(());
+        let connections = group.connections.clone();
         let stop_signal = tasks.clone();
         let stats = ListenerStats::new(self.name.clone(), group.connections.clone());
         if let Some(status) = authentication.as_ref().and_then(|it| it.sasl.key_status()) {
@@ -104,10 +123,15 @@ impl Listener {
             tokio::select! {
                 biased;
                 () = stop_signal.stopped() => {}
+                Ok(()) = close_requests.changed() => {}
                 () = acceptor.accept_connections() => {}
             }
         });
-        stats
+        ServingListener {
+            stats,
+            connections,
+            closing,
+        }
     }
 
     async fn pause_after_error(&self, error: &io::Error, next_warning: &mut Instant) {

@@ -196,6 +196,13 @@ impl Connections {
         }
     }
 
+    /// Closes all connections of a listener, without waiting for pending responses.
+    pub(super) fn close_all_on(&self, listener: &str) {
+        let state = self.state.lock();
+        let own = state.by_id.values().filter(|it| *it.listener == *listener);
+        own.for_each(|it| it.close_now());
+    }
+
     /// Closes the connection of another listener that has been idle for the longest time.
     fn close_longest_idle(&self, except_listener: &Arc<str>) {
         let state = self.state.lock();

@@ -12,6 +12,7 @@ use super::lifecycle::Lifecycle;
 use super::listeners::{BoundListeners, OpenListeners};
 use super::parts::NodeParts;
 use super::publish::Publisher;
+use super::running_listeners::RunningListeners;
 use super::{
     assignments, authorization, broker_services, disks, registration, security_hints, settings,
     unsupported,
@@ -54,7 +55,7 @@ impl Broker {
         node: &NodeParts,
         route: &ControllerRoute,
         dirs: LogDirs,
-        listeners: BoundListeners,
+        mut listeners: BoundListeners,
         controller_registered: Option<oneshot::Receiver<()>>,
         declared: Option<Declarations>,
     ) -> Result<Self, Fault> {
@@ -101,6 +102,7 @@ impl Broker {
         share_states.start(&image);
         groups.start(&image);
         services.transactions.start(&image);
+        let running_listeners = publisher.listeners.clone();
         publisher.run(updates, &node.tasks);
         let failed_dirs = lifecycle.failed_directories();
         assignments::report_directories(node, route.channel(), epoch, &replicas, failed_dirs);
@@ -113,6 +115,9 @@ impl Broker {
             pending_topics = Some(declared.apply_while_fenced(&services.node, route).await?);
         }
         lifecycle.unfence().await;
+        for outdated in listeners.remove_outdated(&node.options) {
+            node.tls.remove(&outdated);
+        }
         // Followers of the new partitions then wait for this broker, instead of backing off.
         let listeners = listeners.listen()?;
         if let Some(topics) = pending_topics {
@@ -120,7 +125,9 @@ impl Broker {
         }
         let cut_off = cut_off.run(route.clone(), epoch, listeners.connections.clone());
         node.tasks.spawn_until_stopped("cut-off", cut_off);
-        serve_clients(node, Arc::new(services), listeners, &listener_tasks);
+        let mut running = running_listeners.lock().await;
+        let listeners = serve_clients(node, Arc::new(services), listeners, &listener_tasks);
+        running.insert(listeners).follow_options().await;
         Ok(Self {
             replicas,
             groups,
@@ -217,10 +224,11 @@ fn serve_clients(
     services: Arc<BrokerServices>,
     listeners: OpenListeners,
     tasks: &Tasks,
-) {
+) -> RunningListeners {
     let controls = node.dev.as_ref().map(|dev| dev.requests.clone());
     let interceptor = controls.map(|it| new_interceptor(it, listeners.connections.clone()));
     let dispatcher = ApiDispatcher::for_broker(APIS, &services, interceptor);
-    listeners.serve(dispatcher, node, tasks);
+    let running = RunningListeners::start(listeners, dispatcher, node, tasks);
     node.view.broker.set(services);
+    running
 }

@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use super::fault::Fault;
 use super::listeners::BoundListeners;
 use super::parts::NodeParts;
+use super::running_listeners::RunningListeners;
 use super::{authorization, exit_watch, settings};
 use barnabas_api::controller::{ActiveController, ControllerServices};
 use barnabas_api::{ApiDispatcher, LocalDispatcher};
@@ -65,7 +66,7 @@ pub(super) async fn start(
         route,
     });
     let dispatcher = ApiDispatcher::for_controller(APIS, services.clone());
-    listeners.listen()?.serve(dispatcher, node, listener_tasks);
+    RunningListeners::start(listeners.listen()?, dispatcher, node, listener_tasks);
     if config.controller_quorum_auto_join_enable && !node.quorum.is_only_voter() {
         let quorum = node.quorum.clone();
         let join = async move { Box::pin(quorum.join_voters()).await };

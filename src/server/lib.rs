@@ -3,6 +3,7 @@
 //! - `node`: starts all parts of this process in order, and stops them in reverse.
 //! - `parts`: what both roles share.
 //! - `listeners`: their sockets.
+//! - `running_listeners`: serves them, and follows changes of the options.
 //! - `authentication`: the SASL settings of listeners and of connections to other nodes.
 //! - `credentials`: the users and delegation tokens of the metadata, for logins.
 //! - `fault`: why a start fails.
@@ -55,6 +56,7 @@ mod preflight;
 mod publish;
 mod registration;
 pub mod rehearsal;
+mod running_listeners;
 mod security_hints;
 mod settings;
 mod shared_addresses;

@@ -3,29 +3,17 @@
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
-use super::credentials::MetadataCredentials;
 use super::fault::Fault;
-use super::parts::NodeParts;
-use barnabas_api::ApiDispatcher;
-use barnabas_base::logging::info;
+use barnabas_config::listener_changes::{self, ListenerDefinition};
+use barnabas_config::options::Options;
 use barnabas_config::{BrokerConfig, Endpoint as Address, SecurityProtocol};
 use barnabas_metadata::record::Endpoint;
-use barnabas_net::authenticate::Authentication;
-use barnabas_net::budget::RequestBudget;
-use barnabas_net::listener::{Listener, ListenerGroup};
-use barnabas_net::memory_limits::MemoryLimits;
+use barnabas_net::listener::Listener;
 use barnabas_net::registry::Connections;
 use barnabas_os::disk::Disk;
 use barnabas_os::net::{self, BoundSocket, SocketOptions};
-use barnabas_os::tasks::Tasks;
 use barnabas_security::session::ListenerKind;
-
-const LOGGER: &str = "barnabas::server::listeners";
-
-/// The number of responses that may wait on a connection before its next request is read.
-const MAX_PENDING_RESPONSES: usize = 64;
 
 /// The listeners of one role. Their ports are taken, so that a conflict ends the start early, but
 /// closed, so that an open port means a node that is ready.
@@ -66,87 +54,62 @@ impl BoundListeners {
         })
     }
 
+    /// Frees the ports of the listeners that were removed or replaced at run time. Returns their names.
+    pub(super) fn remove_outdated(&mut self, options: &Options) -> Vec<String> {
+        let (file, current) = (options.startup_config(), options.current());
+        let wanted = listener_changes::wanted(file, &current.config, &current.layers.node);
+        let outdated = self.bound.extract_if(.., |it| {
+            let name = it.endpoint.listener.as_str();
+            let source = listener_changes::source(file, &current.config, name);
+            !wanted.contains(&name)
+                || ListenerDefinition::of(file, name) != ListenerDefinition::of(source, name)
+        });
+        outdated.map(|it| it.endpoint.listener).collect()
+    }
+
     /// Opens the ports. Connections wait in the backlog until they are served.
     pub(super) fn listen(self) -> Result<OpenListeners, Fault> {
-        let mut open = Vec::new();
-        for bound in self.bound {
-            let socket = bound.socket.listen();
-            let socket = socket.map_err(|source| bind_fault(&bound.endpoint, source))?;
-            let listener = Listener::new(&bound.endpoint.listener, self.kind, socket);
-            open.push((listener, bound.address, bound.endpoint));
-        }
+        let open = self.bound.into_iter().map(|it| it.listen(self.kind));
         Ok(OpenListeners {
             kind: self.kind,
-            open,
+            open: open.collect::<Result<_, _>>()?,
             connections: Connections::new(),
+        })
+    }
+}
+
+impl BoundListener {
+    fn listen(self, kind: ListenerKind) -> Result<OpenListener, Fault> {
+        let socket = self.socket.listen();
+        let socket = socket.map_err(|source| bind_fault(&self.endpoint, source))?;
+        Ok(OpenListener {
+            listener: Listener::new(&self.endpoint.listener, kind, socket),
+            name: self.endpoint.listener,
+            shown_address: displayed_address(self.address),
         })
     }
 }
 
 /// The listeners of one role with open ports.
 pub(super) struct OpenListeners {
-    kind: ListenerKind,
-    open: Vec<(Listener, SocketAddr, Address)>,
+    pub(super) kind: ListenerKind,
+    pub(super) open: Vec<OpenListener>,
     pub(super) connections: Arc<Connections>,
 }
 
-impl OpenListeners {
-    /// Accepts connections until `tasks` stop. As in Kafka, each role has limits of its own.
-    pub(super) fn serve(self, dispatcher: ApiDispatcher, node: &NodeParts, tasks: &Tasks) {
-        let config = node.options.startup_config();
-        let among_others = self.open.len() > 1 && self.kind == ListenerKind::Broker;
-        let group = ListenerGroup {
-            connections: self.connections,
-            address_rates: Arc::default(),
-            budget: RequestBudget::new(
-                config.queued_max_request_bytes,
-                config.queued_max_requests,
-                MemoryLimits::of(config),
-            ),
-            workers: node.workers.clone(),
-            options: node.options.clone(),
-            protected_listener: among_others.then(|| config.endpoints.inter_broker.clone()),
-            queued_responses_max: MAX_PENDING_RESPONSES,
-        };
-        // With a negative time, idle connections stay open.
-        if let Ok(idle_ms) = u64::try_from(config.connections_max_idle_ms) {
-            group
-                .connections
-                .spawn_idle_closer(Duration::from_millis(idle_ms), tasks);
-        }
-        let dispatcher = Arc::new(dispatcher);
-        let stored = Arc::new(stored_credentials(node, self.kind));
-        for (listener, address, endpoint) in self.open {
-            let shown = displayed_address(address);
-            info!("listening on {}://{shown}", endpoint.listener);
-            let stats = listener.serve(
-                dispatcher.clone(),
-                group.clone(),
-                node.tls.get(&endpoint.listener),
-                node.sasl
-                    .listener(&endpoint.listener)
-                    .map(|sasl| Authentication {
-                        sasl: sasl.clone(),
-                        stored: stored.clone(),
-                    }),
-                tasks,
-            );
-            node.view.listeners.lock().push(stats);
-        }
-    }
+pub(super) struct OpenListener {
+    pub(super) listener: Listener,
+    pub(super) name: String,
+    pub(super) shown_address: SocketAddr,
 }
 
-/// Each role checks logins with the metadata that its handlers use.
-fn stored_credentials(node: &NodeParts, kind: ListenerKind) -> MetadataCredentials {
-    let (metadata, before_election) = match kind {
-        ListenerKind::Broker => (node.applied.subscribe(), None),
-        ListenerKind::Controller => (node.quorum.image(), node.users_on_disk.clone()),
-    };
-    MetadataCredentials {
-        metadata,
-        options: node.options.clone(),
-        cluster_id: node.cluster_id.clone(),
-        before_election,
+impl OpenListener {
+    /// Opens the port of a listener that is added to a running broker.
+    pub(super) async fn open(config: &BrokerConfig, endpoint: &Address) -> Result<Self, Fault> {
+        let bound = bind_listener(endpoint, socket_options(config)).await;
+        bound
+            .map_err(|source| bind_fault(endpoint, source))?
+            .listen(ListenerKind::Broker)
     }
 }
 

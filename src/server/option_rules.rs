@@ -6,6 +6,7 @@ use barnabas_api::text::config_refusal;
 use barnabas_config::alter::{self, BrokerTarget};
 use barnabas_config::client_metrics::is_plausible_pattern;
 use barnabas_config::key::{self, ConfigKey};
+use barnabas_config::listener_changes::LISTS;
 use barnabas_config::options::Options;
 use barnabas_config::release::Release;
 use barnabas_config::value::ConfigType;
@@ -51,7 +52,14 @@ impl ConfigRules for OptionRules {
                 } else {
                     BrokerTarget::Node
                 };
-                let plain = alter::without_placeholders(all);
+                let mut plain = alter::without_placeholders(all);
+                if target == BrokerTarget::Node {
+                    // The listeners of a broker need not fit the file of this node.
+                    plain.retain(|name, _| {
+                        !LISTS.contains(&name.as_str())
+                            && !name.ends_with("sasl.enabled.mechanisms")
+                    });
+                }
                 alter::check_broker(target, &plain, &current.layers, &current.config).map(|_| ())
             }
             ResourceType::BrokerLogger => Ok(()),

@@ -10,14 +10,14 @@
 
 use std::sync::Arc;
 
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 
 use super::parts::NodeParts;
+use super::running_listeners::RunningListeners;
 use super::shared_addresses::warn_of_shared_addresses;
 use barnabas_authentication::tls::TlsListeners;
 use barnabas_base::NodeId;
 use barnabas_base::logging::{error, warn};
-use barnabas_config::alter;
 use barnabas_config::describe::ConfigLayers;
 use barnabas_config::options::{EffectiveOptions, Options};
 use barnabas_config::raw_options::RawOptions;
@@ -41,6 +41,8 @@ pub(super) struct Publisher {
     options: Arc<Options>,
     tls: TlsListeners,
     broker: Option<BrokerParts>,
+    /// The listeners of a broker, once it serves clients.
+    pub(super) listeners: Arc<Mutex<Option<RunningListeners>>>,
     tasks: Tasks,
     handler_metadata: watch::Sender<PublishedImage>,
 }
@@ -66,6 +68,7 @@ impl Publisher {
             tls: node.tls.clone(),
             tasks: node.tasks.clone(),
             broker,
+            listeners: Arc::default(),
             handler_metadata: node.applied.clone(),
         };
         let mut updates = node.quorum.image_updates();
@@ -187,6 +190,9 @@ impl Publisher {
         if let Some(broker) = &self.broker {
             broker.replicas.apply_cordoned_dirs();
         }
+        if let Some(listeners) = &mut *self.listeners.lock().await {
+            listeners.follow_options().await;
+        }
         if self.tls.is_empty() {
             return;
         }
@@ -215,15 +221,6 @@ impl Publisher {
                 self.node_id.0.to_string(),
             )),
         };
-        let before = self.options.current();
-        for (name, value) in layers.node.iter().filter(|it| alter::is_sasl_option(it.0)) {
-            if before.layers.node.get(name) != Some(value) {
-                warn!(
-                    name,
-                    "an option of SASL that was set at run time has no effect: set it in the file"
-                );
-            }
-        }
         if layers.uses_providers() {
             let resolved = tasks::spawn_blocking(move || {
                 for (name, error) in config_providers::resolve_dynamic_options(&mut layers) {

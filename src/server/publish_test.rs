@@ -28,6 +28,7 @@ impl Node {
             tasks: Tasks::new(),
             node_id: NODE_ID,
             options: parts.options.clone(),
+            listeners: Arc::default(),
             tls: TlsListeners::default(),
             broker: Some(BrokerParts {
                 replicas: parts.replicas.clone(),

@@ -14,6 +14,7 @@ use kafka_protocol::messages::{
 };
 
 use super::configs::authorize_options;
+use super::listener_checks::{check_listeners, refuse_at_controller};
 use super::loggers;
 use crate::context::{NodeContext, RequestContext};
 use crate::controller::{ControllerContext, RequestOrigin};
@@ -94,6 +95,14 @@ macro_rules! handlers {
             ctx: ControllerContext,
             request: Arc<$request>,
         ) -> Result<Reply<$response>, Refusal> {
+            if matches!(ctx.origin, RequestOrigin::Connection) {
+                for resource in &request.resources {
+                    let values = resource.configs.iter();
+                    let set =
+                        values.filter(|it| it.value.as_ref().is_some_and(|it| !it.is_empty()));
+                    refuse_at_controller(resource.resource_type, set.map(|it| it.name.as_str()))?;
+                }
+            }
             let checked = $check(&ctx, &request).await;
             let event = $event {
                 resources: checked.remaining,
@@ -236,7 +245,7 @@ async fn check_resources<'a, T, U>(
     }
 }
 
-/// Completes the checks of a change with those that read files: config providers and TLS.
+/// Completes the checks of a change with those that read files: config providers and listeners.
 async fn check_with_files(ctx: &NodeContext, change: Option<BrokerChange>) -> Outcome {
     let Some(BrokerChange {
         target,
@@ -269,7 +278,10 @@ async fn check_with_files(ctx: &NodeContext, change: Option<BrokerChange>) -> Ou
             checked => checked.map_err(config_refusal)?,
         };
     }
-    match check_tls(ctx, Some(config).filter(|_| target == BrokerTarget::Node)).await {
+    if target == BrokerTarget::Cluster {
+        return Ok(());
+    }
+    match check_listeners(ctx, Arc::new(config)).await {
         Err(_) if has_provided_values => Err(refusal_of_provided_values()),
         checked => checked,
     }
@@ -288,20 +300,6 @@ fn changed_layer(layers: &mut ConfigLayers, target: BrokerTarget) -> &mut Option
         BrokerTarget::Node => &mut layers.node.0,
         BrokerTarget::Cluster => &mut layers.cluster.0,
     }
-}
-
-/// Checks whether the listeners of this broker could use changed key stores and trust stores.
-async fn check_tls(ctx: &NodeContext, config: Option<BrokerConfig>) -> Outcome {
-    let tls = ctx.node.tls.clone();
-    let Some(config) = config.filter(|_| !tls.is_empty()) else {
-        return Ok(());
-    };
-    let checked = tasks::spawn_blocking(move || tls.check(&config)).await;
-    let checked = checked.map_err(|_| Refusal::from(ErrorCode::UnknownServerError))?;
-    checked.map_err(|error| {
-        let error = alter::wrap_dynamic_error(&error.to_config_error());
-        config_refusal(error.into_invalid_request())
-    })
 }
 
 /// Checks the changes of one resource. Returns the changes that the controller must apply; `None`

@@ -4,6 +4,7 @@
 //! - `records`: deletes the oldest records of partitions.
 //! - `configs`: describes options.
 //! - `config_changes`: changes options.
+//! - `listener_checks`: whether the listeners can follow such a change.
 //! - `loggers`: the log levels, which clients see as options.
 //! - `elections`: elects the leaders of partitions.
 //! - `reassignments`: moves replicas between brokers.
@@ -12,6 +13,7 @@
 pub mod config_changes;
 pub mod configs;
 pub mod elections;
+mod listener_checks;
 pub mod log_dirs;
 pub(crate) mod loggers;
 pub mod reassignments;

@@ -283,8 +283,7 @@ fn type_and_name(principal: &str) -> (StrBytes, StrBytes) {
 /// Refuses a client that has not authenticated, or has with a token (KafkaApis.allowTokenRequests).
 fn check_client(ctx: &NodeContext) -> Result<(), ErrorCode> {
     check_login(ctx)?;
-    let endpoints = &ctx.node.options.startup_config().endpoints;
-    let is_authenticated = match endpoints.protocol(&ctx.session.listener) {
+    let is_authenticated = match ctx.node.options.listener_protocol(&ctx.session.listener) {
         Some(SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl) => true,
         Some(SecurityProtocol::Ssl) => ctx.session.principal != Principal::ANONYMOUS,
         Some(SecurityProtocol::Plaintext) | None => false,

@@ -4,7 +4,7 @@
 //! New settings that cannot be used leave the old ones in place. Connections keep the settings that
 //! they started with.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
@@ -162,7 +162,11 @@ impl ListenerTls {
 
 /// The listeners of this node that use TLS.
 #[derive(Clone, Default)]
-pub struct TlsListeners(Arc<[Arc<ListenerTls>]>);
+pub struct TlsListeners {
+    listeners: Arc<RwLock<Vec<Arc<ListenerTls>>>>,
+    /// Set once a task watches the files.
+    is_watched: Arc<OnceLock<()>>,
+}
 
 impl TlsListeners {
     /// Loads the settings of all listeners that use TLS. The error names the listener.
@@ -181,7 +185,25 @@ impl TlsListeners {
                 .map(Arc::new)
                 .map_err(|error| (name.to_owned(), error))
         };
-        Ok(Self(names.map(load).collect::<Result<_, _>>()?))
+        let all = Self::default();
+        *all.listeners.write() = names.map(load).collect::<Result<_, _>>()?;
+        Ok(all)
+    }
+
+    /// Adds a listener that was loaded with the current options.
+    pub fn insert(&self, tls: Arc<ListenerTls>, tasks: &Tasks) {
+        tls.loaded.lock().is_from_file = false;
+        self.listeners.write().push(tls);
+        self.watch_files(tasks);
+    }
+
+    pub fn remove(&self, listener: &str) {
+        self.listeners.write().retain(|it| it.listener != listener);
+    }
+
+    /// A copy of the list, so that its lock is free while stores are read.
+    fn all(&self) -> impl Iterator<Item = Arc<ListenerTls>> {
+        self.listeners.read().clone().into_iter()
     }
 
     /// Checks that the listeners between nodes accept their own certificates. The error names the
@@ -219,19 +241,18 @@ impl TlsListeners {
 
     /// The settings of a listener; `None` if it does not use TLS.
     pub fn get(&self, listener: &str) -> Option<Arc<ListenerTls>> {
-        self.0.iter().find(|tls| tls.listener == listener).cloned()
+        self.all().find(|tls| tls.listener == listener)
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.listeners.read().is_empty()
     }
 
     /// Each listener with the certificates that it uses. This may wait for a store that is being read.
-    pub fn expiries(&self) -> impl Iterator<Item = (&str, Vec<CertificateExpiry>)> {
-        let listeners = self.0.iter();
-        listeners.map(|tls| {
+    pub fn expiries(&self) -> impl Iterator<Item = (String, Vec<CertificateExpiry>)> {
+        self.all().map(|tls| {
             (
-                &*tls.listener,
+                tls.listener.clone(),
                 tls.loaded.lock().reloader.settings().expiries(),
             )
         })
@@ -239,13 +260,19 @@ impl TlsListeners {
 
     /// Checks whether all listeners could use new options. This waits for the disk.
     pub fn check(&self, config: &BrokerConfig) -> Result<(), TlsError> {
-        self.0.iter().try_for_each(|tls| tls.check(config))
+        let own = config
+            .endpoints
+            .listeners
+            .iter()
+            .chain(&config.endpoints.controllers);
+        own.filter_map(|it| self.get(&it.listener))
+            .try_for_each(|tls| tls.check(config))
     }
 
     /// Uses new options where they are valid, and reads files that have changed. This waits for the
     /// disk.
     pub fn update(&self, config: &BrokerConfig) {
-        for tls in self.0.iter() {
+        for tls in self.all() {
             if let Err(why) = tls.update(config) {
                 warn!(
                     listener = tls.listener,
@@ -257,7 +284,7 @@ impl TlsListeners {
 
     /// Reads files again when they change. Without listeners that use TLS, no task starts.
     pub fn watch_files(&self, tasks: &Tasks) {
-        if self.is_empty() {
+        if self.is_empty() || self.is_watched.set(()).is_err() {
             return;
         }
         let (listeners, group) = (self.clone(), tasks.clone());
@@ -269,12 +296,7 @@ impl TlsListeners {
                     () = clock::sleep(FILE_CHECK_INTERVAL) => {}
                 }
                 let listeners = listeners.clone();
-                let reload = move || {
-                    listeners
-                        .0
-                        .iter()
-                        .for_each(|tls| tls.reload_changed_files())
-                };
+                let reload = move || listeners.all().for_each(|tls| tls.reload_changed_files());
                 // A panic is logged by its thread, and the previous settings stay.
                 let _ = tasks::spawn_blocking(reload).await;
             }

@@ -244,7 +244,7 @@ fn check_stored_options(image: &MetadataImage, config: &BrokerConfig, report: &m
     }
 }
 
-/// With the value of the file, a removed user or a closed listener would be back.
+/// With the value of the file, a removed user or a former protocol would be back.
 fn compare_with_file(dynamic: &OptionValues, file: &OptionValues, node: &str, report: &mut Report) {
     for (name, value) in dynamic {
         let is_same = file.get(name).is_some_and(|it| it.trim() == value.trim());
@@ -252,7 +252,7 @@ fn compare_with_file(dynamic: &OptionValues, file: &OptionValues, node: &str, re
             report.add(
                 Severity::Blocker,
                 node,
-                format!("{name} was set at run time, but a start uses the value of the file"),
+                format!("{name} was set at run time, but a start uses the value of the file for advertised listeners"),
                 "Write the same value into the file. If it has a placeholder, also delete the \
                  option with kafka-configs.",
             );

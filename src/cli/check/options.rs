@@ -277,7 +277,7 @@ fn check_mechanism(
     })
 }
 
-/// Whether a start reads an option only from its file, although Kafka changes it at run time.
+/// Whether advertised listeners take an option only from the file, although Kafka stores changes.
 pub(super) fn applies_only_from_file(name: &str) -> bool {
     ["listeners", "listener.security.protocol.map"].contains(&name) || is_sasl_option(name)
 }

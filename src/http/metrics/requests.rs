@@ -111,7 +111,7 @@ pub(super) fn collect_listener(out: &mut Exposition, stats: &ListenerStats) {
 pub(super) fn collect_certificates(out: &mut Exposition, tls: &TlsListeners) {
     for (listener, certificates) in tls.expiries() {
         for it in certificates {
-            let labels = [listener, it.store, &it.subject].map(LabelValue::from);
+            let labels = [listener.as_str(), it.store, &it.subject].map(LabelValue::from);
             out.add(Metric::CertificateExpiry, &labels.each_ref(), it.expires_at);
         }
     }

@@ -6,6 +6,7 @@ mod clients_keep_to_their_quotas;
 mod clients_log_in;
 mod clients_use_tls;
 mod key_stores_are_used_and_renewed;
+mod listeners_change_at_run_time;
 mod logins_are_required;
 mod nodes_log_in_at_each_other;
 mod quota_tools_match_kafka;

@@ -22,7 +22,7 @@ impl Endpoint {
             return Ok(None);
         };
         // Kafka allows no URL without this property, since requests can set the options of its
-        // clients. Here only the operator's files do.
+        // clients. Here that holds only for the URLs that requests have set (`check_key_source`).
         let allowed = options.java.system_properties.get(ALLOWED_URLS);
         if allowed.is_some_and(|list| list.split(',').all(|it| it.trim() != url)) {
             return Err(options.error(format_args!(

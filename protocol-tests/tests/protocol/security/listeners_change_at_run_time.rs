@@ -1,0 +1,207 @@
+//! A change of listeners takes effect before its response, or is refused.
+
+use std::net::{TcpListener, TcpStream};
+
+use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
+use protocol_tests::BrokerKind::Barnabas;
+use protocol_tests::broker::free_port;
+use protocol_tests::built_in_tools::run_built_in_tool;
+use protocol_tests::cluster::{Cluster, Roles};
+use protocol_tests::log_dirs::utf8;
+use protocol_tests::topics::{BROKER, SET, alter_option, alter_options};
+use protocol_tests::wire::{Connection, metadata, str_bytes};
+use protocol_tests::{Broker, certificates, skip_unless_barnabas};
+
+const INVALID_REQUEST: i16 = 42;
+const MAP: &str = "listener.security.protocol.map";
+const PROTOCOLS: &str = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,OLD:PLAINTEXT,NEW:SASL_PLAINTEXT";
+const MECHANISMS: &str = "listener.name.new.sasl.enabled.mechanisms";
+const USERS: (&str, &str) = (
+    "listener.name.new.plain.sasl.jaas.config",
+    "org.apache.kafka.common.security.plain.PlainLoginModule required user_ann=secret;",
+);
+
+fn change(broker: &Broker, options: &[(&str, &str)]) -> i16 {
+    let changes: Vec<_> = options.iter().map(|it| (it.0, SET, Some(it.1))).collect();
+    alter_options(&mut Connection::open(broker), (BROKER, "1"), &changes)
+}
+
+/// The value of `listeners` with the usual listener and one more.
+fn with(broker: &Broker, name: &str, port: u16) -> String {
+    format!(
+        "PLAINTEXT://{},{name}://127.0.0.1:{port}",
+        broker.bootstrap()
+    )
+}
+
+fn is_open(port: u16) -> bool {
+    TcpStream::connect(("127.0.0.1", port)).is_ok()
+}
+
+fn log_in(port: u16) -> Connection {
+    let mut client = Connection::open_to_port(port);
+    client.call(
+        1,
+        &SaslHandshakeRequest::default().with_mechanism(str_bytes("PLAIN")),
+    );
+    let login = SaslAuthenticateRequest::default().with_auth_bytes("\0ann\0secret".into());
+    assert_eq!(client.call(2, &login).error_code, 0);
+    client
+}
+
+#[test]
+fn a_listener_with_logins_replaces_an_open_one_also_after_a_restart() {
+    skip_unless_barnabas!();
+    let nodes = [(Barnabas, Roles::Broker), (Barnabas, Roles::Controller)];
+    let (mut cluster, old, new) = (Cluster::prepare(&nodes, &[]), free_port(), free_port());
+    let broker = cluster.node_mut(1);
+    broker.set_option(MAP, &PROTOCOLS.replace(",NEW:SASL_PLAINTEXT", ""));
+    broker.set_option("listeners", &with(broker, "OLD", old));
+    broker.set_option(
+        "advertised.listeners",
+        &format!("PLAINTEXT://{}", broker.bootstrap()),
+    );
+    cluster.start_all();
+    cluster.create_topic("t", 1, 1, &[]);
+    let mut stranger = Connection::open_to_port(old);
+    stranger.produce("t", 1, &[b"a"]);
+
+    let listeners = with(cluster.node(1), "NEW", new);
+    let options = [
+        ("listeners", &*listeners),
+        (MAP, PROTOCOLS),
+        (MECHANISMS, "PLAIN"),
+        USERS,
+    ];
+    let mut controller = Connection::open_to_port(cluster.node(2).controller_port());
+    assert_eq!(
+        alter_option(
+            &mut controller,
+            (BROKER, "1"),
+            "listeners",
+            Some(&listeners)
+        ),
+        INVALID_REQUEST
+    );
+    assert_eq!(change(cluster.node(1), &options), 0);
+    assert!(!is_open(old));
+    stranger.expect_closed("the removal of its listener");
+    assert!(
+        Connection::open_to_port(new)
+            .try_call(12, &metadata("t"))
+            .is_err()
+    );
+    let mut ann = log_in(new);
+    assert_eq!(change(cluster.node(1), &[("log.retention.ms", "-1")]), 0);
+    ann.produce("t", 1, &[b"b"]);
+    let other_password = USERS.1.replace("secret", "other");
+    assert_eq!(
+        change(cluster.node(1), &[(USERS.0, &other_password)]),
+        INVALID_REQUEST
+    );
+
+    cluster.stop(1);
+    cluster.restart(1);
+    cluster.wait_until("the added listener opens", || is_open(new));
+    log_in(new);
+    assert!(!is_open(old));
+    assert_eq!(
+        alter_option(&mut cluster.connect(1), (BROKER, "1"), "listeners", None),
+        0
+    );
+    assert!(is_open(old) && !is_open(new));
+}
+
+#[test]
+fn a_change_that_cannot_take_effect_is_refused() {
+    skip_unless_barnabas!();
+    let mut broker = Broker::prepare(&[(MAP, PROTOCOLS)]);
+    let old = with(&broker, "OLD", free_port());
+    broker.set_option("listeners", &old);
+    broker.set_option("advertised.listeners", &old);
+    broker.restart();
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let ports = [free_port(), taken.local_addr().unwrap().port()];
+    let [added, on_taken_port] = ports.map(|port| format!("{old},NEW://127.0.0.1:{port}"));
+    let (added, oauth) = (("listeners", &*added), (MECHANISMS, "OAUTHBEARER"));
+    let url = format!("http://{}/keys", taken.local_addr().unwrap());
+    let keys =
+        |name| format!("listener.name.new.oauthbearer.sasl.oauthbearer.jwks.endpoint.{name}");
+    for options in [
+        &[("listeners", &*with(&broker, "OLD", free_port()))][..],
+        &[("listeners", old.split(',').next().unwrap())],
+        &[(MAP, &PROTOCOLS.replace("OLD:PLAINTEXT", "OLD:SSL"))],
+        &[("listeners", &on_taken_port), (MECHANISMS, "PLAIN"), USERS],
+        &[added, (MECHANISMS, "PLAIN")],
+        &[added, oauth, (&keys("url"), &url)],
+        &[
+            added,
+            (MECHANISMS, "PLAIN"),
+            USERS,
+            (&keys("token.file"), "token"),
+        ],
+    ] {
+        assert_eq!(change(&broker, options), INVALID_REQUEST, "{options:?}");
+    }
+    assert_eq!(change(&broker, &[added, (MECHANISMS, "PLAIN"), USERS]), 0);
+}
+
+#[test]
+fn a_newer_file_neither_opens_a_removed_listener_nor_voids_other_options() {
+    skip_unless_barnabas!();
+    let mut broker = Broker::prepare(&[(MAP, &format!("{PROTOCOLS},LATER:PLAINTEXT"))]);
+    let (usual, old, later) = (
+        format!("PLAINTEXT://{}", broker.bootstrap()),
+        free_port(),
+        free_port(),
+    );
+    broker.set_option("listeners", &with(&broker, "OLD", old));
+    broker.set_option("advertised.listeners", &usual);
+    broker.restart();
+    assert_eq!(
+        change(
+            &broker,
+            &[("listeners", &usual), ("message.max.bytes", "500")]
+        ),
+        0
+    );
+    broker.stop();
+    let advertised = with(&broker, "LATER", later);
+    broker.set_option("listeners", &format!("{advertised},OLD://127.0.0.1:{old}"));
+    broker.set_option("advertised.listeners", &advertised);
+    broker.restart();
+    let mut client = Connection::open(&broker);
+    client.create_topic_with_leaders("t", 1);
+    assert!(is_open(later) && !is_open(old));
+    assert_eq!(client.try_produce("t", &[0; 1000]), 10, "MESSAGE_TOO_LARGE");
+}
+
+#[test]
+fn an_added_listener_has_tls_and_follows_its_options() {
+    skip_unless_barnabas!();
+    let (broker, port) = (Broker::start(), free_port());
+    certificates::create(&broker.tls_directory());
+    let file = |name| utf8(&broker.tls_directory().join(name)).to_owned();
+    let options = [
+        ("listeners", &*with(&broker, "SSL", port)),
+        (MAP, "PLAINTEXT:PLAINTEXT,SSL:SSL"),
+        ("listener.name.ssl.ssl.keystore.type", "PEM"),
+        (
+            "listener.name.ssl.ssl.keystore.location",
+            &file("server.pem"),
+        ),
+        ("listener.name.ssl.ssl.truststore.type", "PEM"),
+        ("listener.name.ssl.ssl.truststore.location", &file("ca.pem")),
+    ];
+    assert_eq!(change(&broker, &options), 0);
+    let connects = |properties| {
+        let arguments = format!(
+            "cluster-id --bootstrap-server 127.0.0.1:{port} --config {}",
+            file(properties)
+        );
+        run_built_in_tool("cluster", &arguments.split(' ').collect::<Vec<_>>(), b"").status == "0"
+    };
+    assert!(connects("anonymous.properties"));
+    assert_eq!(change(&broker, &[("ssl.client.auth", "required")]), 0);
+    assert!(connects("client.properties") && !connects("anonymous.properties"));
+}

@@ -1,0 +1,43 @@
+//! TLS and SASL of a listener that opens while the node runs.
+
+use std::sync::Arc;
+
+use crate::sasl::java;
+use crate::sasl::listener::ListenerSasl;
+use crate::tls::ListenerTls;
+use barnabas_config::{BrokerConfig, ConfigError, listener_changes};
+
+/// The settings that the protocol of a listener needs.
+pub struct ListenerSecurity {
+    pub tls: Option<Arc<ListenerTls>>,
+    pub sasl: Option<Arc<ListenerSasl>>,
+}
+
+impl ListenerSecurity {
+    /// Reads the stores and files of one of the `current` listeners, which waits for the disk.
+    pub fn load(
+        file: &BrokerConfig,
+        current: &BrokerConfig,
+        listener: &str,
+    ) -> Result<Self, ConfigError> {
+        let config = listener_changes::source(file, current, listener);
+        config.check_authorizer_class()?;
+        listener_changes::check_key_source(file, config, listener)?;
+        let protocol = config.endpoints.protocol(listener);
+        let protocol = protocol.expect("valid options have the protocol of each listener");
+        let tls = protocol
+            .uses_tls()
+            .then(|| ListenerTls::load(current, listener));
+        let sasl = protocol.uses_sasl().then(|| {
+            let java = java::read_environment(file.system_properties.clone());
+            ListenerSasl::load(config, &java, listener)
+        });
+        Ok(Self {
+            tls: tls
+                .transpose()
+                .map_err(|why| why.to_config_error())?
+                .map(Arc::new),
+            sasl: sasl.transpose()?.map(Arc::new),
+        })
+    }
+}
