@@ -255,7 +255,7 @@ impl GroupMachine {
         (self.settings.record_fits)(record)
     }
 
-    /// The current broker configuration.
+    /// The options of the broker that cannot change at run time.
     pub(super) fn config(&self) -> &barnabas_config::BrokerConfig {
         self.settings.options.startup_config()
     }

@@ -29,6 +29,7 @@ use crate::group::state::share::NEVER_ASSIGNED;
 use barnabas_base::logging::{info, warn};
 use barnabas_base::order::OrderBy;
 use barnabas_config::release::Release;
+use barnabas_metadata::image::MetadataImage;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
 const LOGGER: &str = "barnabas::coordinator::group::consumer::members";
@@ -53,13 +54,17 @@ impl GroupMachine {
         Err(Refusal::new(ErrorCode::GroupIdNotFound, words))
     }
 
+    pub(super) fn consumer_config(&self, image: &MetadataImage, group: &str) -> GroupConfig {
+        GroupConfig::of(&self.settings.options.current().config, image, group)
+    }
+
     pub(in crate::group) fn consumer_heartbeat(
         &mut self,
         ctx: &mut EventContext,
         req: &ConsumerHeartbeat,
     ) -> Result<ConsumerHeartbeatResult, Refusal> {
         let view = (self.settings.view)();
-        let config = GroupConfig::of(self.config(), &view.image, &req.group);
+        let config = self.consumer_config(&view.image, &req.group);
         heartbeat::check(req, &config)?;
         if matches!(req.epoch, LEAVE_GROUP_EPOCH | LEAVE_GROUP_STATIC_EPOCH) {
             return self.consumer_leave(ctx, req);
@@ -262,7 +267,7 @@ impl GroupMachine {
         }
         let hash = subscription::group_hash(&draft.group, &view.image);
         draft.bump_epoch(hash);
-        let config = GroupConfig::of(self.config(), &view.image, id);
+        let config = self.consumer_config(&view.image, id);
         if draft.group.members.is_empty() && config.may_delay_assignments() {
             // The next member gets its partitions at once.
             draft.write(
@@ -305,7 +310,7 @@ impl GroupMachine {
         let mut loaded = Vec::new();
         for (id, group) in &self.groups {
             if let Group::Consumer(group) = group {
-                let config = GroupConfig::of(self.config(), &view.image, id);
+                let config = self.consumer_config(&view.image, id);
                 let members = group.members.values();
                 loaded.extend(members.map(|m| (id.clone(), m.clone(), config.session_timeout_ms)));
             }
@@ -361,7 +366,7 @@ impl GroupMachine {
         req: StoreResolvedRegexes,
     ) {
         let view = (self.settings.view)();
-        let config = GroupConfig::of(self.config(), &view.image, &req.group);
+        let config = self.consumer_config(&view.image, &req.group);
         let known = self.refresh_states.entry(req.group.clone()).or_default();
         known.is_resolving = false;
         let resolved_before = known.resolved;
@@ -402,7 +407,7 @@ impl GroupMachine {
         let view = (self.settings.view)();
         let describe = |id: &Arc<str>| {
             let group = self.find_consumer_group(id)?;
-            let config = GroupConfig::of(self.config(), &view.image, id);
+            let config = self.consumer_config(&view.image, id);
             let members = group.members.values();
             Ok(DescribedConsumerGroup {
                 state: group.state(),

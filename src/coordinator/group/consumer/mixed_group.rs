@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use super::config::GroupConfig;
 use super::heartbeat::{self, DecisionInputs, GroupDraft, MemberRequest};
 use super::migration::{
     can_downgrade, classic_metadata, encode_assignment, migration_is_disabled, to_assignment_by_id,
@@ -43,7 +42,7 @@ impl GroupMachine {
         req: &JoinGroup,
     ) -> Result<(), Refusal> {
         let view = (self.settings.view)();
-        let config = GroupConfig::of(self.config(), &view.image, &req.group);
+        let config = self.consumer_config(&view.image, &req.group);
         let Some(group) = self.consumer(&req.group) else {
             return Err(ErrorCode::UnknownMemberId.into());
         };
@@ -265,7 +264,7 @@ impl GroupMachine {
         member: &Member,
     ) -> bool {
         let is_due = || {
-            let config = GroupConfig::of(self.config(), &(self.settings.view)().image, &group.id);
+            let config = self.consumer_config(&(self.settings.view)().image, &group.id);
             config.is_assignment_due(group, ctx.now)
         };
         member.epoch < group.target_epoch || (member.epoch < group.epoch && is_due())

@@ -6,6 +6,8 @@ use crate::group::records::GroupRecord;
 use crate::group::requests::ConsumerHeartbeat;
 use crate::group::scenario::{GroupScenario, arc, secs};
 use crate::group::state::consumer::{ConsumerGroup, Member};
+use barnabas_config::BrokerConfig;
+use barnabas_config::options::EffectiveOptions;
 use barnabas_protocol::error::ErrorCode::StaleMemberEpoch;
 
 fn group_at_level(level: i16) -> GroupScenario {
@@ -152,6 +154,28 @@ fn an_interval_that_is_set_holds_at_every_level() {
         group.joins_consumer("ann", &["t"]);
         assert_eq!(group.joins_consumer("bob", &["u"]), joined);
     }
+}
+
+#[test]
+fn the_interval_of_the_broker_changes_at_run_time() {
+    let mut group = group_with_topic(&[]);
+    group.set_metadata_version(27);
+    group.grow_topic("u", 2);
+    let changed = (
+        "group.consumer.assignment.interval.ms".to_owned(),
+        "5000".to_owned(),
+    );
+    group
+        .scenario
+        .machine
+        .settings
+        .options
+        .replace(EffectiveOptions {
+            layers: Default::default(),
+            config: BrokerConfig::from_properties(&[changed]).unwrap().0,
+        });
+    group.joins_consumer("ann", &["t"]);
+    assert_eq!(group.joins_consumer("bob", &["u"]), "1 = ");
 }
 
 #[test]
