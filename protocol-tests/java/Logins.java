@@ -29,7 +29,7 @@ public class Logins {
         System.setProperty("org.apache.kafka.sasl.oauthbearer.allowed.urls", tokenUrl);
         new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8)).lines().forEach(line -> {
             String[] words = line.split(" ");
-            Map<String, Object> options = login(words[4], words[5], words[6], tokenUrl);
+            Map<String, Object> options = login(words[4], words[5], words[6], tokenUrl, arguments[2]);
             options.put("security.protocol", words[2]);
             options.put("bootstrap.servers", words[3]);
             options.put("ssl.truststore.type", "PEM");
@@ -39,7 +39,8 @@ public class Logins {
         System.exit(0);
     }
 
-    private static Map<String, Object> login(String mechanism, String user, String password, String tokenUrl) {
+    private static Map<String, Object> login(
+        String mechanism, String user, String password, String tokenUrl, String authority) {
         Map<String, Object> options = new HashMap<>(Map.of("sasl.mechanism", mechanism));
         String credentials = " required username=\"%s\" password=\"%s\"";
         String entry = switch (mechanism) {
@@ -56,7 +57,8 @@ public class Logins {
                 options.put("sasl.login.refresh.window.factor", "0.5");
                 options.put("sasl.login.refresh.min.period.seconds", "0");
                 options.put("sasl.login.refresh.buffer.seconds", "0");
-                yield "oauthbearer.OAuthBearerLoginModule required clientId=\"%s\" clientSecret=\"%s\"";
+                yield "oauthbearer.OAuthBearerLoginModule required clientId=\"%s\" clientSecret=\"%s\""
+                    + " ssl.truststore.type=PEM ssl.truststore.location=\"" + authority + "\"";
             }
             case "UNSECURED" -> {
                 options.put("sasl.mechanism", "OAUTHBEARER");

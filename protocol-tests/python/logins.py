@@ -6,7 +6,7 @@ Each line of input starts a task, which runs beside the others and connects to i
 
 `write` writes the name of the topic as a record and reads it. `follow` reads the topic until the program ends. A task
 prints `TOPIC read VALUE` for each record and `TOPIC failed ERROR` for each error. With OAUTHBEARER, the user and the
-password are the credentials for TOKEN_URL. AUTHORITY is the file with the certificate that SASL_SSL trusts.
+password are the credentials for TOKEN_URL. AUTHORITY is the file with the certificate that TLS trusts.
 """
 
 import asyncio
@@ -44,6 +44,7 @@ def librdkafka(task, topic, protocol, address, mechanism, user, password):
     if mechanism == "OAUTHBEARER":
         options["sasl.oauthbearer.method"] = "oidc"
         options["sasl.oauthbearer.token.endpoint.url"] = TOKEN_URL
+        options["https.ca.location"] = AUTHORITY
         options["sasl.oauthbearer.client.id"] = user
         options["sasl.oauthbearer.client.secret"] = password
     else:

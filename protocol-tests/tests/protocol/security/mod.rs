@@ -2,6 +2,7 @@
 
 mod acl_tools_match_kafka;
 mod acls_are_enforced;
+mod an_openid_provider_issues_tokens;
 mod clients_keep_to_their_quotas;
 mod clients_log_in;
 mod clients_use_tls;
