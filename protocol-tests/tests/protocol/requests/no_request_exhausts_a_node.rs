@@ -82,6 +82,7 @@ fn start_with_group(limit: usize) -> Broker {
         NO_NEW_TOPICS,
         ("request.memory.max.bytes", &limit.to_string()),
     ]);
+    node.use_kafka_settings();
     limit_address_space(&mut node);
     restart_with_group(&mut node);
     node
