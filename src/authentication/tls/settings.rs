@@ -93,7 +93,7 @@ impl Settings {
             StoreRole::Trust => {
                 let certificates = match contents {
                     Some(it) => it.trusted.into_iter().map(|it| it.certificate).collect(),
-                    None => rustls_native_certs::load_native_certs().certs,
+                    None => default_authorities(options.client_auth),
                 };
                 self.trust = Some(self.trust_in(certificates)?);
                 (self.options.trust_store, self.trust_file) = (store.cloned(), file);
@@ -274,4 +274,15 @@ fn protocol_versions(
         true => Err(TlsError::NoProtocol(options.enabled_protocols.join(","))),
         false => Ok(versions),
     }
+}
+
+/// The authorities of the system. The image has none, but public ones that verify only servers: they
+/// would let anyone in who has bought a certificate.
+fn default_authorities(client_auth: ClientAuth) -> Vec<CertificateDer<'static>> {
+    let of_system = rustls_native_certs::load_native_certs().certs;
+    if !of_system.is_empty() || client_auth != ClientAuth::None {
+        return of_system;
+    }
+    let public = "/usr/share/barnabas/ca-certificates.crt";
+    rustls_native_certs::load_certs_from_paths(Some(public.as_ref()), None).certs
 }
