@@ -23,7 +23,7 @@ use barnabas_base::logging::debug;
 use barnabas_net::{CloseConnection, EncodedReply, Received, Replies};
 use barnabas_os::per_worker::WorkerRef;
 use barnabas_protocol::header::{self, RequestPrefix};
-use barnabas_protocol::layout::{self, Estimate};
+use barnabas_protocol::layout::{self, BadRequest, Estimate};
 use barnabas_protocol::response::EncodeResponse;
 use barnabas_protocol::simple_fetch::{FETCH_KEY, SimpleFetch};
 use barnabas_protocol::simple_produce::{PRODUCE_KEY, ProduceTarget};
@@ -261,25 +261,47 @@ fn accept_request<'a, H>(
         shared_work: None,
         allows_pipelining: false,
     };
-    let limit = context.node.budgets.limits.one_request;
-    let estimate = match layout::check(api.key, version, &mut frame, limit) {
-        Ok(estimate) => estimate,
-        // This body is one byte string, which only the quorum reads.
-        Err(_) if api.key == VoterMessageRequest::KEY => Estimate::default(),
+    let demand = match check_body(&context, api, &mut frame) {
+        Ok((bytes, demand)) => {
+            facts.allows_pipelining = api.pipelining.allows(bytes);
+            demand
+        }
         Err(error) => {
             let cause = format!("the body of the {name} request cannot be decoded: {error}");
             return Err(Execution::begin(&context, facts).close(cause));
         }
     };
-    facts.allows_pipelining = api.pipelining.allows(estimate.bytes);
-    let demand =
-        (estimate.bytes > UNCOUNTED_BYTES).then(|| demand(&context, api, &frame, estimate));
     let call = ReceivedRequest { facts, body: frame };
     Ok((handler, context, call, demand))
 }
 
+/// Returns the memory that a request will need, and where to reserve it if that is much.
+fn check_body(
+    ctx: &NodeContext,
+    api: &Api,
+    body: &mut Bytes,
+) -> Result<(usize, Option<Demand>), BadRequest> {
+    // This body is one byte string, which only the quorum reads.
+    if api.key == VoterMessageRequest::KEY {
+        return Ok((0, None));
+    }
+    let estimate = layout::check(
+        api.key,
+        ctx.version,
+        body,
+        ctx.node.budgets.limits.one_request_of_node,
+    )?;
+    let demand = (estimate.bytes > UNCOUNTED_BYTES).then(|| demand(ctx, api, body, estimate));
+    Ok((estimate.bytes, demand.transpose()?))
+}
+
 #[cold]
-fn demand(ctx: &NodeContext, api: &Api, body: &[u8], estimate: Estimate) -> Demand {
+fn demand(
+    ctx: &NodeContext,
+    api: &Api,
+    body: &[u8],
+    estimate: Estimate,
+) -> Result<Demand, BadRequest> {
     // A follower's id is the first field of its Fetch, and a tagged field in later versions.
     let is_of_follower = api.key == FETCH_KEY
         && (estimate.has_known_tags || (ctx.version < 15 && matches!(body, [0..0x80, ..])));
@@ -287,12 +309,15 @@ fn demand(ctx: &NodeContext, api: &Api, body: &[u8], estimate: Estimate) -> Dema
         && ctx.may_quietly(Operation::ClusterAction, Resource::Cluster);
     let pool = match is_of_node {
         true => &ctx.node.budgets.of_nodes,
+        false if estimate.bytes > ctx.node.budgets.limits.one_request => {
+            return Err(BadRequest::TooCostly);
+        }
         false => &ctx.node.budgets.of_clients,
     };
-    Demand {
+    Ok(Demand {
         pool: pool.clone(),
         bytes: estimate.bytes,
-    }
+    })
 }
 
 /// Returns `None` if no quota applies to a request. Those between nodes are exempt if their sender

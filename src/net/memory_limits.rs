@@ -16,6 +16,8 @@ pub struct MemoryLimits {
     pub one_frame: usize,
     pub(crate) frames: usize,
     pub one_request: usize,
+    /// A follower cannot shorten its Fetch, so no option lowers this limit.
+    pub one_request_of_node: usize,
     pub requests: usize,
     pub(crate) responses: usize,
     pub(crate) logins: usize,
@@ -32,6 +34,7 @@ impl MemoryLimits {
             .min(config.socket_request_max_bytes.try_into().unwrap_or(0));
         if let Ok(bytes) = usize::try_from(config.request_memory_max_bytes) {
             limits.one_request = bytes.max(REQUEST_BYTES_MIN);
+            limits.one_request_of_node = limits.one_request_of_node.max(bytes);
         }
         limits
     }
@@ -41,6 +44,7 @@ impl MemoryLimits {
             one_frame: node / 8,
             frames: node / 8,
             one_request: DEFAULT_REQUEST_BYTES_MAX.min(node / 4),
+            one_request_of_node: (2 * DEFAULT_REQUEST_BYTES_MAX).min(node / 4),
             requests: node / 4,
             responses: node / 8,
             logins: LOGINS_BYTES,

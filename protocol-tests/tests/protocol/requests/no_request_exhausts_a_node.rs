@@ -323,6 +323,21 @@ fn claimed_partitions_get_no_fetch_session() {
 }
 
 #[test]
+fn the_limit_for_clients_stops_no_follower() {
+    skip_unless_barnabas!();
+    let node = Broker::start_with(&[("request.memory.max.bytes", "1048576")]);
+    let mut request = fetch("none", 0);
+    request.topics[0]
+        .partitions
+        .resize(2_000, Default::default());
+    expect_refusal(&node, 12, &request, "request.memory.max.bytes");
+    assert!(send(
+        node.port(),
+        &frame(12, 1, &request.with_replica_id(2.into()))
+    ));
+}
+
+#[test]
 fn a_request_that_no_envelope_can_carry_is_refused() {
     skip_unless_barnabas!();
     let cluster = Cluster::start_combined(3, &[("socket.request.max.bytes", "30000")]);
