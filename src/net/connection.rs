@@ -545,10 +545,12 @@ impl Connection {
         if chunks.is_empty() {
             return Ok(false);
         }
+        // After the write, the client may use another connection before this thread runs again.
+        self.guard.record_activity();
         if !self.transport.try_write(self.guard.stream(), &mut chunks)? {
             Box::pin(self.write_until_stopped(chunks)).await?;
+            self.guard.record_activity();
         }
-        self.guard.record_activity();
         Ok(true)
     }
 
