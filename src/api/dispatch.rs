@@ -340,8 +340,11 @@ fn unsupported_version_reply(
     api_versions: &Api,
     correlation_id: i32,
 ) -> Result<EncodedReply, CloseConnection> {
-    let chunks =
-        versions::unsupported_version_response(api_versions).encode_frame(correlation_id, 0);
+    let chunks = versions::unsupported_version_response(api_versions).encode_frame(
+        correlation_id,
+        0,
+        u32::MAX,
+    );
     chunks
         .map(EncodedReply::Now)
         .map_err(|error| CloseConnection::new(error.to_string()))

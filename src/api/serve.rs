@@ -22,7 +22,7 @@ use barnabas_os::clock;
 use barnabas_protocol::chunk::{Chunk, Chunks};
 use barnabas_protocol::error::Refusal;
 use barnabas_protocol::frame::SIZE_LEN;
-use barnabas_protocol::response::EncodeResponse;
+use barnabas_protocol::response::{EncodeResponse, ResponseTooLarge};
 
 const LOGGER: &str = "barnabas::api::serve";
 
@@ -134,6 +134,7 @@ pub struct Execution {
     allows_pipelining: bool,
     version: i16,
     correlation_id: i32,
+    response_bytes_max: u32,
     client_id: Option<StrBytes>,
     throttle: Option<Arc<ClientThrottle>>,
     meter: Option<RequestMeter>,
@@ -157,6 +158,7 @@ impl Execution {
             allows_pipelining: call.allows_pipelining,
             version: context.version,
             correlation_id: call.correlation_id,
+            response_bytes_max: context.node.budgets.limits.one_response,
             client_id: context.client_id.clone(),
             throttle: context.throttle.clone(),
             summary: RequestSummary {
@@ -263,7 +265,8 @@ impl Execution {
             response.error_codes(&mut |code| meter.error(code));
         }
         let (correlation_id, version) = (self.correlation_id, self.version);
-        let encode = |it: &mut dyn AnyResponse| it.take_frame(correlation_id, version);
+        let bytes_max = self.response_bytes_max;
+        let encode = |it: &mut dyn AnyResponse| it.take_frame(correlation_id, version, bytes_max);
         let encoded = self.measure(|| response.map_or(Ok(Chunks::new()), encode));
         if let (Ok(chunks), true) = (&encoded, self.throttle.is_some() || self.meter.is_some()) {
             for chunk in chunks {
@@ -278,9 +281,14 @@ impl Execution {
         }
         encoded.map_err(|error| {
             let api = self.api_name;
-            error!(api, version, %error, "a response cannot be encoded; this is a bug in the broker");
+            let cause = if error.is::<ResponseTooLarge>() {
+                format!("the {api} request is refused: {error}")
+            } else {
+                error!(api, version, %error, "a response cannot be encoded; this is a bug in the broker");
+                "the response cannot be encoded".into()
+            };
             CloseConnection {
-                cause: "the response cannot be encoded".into(),
+                cause,
                 client_id: self.client_id,
             }
         })
@@ -293,7 +301,12 @@ trait AnyResponse {
 
     fn error_codes(&self, visit: &mut dyn FnMut(i16));
 
-    fn take_frame(&mut self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks>;
+    fn take_frame(
+        &mut self,
+        correlation_id: i32,
+        version: i16,
+        bytes_max: u32,
+    ) -> anyhow::Result<Chunks>;
 }
 
 impl<T: EncodeResponse + ThrottledResponse + ResponseErrors> AnyResponse for Option<T> {
@@ -307,9 +320,14 @@ impl<T: EncodeResponse + ThrottledResponse + ResponseErrors> AnyResponse for Opt
         }
     }
 
-    fn take_frame(&mut self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
+    fn take_frame(
+        &mut self,
+        correlation_id: i32,
+        version: i16,
+        bytes_max: u32,
+    ) -> anyhow::Result<Chunks> {
         match self.take() {
-            Some(response) => response.encode_frame(correlation_id, version),
+            Some(response) => response.encode_frame(correlation_id, version, bytes_max),
             None => Ok(Chunks::new()),
         }
     }

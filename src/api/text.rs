@@ -5,11 +5,15 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::protocol::StrBytes;
 
 use barnabas_config::{ConfigError, ErrorKind};
 use barnabas_protocol::error::{ErrorCode, Refusal};
+
+/// A reference to a text takes about this much itself.
+const COPIED_BYTES_MAX: usize = 64;
 
 /// Copies a string out of a request, so that the request's buffer can be freed.
 pub(crate) fn to_arc_str(text: &StrBytes) -> Arc<str> {
@@ -18,6 +22,16 @@ pub(crate) fn to_arc_str(text: &StrBytes) -> Arc<str> {
 
 pub(crate) fn to_str_bytes(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
+}
+
+/// Puts a text that a client has stored into a response. A long one is not copied, so that a
+/// response takes little memory until its size is checked.
+pub(crate) fn stored_text(text: &Arc<str>) -> StrBytes {
+    if text.len() <= COPIED_BYTES_MAX {
+        return to_str_bytes(text);
+    }
+    let bytes = Bytes::from_owner(Arc::<[u8]>::from(text.clone()));
+    StrBytes::from_utf8(bytes).expect("the bytes are those of a string")
 }
 
 pub fn topic_name(name: &str) -> TopicName {

@@ -19,6 +19,7 @@ pub struct MemoryLimits {
     /// A follower cannot shorten its Fetch, so no option lowers this limit.
     pub one_request_of_node: usize,
     pub requests: usize,
+    pub one_response: u32,
     pub(crate) responses: usize,
     pub(crate) logins: usize,
     pub fetch_sessions: usize,
@@ -35,6 +36,7 @@ impl MemoryLimits {
         if let Ok(bytes) = usize::try_from(config.request_memory_max_bytes) {
             limits.one_request = bytes.max(REQUEST_BYTES_MIN);
             limits.one_request_of_node = limits.one_request_of_node.max(bytes);
+            limits.one_response = limits.one_response.max(frame_size(bytes));
         }
         limits
     }
@@ -46,9 +48,14 @@ impl MemoryLimits {
             one_request: DEFAULT_REQUEST_BYTES_MAX.min(node / 4),
             one_request_of_node: (2 * DEFAULT_REQUEST_BYTES_MAX).min(node / 4),
             requests: node / 4,
+            one_response: frame_size(node / 8),
             responses: node / 8,
             logins: LOGINS_BYTES,
             fetch_sessions: node / 8,
         }
     }
+}
+
+fn frame_size(bytes: usize) -> u32 {
+    i32::try_from(bytes).unwrap_or(i32::MAX).unsigned_abs()
 }

@@ -12,14 +12,35 @@ use super::simple_fetch::SimpleFetchResponse;
 
 /// A response that can be encoded as a frame.
 pub trait EncodeResponse: Send + 'static {
-    /// Encodes the frame: its size, the header and the body.
-    fn encode_frame(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks>;
+    /// Encodes the frame: its size, the header and the body. A response that can list stored state
+    /// fails with [`ResponseTooLarge`] beyond `bytes_max`; the others are as long as their requests.
+    fn encode_frame(
+        self,
+        correlation_id: i32,
+        version: i16,
+        bytes_max: u32,
+    ) -> anyhow::Result<Chunks>;
 }
 
+/// The size of a response that was not encoded.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "its response would have {0} bytes, which is too much for this node (request.memory.max.bytes)"
+)]
+pub struct ResponseTooLarge(usize);
+
 impl<T: Encodable + HeaderVersion + Send + 'static> EncodeResponse for T {
-    fn encode_frame(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
+    fn encode_frame(
+        self,
+        correlation_id: i32,
+        version: i16,
+        bytes_max: u32,
+    ) -> anyhow::Result<Chunks> {
         let flexible = T::header_version(version) >= 1;
         let size = 4 + usize::from(flexible) + self.compute_size(version)?;
+        if size > bytes_max as usize {
+            return Err(ResponseTooLarge(size).into());
+        }
         let mut out = BytesMut::with_capacity(4 + size);
         out.put_u32(size.try_into()?);
         header::put_response_header(&mut out, correlation_id, flexible);
@@ -30,25 +51,25 @@ impl<T: Encodable + HeaderVersion + Send + 'static> EncodeResponse for T {
 }
 
 impl EncodeResponse for FetchResponseFrame {
-    fn encode_frame(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
+    fn encode_frame(self, correlation_id: i32, version: i16, _: u32) -> anyhow::Result<Chunks> {
         self.encode(correlation_id, version)
     }
 }
 
 impl EncodeResponse for ShareFetchFrame {
-    fn encode_frame(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
+    fn encode_frame(self, correlation_id: i32, version: i16, _: u32) -> anyhow::Result<Chunks> {
         self.encode(correlation_id, version)
     }
 }
 
 impl EncodeResponse for SimpleFetchResponse {
-    fn encode_frame(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
+    fn encode_frame(self, correlation_id: i32, version: i16, _: u32) -> anyhow::Result<Chunks> {
         self.encode(correlation_id, version)
     }
 }
 
 impl EncodeResponse for ProduceResponseFrame {
-    fn encode_frame(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
+    fn encode_frame(self, correlation_id: i32, version: i16, _: u32) -> anyhow::Result<Chunks> {
         Ok(vec![Chunk::Bytes(self.encode(correlation_id, version)?)])
     }
 }

@@ -350,7 +350,9 @@ pub(super) mod tests {
             return false;
         };
         let refusal = Refusal::new(ErrorCode::InvalidRequest, "no");
-        let encoded = request.refuse(version, &refusal).encode_frame(7, version);
+        let encoded = request
+            .refuse(version, &refusal)
+            .encode_frame(7, version, u32::MAX);
         let name = std::any::type_name::<R>();
         assert!(encoded.is_ok(), "{name} v{version}: {:?}", encoded.err());
         true

@@ -35,7 +35,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::context::RequestContext;
 use crate::serve::{Refuse, Reply};
-use crate::text::{specific_error_message, to_arc_str, to_str_bytes};
+use crate::text::{specific_error_message, stored_text, to_arc_str};
 use barnabas_coordinator::group::requests::{
     DeleteGroups, DeleteShareGroup, DescribeGroups, DescribedGroup, Heartbeat, JoinGroup,
     JoinResult, LeaveGroup, LeavingMember, ListGroups, SyncGroup, SyncResult,
@@ -115,21 +115,21 @@ async fn unless_stopping<T>(
 
 fn join_response(version: i16, joined: &JoinResult) -> JoinGroupResponse {
     let members = joined.members.iter().map(|member| {
-        let instance = member.instance.as_deref().filter(|_| version >= 5);
+        let instance = member.instance.as_ref().filter(|_| version >= 5);
         JoinGroupResponseMember::default()
-            .with_member_id(to_str_bytes(&member.member))
-            .with_group_instance_id(instance.map(to_str_bytes))
+            .with_member_id(stored_text(&member.member))
+            .with_group_instance_id(instance.map(stored_text))
             .with_metadata(member.metadata.clone())
     });
     let mut response = JoinGroupResponse::default()
         .with_error_code(joined.error.code())
         .with_generation_id(joined.generation)
-        .with_leader(to_str_bytes(&joined.leader))
-        .with_member_id(to_str_bytes(&joined.member))
+        .with_leader(stored_text(&joined.leader))
+        .with_member_id(stored_text(&joined.member))
         .with_members(members.collect());
-    response.protocol_name = joined.protocol.as_deref().map(to_str_bytes);
+    response.protocol_name = joined.protocol.as_ref().map(stored_text);
     if version >= 7 {
-        response.protocol_type = joined.protocol_type.as_deref().map(to_str_bytes);
+        response.protocol_type = joined.protocol_type.as_ref().map(stored_text);
     } else {
         response.protocol_name.get_or_insert_with(StrBytes::default);
     }
@@ -175,8 +175,8 @@ pub async fn sync(
 fn sync_response(version: i16, synced: &SyncResult) -> SyncGroupResponse {
     let mut response = SyncGroupResponse::default().with_assignment(synced.assignment.clone());
     if version >= 5 {
-        response.protocol_type = synced.protocol_type.as_deref().map(to_str_bytes);
-        response.protocol_name = synced.protocol.as_deref().map(to_str_bytes);
+        response.protocol_type = synced.protocol_type.as_ref().map(stored_text);
+        response.protocol_name = synced.protocol.as_ref().map(stored_text);
     }
     response
 }
@@ -259,8 +259,8 @@ pub async fn list(
     let visible = groups.filter(|it| all_visible || ctx.visible(Resource::Group(&it.group)));
     let groups = visible.map(|group| {
         let mut listed = GroupListing::default()
-            .with_group_id(GroupId(to_str_bytes(&group.group)))
-            .with_protocol_type(to_str_bytes(&group.protocol_type));
+            .with_group_id(GroupId(stored_text(&group.group)))
+            .with_protocol_type(stored_text(&group.protocol_type));
         if ctx.version >= 4 {
             listed.group_state = StrBytes::from_static_str(group.state);
         }
@@ -313,20 +313,20 @@ pub async fn describe(
 
 fn described_group(version: i16, group: &GroupId, described: &DescribedGroup) -> GroupDescription {
     let members = described.members.iter().map(|member| {
-        let instance = member.instance.as_deref().filter(|_| version >= 4);
+        let instance = member.instance.as_ref().filter(|_| version >= 4);
         DescribedGroupMember::default()
-            .with_member_id(to_str_bytes(&member.member))
-            .with_group_instance_id(instance.map(to_str_bytes))
-            .with_client_id(to_str_bytes(&member.client.id))
-            .with_client_host(to_str_bytes(&member.client.host))
+            .with_member_id(stored_text(&member.member))
+            .with_group_instance_id(instance.map(stored_text))
+            .with_client_id(stored_text(&member.client.id))
+            .with_client_host(stored_text(&member.client.host))
             .with_member_metadata(member.metadata.clone())
             .with_member_assignment(member.assignment.clone())
     });
     GroupDescription::default()
         .with_group_id(group.clone())
         .with_group_state(StrBytes::from_static_str(described.state))
-        .with_protocol_type(to_str_bytes(&described.protocol_type))
-        .with_protocol_data(to_str_bytes(&described.protocol))
+        .with_protocol_type(stored_text(&described.protocol_type))
+        .with_protocol_data(stored_text(&described.protocol))
         .with_members(members.collect())
 }
 

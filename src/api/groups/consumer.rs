@@ -25,7 +25,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::described::{authorize_assigned_topics, describe_groups};
 use crate::context::RequestContext;
 use crate::serve::{Refuse, Reply};
-use crate::text::{specific_error_message, to_arc_str, to_str_bytes, topic_name};
+use crate::text::{specific_error_message, stored_text, to_arc_str, topic_name};
 use barnabas_base::TopicId;
 use barnabas_coordinator::group::requests::{
     ConsumerHeartbeat, ConsumerHeartbeatResult, DescribeConsumerGroups, DescribedConsumer,
@@ -91,7 +91,7 @@ fn heartbeat_response(heartbeat: &ConsumerHeartbeatResult) -> ConsumerGroupHeart
         Assignment::default().with_topic_partitions(topics.collect())
     });
     ConsumerGroupHeartbeatResponse::default()
-        .with_member_id(Some(to_str_bytes(&heartbeat.member)))
+        .with_member_id(Some(stored_text(&heartbeat.member)))
         .with_member_epoch(heartbeat.epoch)
         .with_heartbeat_interval_ms(heartbeat.interval_ms)
         .with_assignment(assignment)
@@ -154,21 +154,21 @@ fn described_group(
         .with_group_state(StrBytes::from_static_str(group.state))
         .with_group_epoch(group.epoch)
         .with_assignment_epoch(group.assignment_epoch)
-        .with_assignor_name(to_str_bytes(&group.assignor))
+        .with_assignor_name(stored_text(&group.assignor))
         .with_members(members.collect())
 }
 
 fn described_member(version: i16, image: &MetadataImage, member: &DescribedConsumer) -> Member {
-    let topics = member.topics.iter().map(|name| topic_name(name));
+    let topics = member.topics.iter().map(|name| stored_text(name).into());
     let mut described = Member::default()
-        .with_member_id(to_str_bytes(&member.member))
-        .with_instance_id(member.instance.as_deref().map(to_str_bytes))
-        .with_rack_id(member.rack.as_deref().map(to_str_bytes))
+        .with_member_id(stored_text(&member.member))
+        .with_instance_id(member.instance.as_ref().map(stored_text))
+        .with_rack_id(member.rack.as_ref().map(stored_text))
         .with_member_epoch(member.epoch)
-        .with_client_id(to_str_bytes(&member.client.id))
-        .with_client_host(to_str_bytes(&member.client.host))
+        .with_client_id(stored_text(&member.client.id))
+        .with_client_host(stored_text(&member.client.host))
         .with_subscribed_topic_names(topics.collect())
-        .with_subscribed_topic_regex(member.regex.as_deref().map(to_str_bytes))
+        .with_subscribed_topic_regex(member.regex.as_ref().map(stored_text))
         .with_assignment(described_assignment(image, &member.assigned))
         .with_target_assignment(described_assignment(image, &member.target));
     if version >= 1 {

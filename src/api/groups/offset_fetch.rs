@@ -15,7 +15,7 @@ use kafka_protocol::messages::offset_fetch_response::{
 use super::offsets::TopicsBy;
 use crate::context::RequestContext;
 use crate::serve::{Refuse, Reply};
-use crate::text::{to_arc_str, to_str_bytes, topic_name};
+use crate::text::{stored_text, to_arc_str, to_str_bytes, topic_name};
 use barnabas_base::TopicId;
 use barnabas_coordinator::group::requests::{
     FetchOffsets, FetchedOffset, FetchedTopic, RequestedTopic,
@@ -201,7 +201,7 @@ fn topic_response((id, topic): &(TopicId, FetchedTopic)) -> OffsetFetchResponseT
             .with_partition_index(*index)
             .with_committed_offset(offset.offset)
             .with_committed_leader_epoch(offset.leader_epoch)
-            .with_metadata(Some(to_str_bytes(&offset.metadata)))
+            .with_metadata(Some(stored_text(&offset.metadata)))
             .with_error_code(code)
     });
     OffsetFetchResponseTopics::default()
@@ -216,7 +216,7 @@ fn topic_response_before_v8(version: i16, topic: &FetchedTopic) -> OffsetFetchRe
         let mut partition = OffsetFetchResponsePartition::default()
             .with_partition_index(*index)
             .with_committed_offset(offset.offset)
-            .with_metadata(Some(to_str_bytes(&offset.metadata)))
+            .with_metadata(Some(stored_text(&offset.metadata)))
             .with_error_code(code);
         if carries_leader_epoch(version) {
             partition.committed_leader_epoch = offset.leader_epoch;

@@ -18,7 +18,7 @@ use super::classic::distinct_groups;
 use super::described::{authorize_assigned_topics, describe_groups};
 use crate::context::RequestContext;
 use crate::serve::{Refuse, Reply};
-use crate::text::{specific_error_message, to_arc_str, to_str_bytes, topic_name};
+use crate::text::{specific_error_message, stored_text, to_arc_str, topic_name};
 use barnabas_base::order::CollectTree;
 use barnabas_coordinator::group::requests::{
     DescribeShareGroups, DescribedShareGroup, DescribedShareMember, ShareHeartbeat,
@@ -144,11 +144,17 @@ fn described_member(image: &MetadataImage, member: &DescribedShareMember) -> Mem
         Some(described.with_partitions(partitions.iter().copied().collect()))
     });
     Member::default()
-        .with_member_id(to_str_bytes(&member.member))
+        .with_member_id(stored_text(&member.member))
         .with_member_epoch(member.epoch)
-        .with_rack_id(member.rack.as_deref().map(to_str_bytes))
-        .with_client_id(to_str_bytes(&member.client.id))
-        .with_client_host(to_str_bytes(&member.client.host))
-        .with_subscribed_topic_names(member.topics.iter().map(|it| topic_name(it)).collect())
+        .with_rack_id(member.rack.as_ref().map(stored_text))
+        .with_client_id(stored_text(&member.client.id))
+        .with_client_host(stored_text(&member.client.host))
+        .with_subscribed_topic_names(
+            member
+                .topics
+                .iter()
+                .map(|it| stored_text(it).into())
+                .collect(),
+        )
         .with_assignment(DescribedAssignment::default().with_topic_partitions(assigned.collect()))
 }

@@ -47,5 +47,7 @@ where
     let response = request
         .filter(R::expects_response)?
         .refuse(version, refusal);
-    response.encode_frame(prefix.correlation_id, version).ok()
+    response
+        .encode_frame(prefix.correlation_id, version, u32::MAX)
+        .ok()
 }

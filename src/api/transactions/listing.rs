@@ -15,7 +15,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::context::{NodeContext, RequestContext};
 use crate::serve::{Refuse, Reply};
-use crate::text::{to_arc_str, to_str_bytes, topic_name};
+use crate::text::{stored_text, to_arc_str, to_str_bytes, topic_name};
 use barnabas_base::order::CollectTree;
 use barnabas_base::re2::TopicRegex;
 use barnabas_coordinator::txn::records::TxnState;
@@ -157,7 +157,7 @@ fn filtered(
     }
     let listed = all.iter().map(|it| {
         list_transactions_response::TransactionState::default()
-            .with_transactional_id(to_str_bytes(&it.transactional_id).into())
+            .with_transactional_id(stored_text(&it.transactional_id).into())
             .with_producer_id(it.producer_id.0.into())
             .with_transaction_state(StrBytes::from_static_str(it.state.name()))
     });

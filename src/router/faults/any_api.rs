@@ -137,12 +137,22 @@ fn erase_later<T: Response>(
 }
 
 pub(crate) trait Response: Any + Send + ThrottledResponse + ResponseErrors {
-    fn encode_boxed(self: Box<Self>, correlation_id: i32, version: i16) -> anyhow::Result<Chunks>;
+    fn encode_boxed(
+        self: Box<Self>,
+        correlation_id: i32,
+        version: i16,
+        bytes_max: u32,
+    ) -> anyhow::Result<Chunks>;
 }
 
 impl<T: EncodeResponse + ThrottledResponse + ResponseErrors> Response for T {
-    fn encode_boxed(self: Box<Self>, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
-        (*self).encode_frame(correlation_id, version)
+    fn encode_boxed(
+        self: Box<Self>,
+        correlation_id: i32,
+        version: i16,
+        bytes_max: u32,
+    ) -> anyhow::Result<Chunks> {
+        (*self).encode_frame(correlation_id, version, bytes_max)
     }
 }
 
@@ -155,8 +165,13 @@ impl AnyResponse {
 }
 
 impl EncodeResponse for AnyResponse {
-    fn encode_frame(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
-        self.0.encode_boxed(correlation_id, version)
+    fn encode_frame(
+        self,
+        correlation_id: i32,
+        version: i16,
+        bytes_max: u32,
+    ) -> anyhow::Result<Chunks> {
+        self.0.encode_boxed(correlation_id, version, bytes_max)
     }
 }
 

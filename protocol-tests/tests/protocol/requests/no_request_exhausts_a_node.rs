@@ -21,7 +21,8 @@ use protocol_tests::quotas::set_quota;
 use protocol_tests::swollen::{self, NAME, Shape};
 use protocol_tests::transactions::{TRANSACTION, find_coordinator, init_request};
 use protocol_tests::wire::{
-    Connection, api_versions, create_topics, fetch, frame, group_id, produce, str_bytes, topic_name,
+    Connection, api_versions, commit_request, create_topics, fetch, frame, group_id, produce,
+    str_bytes, topic_name,
 };
 use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 
@@ -247,6 +248,37 @@ fn a_small_node_returns_the_offsets_of_200_000_partitions() {
         (topics.len(), topics[0].partitions[0].committed_offset),
         (2_000, 7)
     );
+}
+
+#[test]
+fn stored_texts_do_not_multiply_in_a_response() {
+    skip_unless_barnabas!();
+    let node = Broker::start_with(&[SMALL_NODE, ("offset.metadata.max.bytes", "32000")]);
+    let mut client = Connection::open(&node);
+    client.create_topic("t", 200);
+    commit(&mut client, "g", "t", 0);
+    let mut request = commit_request("g", "t", 1);
+    request.topics[0].partitions[0].committed_metadata = Some(str_bytes(&"m".repeat(32_000)));
+    for index in 0..200 {
+        request.topics[0].partitions[0].partition_index = index;
+        assert_eq!(
+            client.call(8, &request).topics[0].partitions[0].error_code,
+            0
+        );
+    }
+    let topic = OffsetFetchRequestTopic::default()
+        .with_name(topic_name("t"))
+        .with_partition_indexes((0..200).collect());
+    let request = |times| {
+        OffsetFetchRequest::default()
+            .with_group_id(group_id("g"))
+            .with_topics(Some(vec![topic.clone(); times]))
+    };
+    let before = peak_mib(&node);
+    expect_refusal(&node, 7, &request(10), "its response would have");
+    assert!(peak_mib(&node) < before + 20);
+    let last = &client.call(7, &request(1)).topics[0].partitions[199];
+    assert_eq!(last.metadata.as_ref().unwrap().len(), 32_000);
 }
 
 fn describe_groups(count: usize) -> DescribeConfigsRequest {
