@@ -131,6 +131,8 @@ pub struct NodeContext {
     /// The name of the API, such as `Produce`.
     pub api_name: &'static str,
     pub version: i16,
+    /// The memory that the elements and texts of the request need.
+    pub(crate) estimated_bytes: u32,
     pub client_id: Option<StrBytes>,
     /// The cluster metadata when the request began. Using no newer one keeps a response consistent.
     pub metadata: WorkerRef<PublishedImage>,

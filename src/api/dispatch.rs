@@ -160,6 +160,7 @@ fn immediate_context(
         client_id: client_id.map(to_str_bytes),
         metadata: handles.metadata(),
         throttle: None,
+        estimated_bytes: 0,
     };
     // Under a quota, each request decides whether the next may be executed.
     if client_throttle(&common, api).is_some() {
@@ -247,6 +248,7 @@ fn accept_request<'a, H>(
         client_id,
         metadata,
         throttle: None,
+        estimated_bytes: 0,
     };
     log_request(&context, correlation_id);
     if !matches!(origin, RequestOrigin::ThisNode) {
@@ -264,6 +266,7 @@ fn accept_request<'a, H>(
     let demand = match check_body(&context, api, &mut frame) {
         Ok((bytes, demand)) => {
             facts.allows_pipelining = api.pipelining.allows(bytes);
+            context.estimated_bytes = bytes.try_into().unwrap_or(u32::MAX);
             demand
         }
         Err(error) => {

@@ -4,6 +4,7 @@
 //! - `service`: takes requests from listeners and from the node itself.
 //! - `dispatch`: reads the header of a request and calls its handler.
 //! - `admission`: lets a large request wait for its memory.
+//! - `storing`: refuses what the heaviest clients would store on a node that is short of memory.
 //! - `definition`: one row of the table of APIs, which `router` has.
 //! - `frequent`: the handlers that are optimized.
 //!
@@ -59,6 +60,7 @@ pub mod serve;
 mod service;
 pub mod state;
 pub mod stats;
+mod storing;
 mod summary;
 pub mod telemetry;
 pub mod text;

@@ -53,6 +53,7 @@ impl LocalClient {
             client_id: Some(self.client_id.clone().into()),
             metadata,
             throttle: None,
+            estimated_bytes: 0,
         };
         context.forward_on(&self.channel, request, version).await
     }

@@ -3,8 +3,6 @@
 use barnabas_config::BrokerConfig;
 use barnabas_os::memory;
 
-/// The messages between nodes must fit into the limits of the smallest node.
-const NODE_BYTES_MIN: usize = 128 << 20;
 const REQUEST_BYTES_MIN: usize = 1 << 20;
 /// A commit of 600,000 partitions fits.
 const DEFAULT_REQUEST_BYTES_MAX: usize = 192 << 20;
@@ -27,9 +25,7 @@ pub struct MemoryLimits {
 
 impl MemoryLimits {
     pub fn of(config: &BrokerConfig) -> Self {
-        let node =
-            usize::try_from(config.node_memory_bytes).unwrap_or_else(|_| memory::limit_of_node());
-        let mut limits = Self::within(node.max(NODE_BYTES_MIN));
+        let mut limits = Self::within(memory::of_node(config.node_memory_bytes));
         limits.one_frame = limits
             .one_frame
             .min(config.socket_request_max_bytes.try_into().unwrap_or(0));

@@ -1,18 +1,58 @@
-//! The memory that this process may use.
+//! The memory that this process may use, and how much of it is in use.
 
 use std::path::Path;
 use std::sync::LazyLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use nix::sys::resource::{Resource, getrlimit};
 
-use super::node_threads;
+use super::{node_threads, process};
 
 /// The memory of a machine without `/proc`.
 const ASSUMED_BYTES: u64 = 4 << 30;
 
+/// The messages between nodes must fit into the limits of the smallest node.
+const NODE_BYTES_MIN: usize = 128 << 20;
+/// The use is measured whenever it may have grown by this much, and so never on an idle node.
+const UNMEASURED_BYTES_MAX: usize = 1 << 20;
+
+static USED_BYTES: AtomicUsize = AtomicUsize::new(0);
+static UNMEASURED_BYTES: AtomicUsize = AtomicUsize::new(0);
+
+/// The memory of a node with this value of `node.memory.bytes`.
+pub fn of_node(option: i64) -> usize {
+    usize::try_from(option)
+        .unwrap_or_else(|_| limit_of_node())
+        .max(NODE_BYTES_MIN)
+}
+
+/// The anonymous memory of this process at the last measurement, divided among its nodes.
+#[inline]
+pub fn used() -> usize {
+    USED_BYTES.load(Ordering::Relaxed)
+}
+
+/// Keeps [`used`] current. Code calls this when it may keep memory for a client.
+#[inline]
+pub fn expect_growth(bytes: usize) {
+    if UNMEASURED_BYTES.fetch_add(bytes, Ordering::Relaxed) + bytes >= UNMEASURED_BYTES_MAX {
+        measure();
+    }
+}
+
+/// Updates [`used`] and returns it.
+#[cold]
+pub fn measure() -> usize {
+    UNMEASURED_BYTES.store(0, Ordering::Relaxed);
+    if let Some(bytes) = process::anonymous_bytes() {
+        USED_BYTES.store(share_of_node(bytes), Ordering::Relaxed);
+    }
+    used()
+}
+
 /// The least of the machine's memory, the limits of the control groups and half the address space,
 /// divided among the nodes of this process.
-pub fn limit_of_node() -> usize {
+fn limit_of_node() -> usize {
     static LIMIT: LazyLock<u64> = LazyLock::new(|| {
         let read = |path: &Path| std::fs::read_to_string(path).ok();
         let address_space = getrlimit(Resource::RLIMIT_AS).map_or(u64::MAX, |(soft, _)| soft / 2);
@@ -22,8 +62,12 @@ pub fn limit_of_node() -> usize {
             .min(machine)
             .min(address_space)
     });
+    share_of_node(*LIMIT)
+}
+
+fn share_of_node(bytes: u64) -> usize {
     let nodes = node_threads::current().map_or(1, |node| node.nodes_in_process);
-    usize::try_from(*LIMIT).unwrap_or(usize::MAX) / nodes
+    usize::try_from(bytes).unwrap_or(usize::MAX) / nodes
 }
 
 type ReadFile<'a> = &'a dyn Fn(&Path) -> Option<String>;

@@ -37,6 +37,11 @@ pub fn usage() -> ProcessUsage {
     }
 }
 
+/// The resident memory that no file backs, and that the kernel therefore cannot take back.
+pub(crate) fn anonymous_bytes() -> Option<u64> {
+    Some(field(&fs::read_to_string("/proc/self/status").ok()?, "RssAnon")? * 1024)
+}
+
 /// The number in the line `name: number unit`.
 fn field(text: &str, name: &str) -> Option<u64> {
     let mut lines = text.lines();

@@ -29,6 +29,7 @@ use kafka_protocol::protocol::StrBytes;
 use crate::context::wait_until_applied;
 use crate::controller::{ControllerContext, RequestOrigin, check_timeout};
 use crate::serve::{Refuse, Reply};
+use crate::storing::ENTRY_BYTES;
 use crate::text::{error_message, invalid_request, specific_error_message, topic_name};
 use crate::throttle::throttle_time_ms;
 use barnabas_base::{NodeId, TopicId};
@@ -109,6 +110,15 @@ pub async fn create(
     {
         throttle.exempt();
     }
+    let default = ctx.node.options.current().config.num_partitions;
+    let new = topics.clone().filter(|it| {
+        !names::is_internal_topic(&it.name) && ctx.image().topics.topic_by_name(&it.name).is_none()
+    });
+    let counts = new.map(|it| match it.num_partitions {
+        -1 => it.assignments.len().max(default.try_into().unwrap_or(0)),
+        count => count.try_into().unwrap_or(0),
+    });
+    admit_partitions(&ctx, counts.sum())?;
     let quota = mutation_quota(&ctx, 6);
     let controller_request = CreateTopics {
         topics: topics.map(new_topic).collect(),
@@ -141,6 +151,13 @@ fn is_for_coordinators(ctx: &ControllerContext, request: &CreateTopicsRequest) -
             .iter()
             .all(|it| names::is_internal_topic(&it.name))
         && ctx.may_quietly(Operation::ClusterAction, Resource::Cluster)
+}
+
+fn admit_partitions(ctx: &ControllerContext, count: usize) -> Result<(), Refusal> {
+    match count.min(u32::MAX as usize) {
+        0 => Ok(()),
+        count => ctx.admit_stored(count * ENTRY_BYTES, ErrorCode::PolicyViolation),
+    }
 }
 
 /// Returns the items that occur exactly once, in any order.
@@ -383,6 +400,13 @@ pub async fn create_partitions(
     if !allowed.is_empty() {
         check_timeout(request.timeout_ms)?;
     }
+    let added = allowed.iter().filter_map(|it| {
+        let topic = ctx.image().topics.topic_by_name(&it.name)?;
+        usize::try_from(it.count)
+            .ok()?
+            .checked_sub(topic.partitions.len())
+    });
+    admit_partitions(&ctx, added.sum())?;
     let node_ids = |it: &CreatePartitionsAssignment| {
         let ids = it.broker_ids.iter();
         ids.map(|id| NodeId(id.0)).collect()

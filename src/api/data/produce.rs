@@ -23,16 +23,17 @@ use crate::transactions::producers::producer_epoch;
 use crate::transactions::verification::{ProducerProtocol, WritingTransaction};
 use barnabas_base::{FastMap, TopicId};
 use barnabas_config::share::{ACCEPTS_DEAD_LETTERS, DEAD_LETTER_CLIENT_SUFFIX, is_true};
-use barnabas_log::producers::TransactionVerification;
+use barnabas_log::producers::{PRODUCER_BYTES, TransactionVerification};
 use barnabas_log::validator;
 use barnabas_metadata::image::configs;
 use barnabas_metadata::image::topics::Topic;
 use barnabas_metadata::names;
-use barnabas_os::clock;
+use barnabas_os::{clock, memory};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::produce::ProduceResponseFrame;
 use barnabas_protocol::records::batch::{self, BatchHeader};
 use barnabas_protocol::records::compress::Codec;
+use barnabas_protocol::refused_batches::TRY_AGAIN;
 use barnabas_protocol::simple_fields::RequestedTopic;
 use barnabas_replica::partition::Partition;
 use barnabas_security::acl::{Operation, Resource};
@@ -289,6 +290,10 @@ async fn append_batch(
         checked.map_err(PartitionFailure::behind_refusal)?;
         role = partition.check_leader(-1);
     }
+    if ctx.is_memory_scarce() && role.is_ok() {
+        Box::pin(admit_producer(ctx, &partition, &header)).await?;
+        role = partition.check_leader(-1);
+    }
     let leader_epoch = role?.leader_epoch;
     let verification = match header.is_transactional() && header.has_producer_id() {
         // A partition that has arrived on this broker during the verification has no result.
@@ -305,6 +310,20 @@ async fn append_batch(
         leader_epoch,
         appended,
     })
+}
+
+/// A partition remembers each producer id for a day, also one that a client has invented.
+async fn admit_producer(
+    ctx: &RequestContext,
+    partition: &Arc<Partition>,
+    batch: &BatchHeader,
+) -> Result<(), Refusal> {
+    if batch.has_producer_id() && partition.has_predecessor_of(*batch).await.is_none() {
+        return ctx.admit_stored(PRODUCER_BYTES, TRY_AGAIN);
+    }
+    // The next measurement may show that this check is no longer needed.
+    memory::expect_growth(PRODUCER_BYTES);
+    Ok(())
 }
 
 async fn wait_for_election(ctx: &RequestContext, partition: &Partition, received: Instant) {

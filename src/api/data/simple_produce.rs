@@ -27,6 +27,9 @@ pub(crate) fn produce_immediately<'a>(
     requests: impl Iterator<Item = SimpleProduce<'a>>,
     replies: Replies<'_>,
 ) -> Option<usize> {
+    if ctx.is_memory_scarce() {
+        return None;
+    }
     let (topic, partition) =
         find_permitted_partition(ctx, Operation::Write, target.topic, target.partition)?;
     let is_usual = |request: &SimpleProduce<'_>| {

@@ -22,10 +22,10 @@ use barnabas_base::TopicId;
 use barnabas_config::release::Release;
 use barnabas_coordinator::entry::Producer;
 use barnabas_coordinator::group::requests::{
-    CommitOffsets, CommittedPartition, CommittedTopic, DeleteOffsets,
+    CommitOffsets, CommittedPartition, CommittedTopic, DeleteOffsets, FetchOffsets, RequestedTopic,
 };
 use barnabas_metadata::image::topics::Topic;
-use barnabas_os::clock;
+use barnabas_os::{clock, memory};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::newer::offsets::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -35,6 +35,8 @@ use barnabas_security::audit::Change;
 
 /// The value of a retention time that the request does not set.
 const NOT_GIVEN: i64 = -1;
+/// The memory that an offset counts for includes metadata of this length.
+const USUAL_METADATA_BYTES: usize = 64;
 
 // OffsetCommit.
 
@@ -191,10 +193,51 @@ async fn commit_to_group(
     let config = ctx.node.options.startup_config();
     let timeout_ms = u64::try_from(config.offsets_commit_timeout_ms).unwrap_or(0);
     let timeout = Duration::from_millis(timeout_ms);
+    memory::expect_growth(ctx.storable_bytes());
+    if ctx.is_memory_scarce() {
+        let admitted = Box::pin(clock::timeout(
+            timeout,
+            admit_new_offsets(ctx, &group_request),
+        ))
+        .await;
+        admitted.unwrap_or(Err(ErrorCode::CoordinatorNotAvailable))?;
+    }
     let committed = clock::timeout(timeout, ctx.broker.groups.send(&group, group_request));
     // The offsets may still be committed later, so the client has to retry.
     let too_late = Err(ErrorCode::CoordinatorNotAvailable);
     committed.await.unwrap_or(too_late)?
+}
+
+/// A commit that only replaces offsets needs no more memory, so running consumers are never refused.
+async fn admit_new_offsets(ctx: &RequestContext, commit: &CommitOffsets) -> Result<(), ErrorCode> {
+    let topics = commit.topics.iter().map(|topic| RequestedTopic {
+        name: topic.name.clone(),
+        id: topic.id,
+        partitions: topic.partitions.iter().map(|it| it.partition).collect(),
+    });
+    let fetch = FetchOffsets {
+        group: commit.group.clone(),
+        member: None,
+        epoch: -1,
+        topics: Some(topics.collect()),
+        require_stable: false,
+    };
+    let stored = ctx.broker.groups.send(&commit.group, fetch).await??;
+    let stored = stored.iter().flat_map(|it| &it.partitions);
+    let mut pairs = commit
+        .topics
+        .iter()
+        .flat_map(|it| &it.partitions)
+        .zip(stored);
+    let replaces = pairs.all(|(new, (_, old))| {
+        old.as_ref().is_ok_and(|old| {
+            old.offset >= 0 && new.metadata.len() <= old.metadata.len().max(USUAL_METADATA_BYTES)
+        })
+    });
+    match replaces {
+        true => Ok(()),
+        false => ctx.admit_to_coordinator().map_err(|refusal| refusal.code),
+    }
 }
 
 fn commit_response(

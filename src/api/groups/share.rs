@@ -53,6 +53,9 @@ pub(crate) async fn heartbeat(
     for topic in topics.into_iter().flatten() {
         ctx.authorize(Operation::Describe, Resource::Topic(topic))?;
     }
+    if request.member_epoch >= 0 && (topics.is_some() || request.rack_id.is_some()) {
+        ctx.admit_to_coordinator()?;
+    }
     let group_request = ShareHeartbeat {
         group: to_arc_str(&request.group_id),
         member: to_arc_str(&request.member_id),

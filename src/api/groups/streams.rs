@@ -56,6 +56,10 @@ pub(crate) async fn heartbeat(
         check_topics(&ctx, topology)?;
     }
     check_heartbeat(&request)?;
+    if request.member_epoch == 0 || (request.member_epoch > 0 && request.client_tags.is_some()) {
+        ctx.admit_to_coordinator()?;
+    }
+
     let group_request = StreamsHeartbeat {
         message: request.clone(),
         client: ctx.client(),

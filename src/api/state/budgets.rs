@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
+use super::growth::GrowthLedger;
 use barnabas_config::BrokerConfig;
 use barnabas_net::memory_limits::MemoryLimits;
 use barnabas_net::memory_pool::MemoryPool;
-use barnabas_os::per_worker;
+use barnabas_os::{memory, per_worker};
 
 pub struct Budgets {
     pub(crate) limits: MemoryLimits,
@@ -16,16 +18,21 @@ pub struct Budgets {
     pub(crate) of_nodes: Arc<MemoryPool>,
     /// The threads that compute for requests beside the workers.
     pub(crate) threads: Arc<Semaphore>,
+    pub(crate) node_bytes: usize,
+    pub(crate) growth: Mutex<GrowthLedger>,
 }
 
 impl Budgets {
     pub fn new(config: &BrokerConfig) -> Self {
         let limits = MemoryLimits::of(config);
+        let node_bytes = memory::of_node(config.node_memory_bytes);
         Self {
             limits,
             of_clients: MemoryPool::new("a request", limits.requests),
             of_nodes: MemoryPool::new("a request", limits.requests),
             threads: Semaphore::new(per_worker::worker_count().div_ceil(2)).into(),
+            node_bytes,
+            growth: GrowthLedger::new(node_bytes).into(),
         }
     }
 }

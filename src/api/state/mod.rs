@@ -7,6 +7,7 @@
 //! - `creation_failures`: logs why a missing topic cannot be created.
 //! - `streams_topics`: the internal topics of streams groups that are being created.
 //! - `budgets`: the memory and the threads that requests share.
+//! - `growth`: who has stored how much since memory became scarce.
 //! - `client_metrics`: the metrics that clients push.
 
 pub mod advertised;
@@ -14,6 +15,7 @@ pub mod budgets;
 pub mod client_metrics;
 pub(crate) mod creation_failures;
 pub mod fetch_session;
+pub(crate) mod growth;
 pub(crate) mod producer_ids;
 pub(crate) mod reachability;
 pub(crate) mod streams_topics;

@@ -169,7 +169,10 @@ pub async fn init_producer_id(
             id: ctx.new_producer_id().await?,
             epoch: 0,
         },
-        Some(id) => init_transactional(&ctx, id, &request).await?,
+        Some(id) => {
+            ctx.admit_to_coordinator()?;
+            init_transactional(&ctx, id, &request).await?
+        }
     };
     let response = InitProducerIdResponse::default()
         .with_producer_id(producer.id.0.into())

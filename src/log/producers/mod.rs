@@ -23,8 +23,12 @@ use std::collections::{BTreeMap, HashMap};
 use super::index::txn_index::AbortedTxn;
 use super::rejection::ProducerFault;
 use barnabas_base::FastMap;
+use barnabas_os::memory;
 use barnabas_protocol::records::batch::BatchHeader;
 use snapshot::StoredProducer;
+
+/// The memory that a partition needs for a producer, with its share of a growing table and a snapshot.
+pub const PRODUCER_BYTES: usize = 1 << 10;
 
 /// The number of batches kept for each producer to recognize retries.
 const BATCHES_TO_RETAIN: usize = 5;
@@ -63,6 +67,7 @@ struct Producer {
 
 impl Producer {
     fn new(epoch: i16) -> Self {
+        memory::expect_growth(PRODUCER_BYTES);
         Self {
             check_epoch: epoch,
             batches: Vec::new(),

@@ -29,6 +29,7 @@ use barnabas_log::fault::Fault;
 use barnabas_log::record_ages::RecordAges;
 use barnabas_os::clock;
 use barnabas_os::disk_watch::DiskWatch;
+use barnabas_os::memory;
 use barnabas_os::tasks::{self, Tasks};
 
 const LOGGER: &str = "barnabas::replica::background::log_cleaner";
@@ -367,6 +368,8 @@ fn memory_per_thread(config: &BrokerConfig) -> CleanerBuffers {
         .unwrap_or(1)
         .max(1);
     let bytes = u64::try_from(config.log_cleaner_dedupe_buffer_size).unwrap_or(0);
+    // The default is half of a small node. A smaller map only needs more passes.
+    let bytes = bytes.min(memory::of_node(config.node_memory_bytes) as u64 / 8);
     let io_bytes = u64::try_from(config.log_cleaner_io_buffer_size).unwrap_or(0);
     CleanerBuffers {
         map_bytes: bytes / threads,

@@ -11,3 +11,4 @@ mod no_request_exhausts_a_node;
 mod pipelined_requests_are_answered_in_order;
 mod recorded_requests_get_the_responses_of_kafka;
 mod reported_protocol_bugs_are_absent;
+mod stored_state_is_bounded;

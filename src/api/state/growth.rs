@@ -1,0 +1,111 @@
+//! Decides who may store more on a node that uses over half of its memory.
+//!
+//! Kafka's records do not say who created a group or a producer. So this ledger counts what each
+//! user has asked to store since memory became scarce. A user may take as much as it leaves free,
+//! and one of its clients half of that. Nobody is charged more than the memory has really grown, so
+//! clients that only replace what they have stored are not refused.
+
+use std::hash::{BuildHasher, Hash, RandomState};
+
+/// Users and clients share these counters by their hashes, so that invented names take no memory.
+const COUNTERS: usize = 4096;
+
+pub(crate) struct GrowthLedger {
+    node_bytes: usize,
+    hasher: RandomState,
+    /// The least use since memory became scarce.
+    lowest: usize,
+    /// Those of a user and of a client at each index; empty while memory is not scarce.
+    counters: Vec<[usize; 2]>,
+}
+
+/// Whether a node has to choose who may store more.
+pub(crate) fn is_scarce(used: usize, node_bytes: usize) -> bool {
+    used > node_bytes / 2
+}
+
+impl GrowthLedger {
+    pub(crate) fn new(node_bytes: usize) -> Self {
+        Self {
+            node_bytes,
+            hasher: RandomState::new(),
+            lowest: usize::MAX,
+            counters: Vec::new(),
+        }
+    }
+
+    /// Counts `bytes` if a node that has `used` so much may store them for this client.
+    pub(crate) fn admit(
+        &mut self,
+        user: &str,
+        client: impl Hash,
+        bytes: usize,
+        used: usize,
+    ) -> bool {
+        if !is_scarce(used, self.node_bytes) {
+            (self.lowest, self.counters) = (usize::MAX, Vec::new());
+            return true;
+        }
+        self.lowest = self.lowest.min(used);
+        self.counters.resize(COUNTERS, [0; 2]);
+        // An eighth remains for requests. Even then, a client that has stored little is served.
+        let free = (self.node_bytes / 8 * 7)
+            .saturating_sub(used)
+            .max(self.node_bytes / 128);
+        let (user, client) = (self.index(user), self.index((user, client)));
+        let weight = |counted: usize| counted.min(used - self.lowest) + bytes;
+        let fits =
+            weight(self.counters[user][0]) <= free && weight(self.counters[client][1]) <= free / 2;
+        if fits {
+            self.counters[user][0] += bytes;
+            self.counters[client][1] += bytes;
+        }
+        fits
+    }
+
+    fn index(&self, key: impl Hash) -> usize {
+        usize::try_from(self.hasher.hash_one(key) % COUNTERS as u64).unwrap_or(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NODE: usize = 1024;
+
+    /// Stores byte after byte, and returns the use at the first refusal.
+    fn fill(ledger: &mut GrowthLedger, client: fn(usize) -> usize, from: usize) -> usize {
+        (from..2 * NODE)
+            .find(|used| !ledger.admit("ann", client(*used), 1, *used))
+            .unwrap()
+    }
+
+    #[test]
+    fn a_heavy_client_is_refused_first_and_then_its_user() {
+        let mut ledger = GrowthLedger::new(NODE);
+        assert_eq!(fill(&mut ledger, |_| 0, 0), 641);
+        let heavy = ledger.index(("ann", 0_usize));
+        ledger.counters[heavy][1] = 0;
+        assert_eq!(fill(&mut ledger, |used| used, 641), 705);
+        let mut others = (0..).map(|it| format!("user {it}"));
+        let other = others
+            .find(|it| ledger.index(it) != ledger.index("ann"))
+            .unwrap();
+        assert!(ledger.admit(&other, 0, 1, NODE));
+    }
+
+    #[test]
+    fn a_client_that_causes_no_growth_is_not_refused() {
+        let mut ledger = GrowthLedger::new(NODE);
+        assert!((0..NODE).all(|_| ledger.admit("ann", 0, 10, 800)));
+    }
+
+    #[test]
+    fn freed_memory_ends_the_refusals() {
+        let mut ledger = GrowthLedger::new(NODE);
+        let used = fill(&mut ledger, |_| 0, 0);
+        assert!(ledger.admit("ann", 0_usize, 1, used - 10));
+        assert!(ledger.admit("ann", 0_usize, 1, NODE / 2) && ledger.counters.is_empty());
+    }
+}

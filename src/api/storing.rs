@@ -1,0 +1,66 @@
+//! Handlers ask here before a request leaves something new in memory: a member, an offset, a
+//! producer or a partition. `state/growth.rs` has the rule.
+
+use std::sync::LazyLock;
+
+use super::context::NodeContext;
+use super::state::growth;
+use barnabas_base::logging::warn;
+use barnabas_os::log_limit::LogLimit;
+use barnabas_os::memory;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+
+const LOGGER: &str = "barnabas::api::serve";
+
+/// The memory of a group, a member, a transactional id or a partition, apart from its texts.
+pub(crate) const ENTRY_BYTES: usize = 4 << 10;
+const MESSAGE: &str =
+    "The node is short of memory (node.memory.bytes), and this client has stored too much.";
+
+impl NodeContext {
+    /// Frequent requests find out whether they store something new only if this is true.
+    pub(crate) fn is_memory_scarce(&self) -> bool {
+        growth::is_scarce(memory::used(), self.node.budgets.node_bytes)
+    }
+
+    /// The most that a coordinator keeps of this request.
+    pub(crate) fn storable_bytes(&self) -> usize {
+        ENTRY_BYTES
+            + self.estimated_bytes as usize
+            + self.client_id.as_ref().map_or(0, |it| it.len())
+    }
+
+    /// Admits a request whose content a coordinator keeps. All clients try again after the error.
+    pub(crate) fn admit_to_coordinator(&self) -> Result<(), Refusal> {
+        self.admit_stored(self.storable_bytes(), ErrorCode::CoordinatorNotAvailable)
+    }
+
+    /// Refuses with `code` if the client may not store `bytes` more.
+    pub(crate) fn admit_stored(&self, bytes: usize, code: ErrorCode) -> Result<(), Refusal> {
+        static LIMIT: LazyLock<LogLimit> = LazyLock::new(LogLimit::default);
+        memory::expect_growth(bytes);
+        let (user, peer, client) = (
+            self.session.principal.name(),
+            self.session.peer,
+            self.client_id.as_deref(),
+        );
+        let admit = |used| {
+            self.node
+                .budgets
+                .growth
+                .lock()
+                .admit(user, (peer.ip(), client), bytes, used)
+        };
+        // Memory may have been freed since the last measurement.
+        if admit(memory::used()) || admit(memory::measure()) {
+            return Ok(());
+        }
+        if let Some(line) = LIMIT.admit() {
+            warn!(
+                api = self.api_name, user, %peer, client, used = memory::used(), omitted = line.omitted,
+                "refused to store more for a client, since memory is short (node.memory.bytes)"
+            );
+        }
+        Err(Refusal::new(code, MESSAGE))
+    }
+}
