@@ -1,14 +1,15 @@
 //! The TLS settings of listeners. They can be replaced while the node runs: by changed options, and
 //! when a file changes, which Kafka notices only when options change.
 //!
-//! New settings that cannot be used leave the old ones in place. Connections keep the settings that
-//! they started with.
+//! New settings that cannot be used leave the old ones in place, unless only the new ones require
+//! certificates. Connections keep the settings that they started with.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use rustls::pki_types::CertificateDer;
+use rustls::server::ResolvesServerCertUsingSni;
 
 use super::certificate::Certificate;
 use super::error::TlsError;
@@ -18,11 +19,11 @@ use super::name::format_name;
 use super::rehearsal::{self, Failure};
 use super::reload::{Reloader, Users};
 use super::settings::Settings;
-use barnabas_base::logging::warn;
+use barnabas_base::logging::{info, warn};
 use barnabas_config::BrokerConfig;
 use barnabas_config::listeners::SecurityProtocol;
 use barnabas_config::roles::Membership;
-use barnabas_config::tls::TlsOptions;
+use barnabas_config::tls::{ClientAuth, TlsOptions};
 use barnabas_os::clock;
 use barnabas_os::tasks::{self, Tasks};
 use barnabas_security::principal::Principal;
@@ -45,6 +46,8 @@ struct Loaded {
     reloader: Reloader,
     /// Whether the options are only those of the configuration file, at the start of the node.
     is_from_file: bool,
+    /// Options that require certificates and could not be used yet. Until then every handshake fails.
+    unapplied: Option<TlsOptions>,
 }
 
 impl ListenerTls {
@@ -60,6 +63,7 @@ impl ListenerTls {
             loaded: Mutex::new(Loaded {
                 reloader: Reloader::new(listener, Users::Clients, settings),
                 is_from_file: true,
+                unapplied: None,
             }),
         })
     }
@@ -117,10 +121,39 @@ impl ListenerTls {
     /// Uses new options, and reads files that have changed. The first update comes at the start of
     /// the node, with the options that were set at run time before: all of them apply.
     fn update(&self, config: &BrokerConfig) -> Result<(), TlsError> {
-        let mut loaded = self.loaded.lock();
-        let is_first = std::mem::take(&mut loaded.is_from_file);
         let options = TlsOptions::of_listener(config, &self.listener)?;
-        let reloader = &mut loaded.reloader;
+        self.apply_or_close(&mut self.loaded.lock(), options)
+    }
+
+    fn apply_or_close(&self, loaded: &mut Loaded, options: TlsOptions) -> Result<(), TlsError> {
+        let applied = self.apply(&mut loaded.reloader, options.clone(), loaded.is_from_file);
+        let settings = loaded.reloader.settings();
+        if options.client_auth == ClientAuth::Required
+            && settings.options.client_auth != ClientAuth::Required
+        {
+            // Without a certificate of its own, a server neither begins nor resumes a session.
+            Arc::make_mut(&mut self.server_config.write()).cert_resolver =
+                Arc::new(ResolvesServerCertUsingSni::new());
+            loaded.unapplied = Some(options);
+            return applied;
+        }
+        loaded.is_from_file = false;
+        if loaded.unapplied.take().is_some() {
+            *self.server_config.write() = Arc::new(settings.server_config()?);
+            info!(
+                listener = self.listener,
+                "the listener accepts connections again"
+            );
+        }
+        applied
+    }
+
+    fn apply(
+        &self,
+        reloader: &mut Reloader,
+        options: TlsOptions,
+        is_first: bool,
+    ) -> Result<(), TlsError> {
         let is_same = match is_first {
             true => options == reloader.settings().options,
             false => options.has_same_handshake(&reloader.settings().options),
@@ -144,7 +177,11 @@ impl ListenerTls {
 
     /// Reads files that have changed.
     fn reload_changed_files(&self) {
-        if let Err(why) = self.refresh(&mut self.loaded.lock().reloader) {
+        let mut loaded = self.loaded.lock();
+        if let Some(options) = loaded.unapplied.clone() {
+            // The update has logged the cause.
+            let _ = self.apply_or_close(&mut loaded, options);
+        } else if let Err(why) = self.refresh(&mut loaded.reloader) {
             warn!(
                 listener = self.listener,
                 "the listener keeps its previous keystore and truststore: {why}"
@@ -274,9 +311,13 @@ impl TlsListeners {
     pub fn update(&self, config: &BrokerConfig) {
         for tls in self.all() {
             if let Err(why) = tls.update(config) {
+                let consequence = match tls.loaded.lock().unapplied {
+                    Some(_) => "so the listener refuses all clients",
+                    None => "the previous ones stay",
+                };
                 warn!(
                     listener = tls.listener,
-                    "the changed options for TLS are not used, the previous ones stay: {why}"
+                    "the changed options for TLS are not used, {consequence}: {why}"
                 );
             }
         }

@@ -93,7 +93,7 @@ impl Settings {
             StoreRole::Trust => {
                 let certificates = match contents {
                     Some(it) => it.trusted.into_iter().map(|it| it.certificate).collect(),
-                    None => default_authorities(options.client_auth),
+                    None => default_authorities(self.options.client_auth),
                 };
                 self.trust = Some(self.trust_in(certificates)?);
                 (self.options.trust_store, self.trust_file) = (store.cloned(), file);

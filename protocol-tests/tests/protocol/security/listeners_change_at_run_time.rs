@@ -38,6 +38,18 @@ fn is_open(port: u16) -> bool {
     TcpStream::connect(("127.0.0.1", port)).is_ok()
 }
 
+fn connects(port: u16, properties: &str) -> bool {
+    let address = format!("127.0.0.1:{port}");
+    let arguments = [
+        "cluster-id",
+        "--bootstrap-server",
+        &address,
+        "--config",
+        properties,
+    ];
+    run_built_in_tool("cluster", &arguments, b"").status == "0"
+}
+
 fn log_in(port: u16) -> Connection {
     let mut client = Connection::open_to_port(port);
     client.call(
@@ -194,14 +206,43 @@ fn an_added_listener_has_tls_and_follows_its_options() {
         ("listener.name.ssl.ssl.truststore.location", &file("ca.pem")),
     ];
     assert_eq!(change(&broker, &options), 0);
-    let connects = |properties| {
-        let arguments = format!(
-            "cluster-id --bootstrap-server 127.0.0.1:{port} --config {}",
-            file(properties)
-        );
-        run_built_in_tool("cluster", &arguments.split(' ').collect::<Vec<_>>(), b"").status == "0"
-    };
+    let connects = |properties| connects(port, &file(properties));
     assert!(connects("anonymous.properties"));
     assert_eq!(change(&broker, &[("ssl.client.auth", "required")]), 0);
     assert!(connects("client.properties") && !connects("anonymous.properties"));
+}
+
+#[test]
+fn required_certificates_without_their_trust_store_close_a_listener() {
+    skip_unless_barnabas!();
+    let (mut broker, port) = (
+        Broker::prepare(&[(MAP, "PLAINTEXT:PLAINTEXT,SSL:SSL")]),
+        free_port(),
+    );
+    let directory = broker.tls_directory();
+    certificates::create(&directory);
+    let file = |name| utf8(&directory.join(name)).to_owned();
+    broker.set_option("listeners", &with(&broker, "SSL", port));
+    broker.set_option("ssl.keystore.type", "PEM");
+    broker.set_option("ssl.keystore.location", &file("server.pem"));
+    broker.restart();
+    let store = file("clients.pem");
+    std::fs::copy(file("ca.pem"), &store).unwrap();
+    let options = [
+        ("listener.name.ssl.ssl.client.auth", "required"),
+        ("listener.name.ssl.ssl.truststore.type", "PEM"),
+        ("listener.name.ssl.ssl.truststore.location", &store),
+    ];
+    assert_eq!(change(&broker, &options), 0);
+    broker.stop();
+    std::fs::remove_file(&store).unwrap();
+    broker.restart();
+    Connection::open(&broker).check_api_versions();
+    assert!(!connects(port, &file("anonymous.properties")));
+    std::fs::copy(file("ca.pem"), &store).unwrap();
+    broker.wait_for_log("accepts connections again");
+    assert!(
+        connects(port, &file("client.properties"))
+            && !connects(port, &file("anonymous.properties"))
+    );
 }
