@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::sasl::java;
 use crate::sasl::listener::ListenerSasl;
 use crate::tls::ListenerTls;
+use barnabas_config::listener_changes::ListenerDefinition;
 use barnabas_config::{BrokerConfig, ConfigError, listener_changes};
 
 /// The settings that the protocol of a listener needs.
@@ -32,12 +33,25 @@ impl ListenerSecurity {
             let java = java::read_environment(file.system_properties.clone());
             ListenerSasl::load(config, &java, listener)
         });
+        let sasl = sasl.transpose()?;
+        // The deletion of a stored URL for keys must not let everybody in.
+        if sasl
+            .as_ref()
+            .is_some_and(ListenerSasl::implies_unsecured_tokens)
+            && ListenerDefinition::of(config, listener) != ListenerDefinition::of(file, listener)
+        {
+            return Err(ConfigError::invalid_config(format!(
+                "{listener} would accept tokens without a signature: set \
+                 sasl.oauthbearer.jwks.endpoint.url, or name OAuthBearerUnsecuredValidatorCallbackHandler \
+                 in sasl.server.callback.handler.class"
+            )));
+        }
         Ok(Self {
             tls: tls
                 .transpose()
                 .map_err(|why| why.to_config_error())?
                 .map(Arc::new),
-            sasl: sasl.transpose()?.map(Arc::new),
+            sasl: sasl.map(Arc::new),
         })
     }
 }

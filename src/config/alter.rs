@@ -477,7 +477,7 @@ const PER_LISTENER_ONLY: &[&str] = &[
 ];
 
 /// Options with a listener prefix that can be set for all brokers at once.
-const FOR_ALL_LISTENERS: &[&str] = &[
+pub(super) const FOR_ALL_LISTENERS: &[&str] = &[
     "max.connections",
     "max.connection.creation.rate",
     "num.network.threads",

@@ -3,6 +3,7 @@
 //! Listeners can be added and removed, but not redefined. Those that are advertised or serve
 //! controllers are *registered*: other nodes rely on them, so the node's file defines them.
 
+use super::alter::FOR_ALL_LISTENERS;
 use super::broker::{find_option, strip_listener_prefix};
 use super::broker_keys::BrokerConfig;
 use super::error::ConfigError;
@@ -29,7 +30,7 @@ impl ListenerDefinition {
         let uses_sasl = protocol.is_some_and(SecurityProtocol::uses_sasl);
         let mut options = config.given.clone();
         options.0.retain(|name, _| {
-            (name.starts_with(&prefix) && is_read_at_opening(name))
+            (name.starts_with(&prefix) && is_fixed_while_open(name))
                 || (uses_sasl && name.starts_with("sasl."))
         });
         let mut own = endpoints.listeners.iter().chain(&endpoints.controllers);
@@ -45,6 +46,13 @@ impl ListenerDefinition {
 /// Whether only the broker concerned can check an option, since that needs the broker's file.
 pub fn needs_file_of_broker(name: &str) -> bool {
     LISTS.contains(&name) || is_read_at_opening(name)
+}
+
+fn is_fixed_while_open(name: &str) -> bool {
+    find_option(name).is_some_and(|key| {
+        !(FOR_ALL_LISTENERS.contains(&key.name)
+            || (key.name.starts_with("ssl.") && key.is_dynamic()))
+    })
 }
 
 fn is_read_at_opening(name: &str) -> bool {
@@ -148,6 +156,14 @@ pub fn check(
             continue;
         };
         return Err(ConfigError::invalid_config(why));
+    }
+    let mut stray = next.stray_client_auth_options().into_iter();
+    if let Some(name) = stray.find(|it| current.given.get(*it) != next.given.get(*it))
+        && let Some(open) = next.tls_listeners_without_client_auth().next()
+    {
+        return Err(ConfigError::invalid_config(format!(
+            "{name:.200} belongs to no listener, so {open} would still ask for no certificate"
+        )));
     }
     next.check_authorizer_class()
 }

@@ -90,6 +90,12 @@ impl ListenerSasl {
         })
     }
 
+    /// Whether tokens need no signature, although the options do not say so.
+    pub(crate) fn implies_unsecured_tokens(&self) -> bool {
+        let mut checks = self.mechanisms.iter().map(|it| &it.check);
+        checks.any(|it| matches!(it, Check::OAuth(check) if check.is_unsecured_by_default()))
+    }
+
     pub fn mechanism_names(&self) -> impl Iterator<Item = &'static str> {
         self.mechanisms.iter().map(EnabledMechanism::name)
     }

@@ -20,6 +20,10 @@ const USERS: (&str, &str) = (
     "listener.name.new.plain.sasl.jaas.config",
     "org.apache.kafka.common.security.plain.PlainLoginModule required user_ann=secret;",
 );
+const UNSECURED_TOKENS: (&str, &str) = (
+    "listener.name.new.oauthbearer.sasl.jaas.config",
+    "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;",
+);
 
 fn change(broker: &Broker, options: &[(&str, &str)]) -> i16 {
     let changes: Vec<_> = options.iter().map(|it| (it.0, SET, Some(it.1))).collect();
@@ -146,6 +150,8 @@ fn a_change_that_cannot_take_effect_is_refused() {
         &[("listeners", &on_taken_port), (MECHANISMS, "PLAIN"), USERS],
         &[added, (MECHANISMS, "PLAIN")],
         &[added, oauth, (&keys("url"), &url)],
+        &[added, oauth, UNSECURED_TOKENS],
+        &[("listener.name.old.connections.max.idle.ms", "1000")],
         &[
             added,
             (MECHANISMS, "PLAIN"),
@@ -208,6 +214,13 @@ fn an_added_listener_has_tls_and_follows_its_options() {
     assert_eq!(change(&broker, &options), 0);
     let connects = |properties| connects(port, &file(properties));
     assert!(connects("anonymous.properties"));
+    assert_eq!(
+        change(
+            &broker,
+            &[("listener.name.typo.ssl.client.auth", "required")]
+        ),
+        INVALID_REQUEST
+    );
     assert_eq!(change(&broker, &[("ssl.client.auth", "required")]), 0);
     assert!(connects("client.properties") && !connects("anonymous.properties"));
 }

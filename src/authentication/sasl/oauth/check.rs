@@ -26,7 +26,10 @@ pub(crate) struct TokenCheck(Rules);
 
 enum Rules {
     Signed(SignedTokens),
-    Unsecured(UnsecuredTokens),
+    Unsecured {
+        rules: UnsecuredTokens,
+        is_named: bool,
+    },
 }
 
 impl TokenCheck {
@@ -41,7 +44,8 @@ impl TokenCheck {
         let handler_is = |class| is_named("sasl.server.callback.handler.class", class);
         let wants_signatures = handler_is("OAuthBearerValidatorCallbackHandler")
             || is_named("sasl.oauthbearer.jwt.validator.class", "BrokerJwtValidator");
-        let keys = match handler_is("OAuthBearerUnsecuredValidatorCallbackHandler") {
+        let wants_unsecured = handler_is("OAuthBearerUnsecuredValidatorCallbackHandler");
+        let keys = match wants_unsecured {
             true => None,
             false => Endpoint::of(options, KEYS_OPTION)?,
         };
@@ -57,7 +61,20 @@ impl TokenCheck {
             "OAUTHBEARER accepts tokens without a signature, so every client can log in under any \
              name: set {KEYS_OPTION} unless this is a test"
         );
-        Ok(Self(Rules::Unsecured(UnsecuredTokens::load(options)?)))
+        Ok(Self(Rules::Unsecured {
+            rules: UnsecuredTokens::load(options)?,
+            is_named: wants_unsecured,
+        }))
+    }
+
+    pub(crate) fn is_unsecured_by_default(&self) -> bool {
+        matches!(
+            self.0,
+            Rules::Unsecured {
+                is_named: false,
+                ..
+            }
+        )
     }
 
     pub(crate) fn start(&self, tasks: &Tasks) {
@@ -69,7 +86,7 @@ impl TokenCheck {
     pub(crate) fn key_status(&self) -> Option<Arc<Mutex<KeyStatus>>> {
         match &self.0 {
             Rules::Signed(signed) => Some(signed.keys.status.clone()),
-            Rules::Unsecured(_) => None,
+            Rules::Unsecured { .. } => None,
         }
     }
 
@@ -82,7 +99,7 @@ impl TokenCheck {
         };
         let (verified, claim) = match &self.0 {
             Rules::Signed(rules) => (rules.verify(&jwt).await, &rules.subject_claim),
-            Rules::Unsecured(rules) => (UnsecuredTokens::verify(&jwt), &rules.subject_claim),
+            Rules::Unsecured { rules, .. } => (UnsecuredTokens::verify(&jwt), &rules.subject_claim),
         };
         let claims = match jwt.claims() {
             Ok(claims) => claims,
@@ -90,7 +107,7 @@ impl TokenCheck {
         };
         let checked = verified.and_then(|()| match &self.0 {
             Rules::Signed(rules) => rules.check(&claims, clock::wall_ms()),
-            Rules::Unsecured(rules) => rules.check(&claims, clock::wall_ms()),
+            Rules::Unsecured { rules, .. } => rules.check(&claims, clock::wall_ms()),
         });
         let (name, valid_until_ms) = match checked {
             Ok(checked) => checked,
