@@ -96,7 +96,7 @@ pub fn source<'a>(
 
 /// The names of the listeners of a broker that should be open. `stored` are its own dynamic options.
 pub fn wanted<'a>(
-    file: &BrokerConfig,
+    file: &'a BrokerConfig,
     current: &'a BrokerConfig,
     stored: &RawOptions,
 ) -> Vec<&'a str> {
@@ -106,13 +106,17 @@ pub fn wanted<'a>(
         let stored = stored.get(name);
         stored.is_none() || stored == current.given.get(name)
     });
-    let names = current
-        .endpoints
-        .listeners
-        .iter()
-        .map(|it| it.listener.as_str());
-    names
-        .filter(|name| is_registered(file, name) || are_lists_applied)
+    let names = |config: &'a BrokerConfig| {
+        config
+            .endpoints
+            .listeners
+            .iter()
+            .map(|it| it.listener.as_str())
+    };
+    let others = names(current).filter(|name| are_lists_applied && !is_registered(file, name));
+    names(file)
+        .filter(|name| is_registered(file, name))
+        .chain(others)
         .collect()
 }
 

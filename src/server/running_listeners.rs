@@ -137,16 +137,13 @@ impl RunningListeners {
             );
         }
         for listener in listener_changes::registered(file) {
-            let stored = ListenerDefinition::of(&current.config, listener);
-            let consequence = match stored.endpoint {
-                _ if stored == definition(listener) => continue,
-                None if definition(listener).endpoint.is_some() => "it is advertised, but closed",
-                _ => "the file applies",
-            };
+            if ListenerDefinition::of(&current.config, listener) == definition(listener) {
+                continue;
+            }
             warn!(
                 listener,
                 "options that were set at run time contradict the file about a listener, and \
-                 {consequence}: change the file, or delete them with `barnabas configs`"
+                 the file applies: change the file, or delete them with `barnabas configs`"
             );
         }
     }

@@ -192,6 +192,17 @@ fn a_newer_file_neither_opens_a_removed_listener_nor_voids_other_options() {
     client.create_topic_with_leaders("t", 1);
     assert!(is_open(later) && !is_open(old));
     assert_eq!(client.try_produce("t", &[0; 1000]), 10, "MESSAGE_TOO_LARGE");
+    broker.stop();
+    broker.set_properties(&format!(
+        "node.id=1\nlog.dirs={}\nlisteners={advertised}\n{MAP}={PROTOCOLS},LATER:PLAINTEXT",
+        utf8(&broker.log_dir())
+    ));
+    broker.restart();
+    broker.wait_for_log("the file applies");
+    assert!(
+        is_open(later),
+        "without advertised.listeners, it is advertised too"
+    );
 }
 
 #[test]
