@@ -21,6 +21,14 @@ pub(super) fn new_authorizer(config: &BrokerConfig) -> Result<Option<Authorizer>
     let allows_everyone = config.allow_everyone_if_no_acl_found();
     let users = users.iter().map(|user| user.parse::<Principal>());
     if is_built_in(class) {
+        // Earlier releases started with a former class whatever the super users were.
+        let users = users.filter(|user| match user {
+            Err(error) if class != STANDARD_AUTHORIZER => {
+                warn!("an entry of super.users is ignored: {error}");
+                false
+            }
+            Ok(_) | Err(_) => true,
+        });
         let users = users.collect::<Result<_, _>>();
         let users = users.map_err(|error| Fault::Option(format!("super.users: {error}")))?;
         info!(
@@ -41,6 +49,7 @@ pub(super) fn early_voters(
     config: &BrokerConfig,
     plan: &StartPlan,
     tls: &TlsListeners,
+    authorizer: &Authorizer,
 ) -> Result<EarlyVoters, Fault> {
     let endpoints = &config.endpoints;
     let mut protocols = endpoints
@@ -53,18 +62,24 @@ pub(super) fn early_voters(
     if is_strict || !config.roles.controller || plan.membership.is_only_voter() {
         return Ok(EarlyVoters::Nobody);
     }
+    let listener = settings::controller_listener(config);
+    let of_certificates = tls
+        .get(listener)
+        .filter(|_| config.identifies_clients(listener));
+    let own = of_certificates.map(|it| it.own_principals());
+    // The ACLs on the disk lack the latest changes, so they do not decide where super users can.
+    if own.iter().flatten().any(|it| authorizer.is_super_user(it)) {
+        return Ok(EarlyVoters::Nobody);
+    }
     let copy = MetadataCopy::read(Disk, &plan.metadata_dir)?;
     let has_metadata = copy.image.features.enabled_levels().next().is_some();
-    let listener = settings::controller_listener(config);
     if (has_metadata && !copy.is_catching_up) || !config.identifies_clients(listener) {
         return Ok(EarlyVoters::AllowedBy {
             acls: copy.image.acls,
             end_offset: copy.end.end_offset,
         });
     }
-    Ok(tls.get(listener).map_or(EarlyVoters::Nobody, |it| {
-        EarlyVoters::Principals(it.own_principals())
-    }))
+    Ok(own.map_or(EarlyVoters::Nobody, EarlyVoters::Principals))
 }
 
 /// Warns of an authorizer class or of ACLs that have no effect.
@@ -92,6 +107,12 @@ pub(super) fn warn_of_open_access(config: &BrokerConfig, image: &MetadataImage) 
 pub(super) fn warn_of_refused_voters(config: &BrokerConfig, authorizer: &Authorizer) {
     let listener = config.endpoints.controller_names.first();
     let protocol = listener.and_then(|name| config.endpoints.protocol(name));
+    if matches!(authorizer.early_voters, EarlyVoters::Principals(_)) {
+        warn!(
+            "this controller has no ACLs yet, and refuses controllers whose certificates have \
+             another name: put the principals of all nodes into super.users"
+        );
+    }
     let missing = match protocol {
         _ if !matches!(authorizer.early_voters, EarlyVoters::Nobody) => return,
         Some(SecurityProtocol::Plaintext) if !authorizer.is_super_user(&Principal::ANONYMOUS) => {
@@ -150,5 +171,7 @@ mod tests {
         let expected =
             "super.users: expected a string in format principalType:principalName but got admin";
         assert_eq!(refused, Err(expected.to_owned()));
+        let former = "kafka.security.authorizer.AclAuthorizer";
+        assert_eq!(start(former, &[("super.users", "admin")]), Ok(true));
     }
 }

@@ -94,6 +94,12 @@ impl Broker {
             Lifecycle::start(node, channel, epoch, replicas.clone(), cut_off.clone());
 
         let image = node.applied.borrow().image.clone();
+        // A stored option can make a listener ask for certificates.
+        node.options
+            .current()
+            .config
+            .check_authorizer_class()
+            .map_err(|why| Fault::Option(why.message))?;
         warn_of_settings(node, route, &image);
         load_logs(&replicas, image.clone()).await?;
         disks::watch_log_dirs(node, &replicas);

@@ -217,7 +217,7 @@ async fn check(
     });
     let tls = tls.map_err(|(listener, source)| Fault::Tls { listener, source })?;
     if let Some(authorizer) = &mut authorizer {
-        authorizer.early_voters = authorization::early_voters(&config, &plan, &tls)?;
+        authorizer.early_voters = authorization::early_voters(&config, &plan, &tls, authorizer)?;
     }
     let sasl = NodeSasl::load(&config, plan.membership.is_only_voter())?;
     let mut first_records = first_records(&config, &plan, dev.is_some())?;

@@ -50,8 +50,9 @@ fn an_ordinary_certificate_is_refused_after_a_restart_and_on_an_empty_disk() {
     skip_unless_barnabas!();
     let mut cluster = prepare_cluster(&[(Barnabas, Roles::Both); 3], &[]);
     cluster.start_all();
-    acls::create(&mut cluster.connect(3), [acl("Allow All Cluster")]);
     cluster.stop(3);
+    cluster.active_controller();
+    acls::create(&mut cluster.connect(1), [acl("Allow All Cluster")]);
     cluster.kill(1);
     cluster.kill(2);
     cluster.launch(&[3]);
