@@ -31,6 +31,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(300);
 
 pub(super) struct HttpEndpoint {
     url: Url,
+    /// The proxy for that URL, which messages name.
+    proxy: Option<Url>,
     client: Client,
     /// Sends the requests with credentials, and follows no redirect to another server.
     confined_client: Client,
@@ -121,6 +123,7 @@ impl HttpEndpoint {
             builder.build().map_err(|why| options.error(describe(&why)))
         };
         Ok(Self {
+            proxy: url.host_str().and_then(|host| proxies.for_host(host)),
             url,
             client: client(false)?,
             confined_client: client(true)?,
@@ -162,7 +165,11 @@ impl HttpEndpoint {
 impl fmt::Display for HttpEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let url = &self.url;
-        write!(f, "{}://{}{}", url.scheme(), url.authority(), url.path())
+        write!(f, "{}://{}{}", url.scheme(), url.authority(), url.path())?;
+        match &self.proxy {
+            Some(proxy) => write!(f, " through the proxy {}", proxy.authority()),
+            None => Ok(()),
+        }
     }
 }
 
