@@ -29,6 +29,7 @@ pub mod java;
 pub mod link;
 pub mod load;
 pub mod log_dirs;
+pub mod memory_limit;
 pub mod metrics;
 pub mod network;
 pub mod page;

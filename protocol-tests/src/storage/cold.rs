@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::Instant;
 
-use super::machine::{MemoryLimit, create_topic, disk_reads_by_thread, drop_caches, median, ms};
+use super::machine::{create_topic, disk_reads_by_thread, drop_caches, median, ms};
 use super::{GIB, gib};
 use crate::Broker;
 use crate::bench::measure::{RealTimePriority, bytes_read, cpu_time};
@@ -19,6 +19,7 @@ use crate::load::paced::PacedLoad;
 use crate::load::produce::{self, ProduceLoad};
 use crate::load::tail::{self, TailLatencies};
 use crate::log_dirs::{paths_in, with_suffix};
+use crate::memory_limit::MemoryLimit;
 
 /// The bytes of records outside the page cache, and the memory limit of the control group.
 const COLD: u64 = 4 * GIB;
@@ -49,7 +50,7 @@ struct ColdReadTest {
 
 /// Runs this number of rounds and prints the results.
 pub fn run(rounds: usize) -> io::Result<()> {
-    let memory_limit = MemoryLimit::new(MEMORY)?;
+    let memory_limit = MemoryLimit::new("cold", MEMORY)?;
     let broker = Broker::start_with(&[]);
     let pid = broker.process().pid();
     memory_limit.add_process(pid)?;

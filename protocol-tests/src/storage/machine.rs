@@ -1,8 +1,8 @@
-//! Helpers of the storage measurements: topics, files, the page cache and control groups.
+//! Helpers of the storage measurements: topics, files and the page cache.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,6 @@ use hdrhistogram::Histogram;
 use crate::bench::measure::proc_number;
 use crate::load::frames::TopicIdPartition;
 use crate::topics;
-use crate::wait::pause;
 use crate::wire::Connection;
 
 /// The buffer size for reading whole files.
@@ -99,47 +98,4 @@ pub(super) fn disk_reads_by_thread(pid: i32) -> io::Result<Vec<(String, u64)>> {
         }
     }
     Ok(sums)
-}
-
-/// A control group that limits the memory of its processes, including their page cache.
-pub(super) struct MemoryLimit {
-    directory: PathBuf,
-}
-
-impl MemoryLimit {
-    /// Uses cgroup v2 if that has the memory controller, otherwise v1.
-    pub(super) fn new(bytes: u64) -> io::Result<Self> {
-        let root = Path::new("/sys/fs/cgroup");
-        let has_v2 = fs::read_to_string(root.join("cgroup.controllers")).is_ok_and(|all| {
-            all.split_whitespace()
-                .any(|controller| controller == "memory")
-        });
-        let (parent, limit) = if has_v2 {
-            (root.to_owned(), "memory.max")
-        } else {
-            (root.join("memory"), "memory.limit_in_bytes")
-        };
-        let directory = parent.join(format!("barnabas-{}", std::process::id()));
-        fs::create_dir(&directory)?;
-        let group = Self { directory };
-        fs::write(group.directory.join(limit), bytes.to_string())?;
-        Ok(group)
-    }
-
-    pub(super) fn add_process(&self, pid: i32) -> io::Result<()> {
-        fs::write(self.directory.join("cgroup.procs"), pid.to_string())
-    }
-}
-
-impl Drop for MemoryLimit {
-    fn drop(&mut self) {
-        // All processes must have ended, which the kernel may notice a little later.
-        for _ in 0..50 {
-            if fs::remove_dir(&self.directory).is_ok() {
-                return;
-            }
-            pause(Duration::from_millis(100));
-        }
-        eprintln!("{} is left behind", self.directory.display());
-    }
 }

@@ -15,11 +15,15 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::Request;
 use protocol_tests::acls::{self, acl};
+use protocol_tests::bench::measure::cpu_time;
 use protocol_tests::cluster::{Cluster, Roles};
+use protocol_tests::memory_limit::MemoryLimit;
 use protocol_tests::metrics::commit;
 use protocol_tests::quotas::set_quota;
 use protocol_tests::swollen::{self, NAME, Shape};
+use protocol_tests::tools::start_stock_tool;
 use protocol_tests::transactions::{TRANSACTION, find_coordinator, init_request};
+use protocol_tests::wait::LIMIT;
 use protocol_tests::wire::{
     Connection, api_versions, commit_request, create_topics, fetch, frame, group_id, produce,
     str_bytes, topic_name,
@@ -29,6 +33,7 @@ use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 const MIB: usize = 1 << 20;
 const INVALID_REQUEST: i16 = 42;
 const SMALL_NODE: (&str, &str) = ("node.memory.bytes", "268435456");
+const WITH_FEW_ADDRESSES: &str = "ulimit -v 6000000 && exec \"$@\"";
 const NO_NEW_TOPICS: (&str, &str) = ("auto.create.topics.enable", "false");
 
 fn api_keys(port: u16) -> Vec<i16> {
@@ -75,7 +80,7 @@ fn peak_mib(node: &Broker) -> usize {
 }
 
 fn limit_address_space(node: &mut Broker) {
-    node.run_under(&["sh", "-c", "ulimit -v 6000000 && exec \"$@\"", "sh"]);
+    node.run_under(&["sh", "-c", WITH_FEW_ADDRESSES, "sh"]);
 }
 
 fn start_with_group(limit: usize) -> Broker {
@@ -123,50 +128,134 @@ fn every_api_bears_swollen_requests_with_a_limited_address_space() {
     );
 }
 
-/// A failure asks for a larger number in `src/protocol/layout/requests.txt`.
+/// What one request has cost a node.
+#[derive(Debug)]
+struct Cost {
+    memory_mib: usize,
+    cpu: Duration,
+    stored_bytes: u64,
+    lines: usize,
+}
+
+fn bytes_of_logs(node: &Broker) -> u64 {
+    let partitions = std::fs::read_dir(node.log_dir()).unwrap().flatten();
+    let files = partitions
+        .flat_map(|it| std::fs::read_dir(it.path()))
+        .flatten()
+        .flatten();
+    let logs = files.filter(|it| it.path().extension() == Some("log".as_ref()));
+    logs.flat_map(|it| it.metadata()).map(|it| it.len()).sum()
+}
+
+/// Leaves a node whose peak of memory is low again.
+fn cost_of(node: &mut Broker, port: u16, frame: &[u8]) -> Cost {
+    let so_far = || Cost {
+        memory_mib: peak_mib(node),
+        cpu: cpu_time(node.process().pid()).unwrap(),
+        stored_bytes: bytes_of_logs(node),
+        lines: node.process().line_count(),
+    };
+    let (before, _, after) = (so_far(), send(port, frame), so_far());
+    let cost = Cost {
+        memory_mib: after.memory_mib.saturating_sub(before.memory_mib),
+        cpu: after.cpu.saturating_sub(before.cpu),
+        stored_bytes: after.stored_bytes.saturating_sub(before.stored_bytes),
+        lines: after.lines - before.lines,
+    };
+    if cost.memory_mib > 2 || cost.stored_bytes > 0 {
+        node.kill();
+        std::fs::remove_dir_all(node.log_dir()).unwrap();
+        restart_with_group(node);
+    }
+    cost
+}
+
+/// Too much memory asks for a larger number in `src/protocol/layout/requests.txt`.
 #[test]
-fn no_api_needs_much_more_than_its_estimate() {
+fn costs_grow_with_a_request_and_stay_near_its_estimate() {
     skip_unless_barnabas!();
-    let (limit, mut too_large) = (32, Vec::new());
-    let mut node = start_with_group(limit * MIB);
+    let (limit, mut too_costly) = (32 * MIB, Vec::new());
+    let mut node = start_with_group(limit);
     for (key, port) in all_apis(&node) {
-        for request in swollen::requests(key, limit * MIB)
+        let [tenths, wholes] = [limit / 10, limit].map(|it| swollen::requests(key, it));
+        for (tenth, whole) in tenths
             .iter()
-            .filter(|it| it.shape != Shape::FalseLength)
+            .zip(&wholes)
+            .filter(|it| it.0.shape != Shape::FalseLength)
         {
-            let before = peak_mib(&node);
-            send(port, &request.frame);
-            let grown = peak_mib(&node).saturating_sub(before);
-            if grown > limit * 3 / 2 {
-                too_large.push(format!("{}: {grown} MiB", request.description));
-            }
-            if grown > 2 {
-                node.kill();
-                std::fs::remove_dir_all(node.log_dir()).unwrap();
-                restart_with_group(&mut node);
+            let [small, large] = [tenth, whole].map(|it| cost_of(&mut node, port, &it.frame));
+            let row = format!("{}: {small:?}, {large:?}", whole.description);
+            println!("{row}");
+            // Caches and noise need the margin. Quadratic work would take a hundred times as long.
+            if large.cpu > 20 * small.cpu + Duration::from_millis(50)
+                || large.memory_mib * MIB > limit * 3 / 2
+                || large.stored_bytes > limit as u64
+                || large.lines > 200
+            {
+                too_costly.push(row);
             }
         }
     }
-    assert!(too_large.is_empty(), "{too_large:#?}");
+    assert!(too_costly.is_empty(), "{too_costly:#?}");
 }
 
 #[test]
 fn three_small_nodes_serve_clients_beside_fifty_heavy_ones() {
     skip_unless_barnabas!();
-    let mut cluster = acls::prepare_cluster(
-        &[(BrokerKind::Barnabas, Roles::Both); 3],
-        &[SMALL_NODE, NO_NEW_TOPICS],
-    );
-    (1..=3).for_each(|id| limit_address_space(cluster.node_mut(id)));
+    let control_groups = ["1", "2", "3"].map(|name| MemoryLimit::new(name, 256 << 20));
+    let mut cluster =
+        acls::prepare_cluster(&[(BrokerKind::Barnabas, Roles::Both); 3], &[NO_NEW_TOPICS]);
+    for (id, group) in (1..).zip(&control_groups) {
+        let node = cluster.node_mut(id);
+        match group {
+            Ok(group) => {
+                let script = format!(
+                    "echo $$ >{} && {WITH_FEW_ADDRESSES}",
+                    group.processes_file().display()
+                );
+                node.run_under(&["sh", "-c", &script, "sh"]);
+            }
+            Err(why) => {
+                println!("node {id} has no control group: {why}");
+                node.set_option(SMALL_NODE.0, SMALL_NODE.1);
+                limit_address_space(node);
+            }
+        }
+    }
     cluster.start_all();
     let target = cluster.active_controller() % 3 + 1;
     cluster.create_topic_on("orders", &[&[target, target % 3 + 1]], &[]);
     let (mut ordinary, port) = (cluster.connect(target), cluster.node(target).port());
+    cluster.create_topic("stock", 3, 3, &[]);
+    let start = |tool, arguments: &str| {
+        let all = format!(
+            "--bootstrap-server {} --topic stock {arguments}",
+            cluster.bootstrap()
+        );
+        start_stock_tool(tool, &all.split(' ').collect::<Vec<_>>())
+    };
+    let consumer = start(
+        "kafka-verifiable-consumer",
+        "--group-id stock --reset-policy earliest",
+    );
+    let producer = start(
+        "kafka-verifiable-producer",
+        "--throughput 10 --repeating-keys 9",
+    );
+    let commits_again = || {
+        consumer.wait_for_line(
+            consumer.line_count(),
+            |it| it.contains("offsets_committed"),
+            LIMIT,
+        )
+    };
+    commits_again();
     for is_denied in [false, true] {
         if is_denied {
             let denials = [
                 "Deny All Topic t",
-                "Deny All Group *",
+                "Allow All Group stock",
+                "Allow AlterConfigs Group *",
                 "Deny All TransactionalId *",
                 "Deny Alter Cluster",
                 "Deny ClusterAction Cluster",
@@ -191,6 +280,17 @@ fn three_small_nodes_serve_clients_beside_fifty_heavy_ones() {
             println!("API {key}: {peaks:?} MiB");
             assert!(peaks.iter().all(|it| *it < 240), "API {key}: {peaks:?} MiB");
         }
+    }
+    commits_again();
+    for line in [producer.lines(), consumer.lines()].concat() {
+        let signs = [
+            "WARN",
+            "ERROR",
+            "send_error",
+            "\"success\":false",
+            "partitions_revoked",
+        ];
+        assert!(!signs.iter().any(|it| line.contains(it)), "{line}");
     }
 }
 
