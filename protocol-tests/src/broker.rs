@@ -468,6 +468,24 @@ impl Broker {
         self.process.as_ref().expect("the broker runs")
     }
 
+    /// The most memory so far, without the code.
+    pub fn peak_mib(&self) -> usize {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.process().pid()))
+            .expect("the broker runs");
+        let kib = |name| -> usize {
+            status
+                .split_once(name)
+                .expect("the broker runs")
+                .1
+                .split_whitespace()
+                .next()
+                .expect("the broker runs")
+                .parse()
+                .expect("the broker runs")
+        };
+        kib("VmHWM:").saturating_sub(kib("RssFile:")) >> 10
+    }
+
     pub fn kind(&self) -> BrokerKind {
         self.kind
     }

@@ -16,6 +16,8 @@ pub struct LogConfig {
     pub max_message_bytes: usize,
     /// The size limit of a batch after decompression.
     pub inflated_bytes_max: u64,
+    /// The memory of the node, which lowers that limit for new batches.
+    pub node_bytes: u64,
     /// `max.decompressed.message.bytes`: the size limit of one record of a compressed batch.
     pub record_bytes_max: u64,
     pub timestamp_type: TimestampType,
@@ -56,6 +58,7 @@ impl Default for LogConfig {
             index_interval_bytes: 4096,
             max_message_bytes: 1_048_588,
             inflated_bytes_max: 128 << 20,
+            node_bytes: u64::MAX,
             record_bytes_max: RECORD_BYTES_MAX,
             timestamp_type: TimestampType::CreateTime,
             timestamp_before_max_ms: i64::MAX,

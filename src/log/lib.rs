@@ -56,6 +56,7 @@ mod flush;
 pub mod flush_state;
 mod gaps;
 pub mod index;
+mod large_batches;
 pub mod layout;
 pub mod leader_epochs;
 pub mod log;

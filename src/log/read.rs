@@ -19,6 +19,7 @@ use super::fault::Fault;
 use super::file_cache::LazyFile;
 use super::index::time_index::TimestampOffset;
 use super::index::txn_index::AbortedTxn;
+use super::large_batches::read_in_turn;
 use super::leader_epochs::{EpochEnd, LeaderEpochs};
 use super::segment::Segment;
 use super::segment::recent_batches::BatchLocation;
@@ -652,10 +653,12 @@ fn find_record_by_time(
         }
         let bytes = scan.read_batch(&found)?;
         let mut first = None;
-        walk_times(&found, &bytes, |offset, timestamp| {
-            if first.is_none() && is_match(offset, timestamp) {
-                first = Some((offset, timestamp));
-            }
+        read_in_turn(u64::MAX, |limit| {
+            walk_times(&found, &bytes, limit, |offset, timestamp| {
+                if first.is_none() && is_match(offset, timestamp) {
+                    first = Some((offset, timestamp));
+                }
+            })
         })
         .map_err(|source| Fault::Records {
             path: segment.log.path(),
@@ -682,12 +685,13 @@ fn find_record_by_time(
 fn walk_times(
     found: &ScannedBatch,
     bytes: &[u8],
+    limit: u64,
     mut visit: impl FnMut(i64, i64),
 ) -> Result<(), BadRecord> {
     let Some(header) = found.header else {
-        return LegacyBatch::parse(bytes)?.visit_messages(u64::MAX, visit);
+        return LegacyBatch::parse(bytes)?.visit_messages(limit, visit);
     };
-    validate_records(&Batch::parse(bytes)?, u64::MAX, |shape| {
+    validate_records(&Batch::parse(bytes)?, limit, |shape| {
         let offset = header.base_offset + i64::from(shape.offset_delta);
         visit(offset, header.record_timestamp(shape.timestamp_delta));
     })

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use super::fault::Fault;
 use super::index::txn_index::AbortedTxn;
+use super::large_batches::read_in_turn;
 use super::read::{LogReader, floor_segment};
 use super::segment::scan::{BatchScanner, HEADERS_CHUNK_BYTES, ScannedBatch};
 use barnabas_base::FastMap;
@@ -58,16 +59,14 @@ impl LogReader {
         }
         // Only the records show which offsets compaction has removed.
         let limit = self.config().inflated_bytes_max;
-        let parsed = Batch::parse(scan.batch_bytes(batch)?).ok();
-        let Some(records) = parsed
-            .as_ref()
-            .and_then(|it| Records::decompress(it, limit).ok())
-        else {
-            return Ok(estimate);
-        };
-        let all = records.iter().map_while(Result::ok);
-        let all = all.map(|it| batch.base_offset + i64::from(it.offset_delta));
-        Ok(all.filter(|offset| offsets.contains(offset)).count() as u64)
+        let bytes = scan.batch_bytes(batch)?;
+        let count = read_in_turn(limit, |limit| {
+            let records = Records::decompress(&Batch::parse(bytes)?, limit)?;
+            let all = records.iter().map_while(Result::ok);
+            let all = all.map(|it| batch.base_offset + i64::from(it.offset_delta));
+            Ok(all.filter(|offset| offsets.contains(offset)).count() as u64)
+        });
+        Ok(count.unwrap_or(estimate))
     }
 }
 

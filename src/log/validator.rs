@@ -24,6 +24,7 @@ const RECORD_ERRORS_MAX: usize = 10_000;
 
 /// The size limit of decompressed records for clients, whose lengths are signed 32-bit integers.
 const READ_BYTES_MAX: u64 = i32::MAX as u64;
+const ZSTD_WINDOW_BYTES_MAX: u64 = 128 << 20;
 
 #[derive(Clone, Copy, Debug)]
 pub struct ValidationContext<'a> {
@@ -57,6 +58,11 @@ pub struct ValidatedBatch<R = Bytes> {
 }
 
 impl ValidatedBatch {
+    #[inline]
+    pub fn records_len(&self) -> usize {
+        self.records.len()
+    }
+
     pub fn borrowed(&self) -> ValidatedBatch<&[u8]> {
         self.with_records(&self.records[..])
     }
@@ -106,8 +112,31 @@ pub fn validate_batch(
     records: &Bytes,
     context: &ValidationContext<'_>,
 ) -> Result<ValidatedBatch, Rejection> {
+    validate_within(records, context, u64::MAX)
+}
+
+/// Like [`validate_batch`], but returns `None` in place of decompressing more than `inflated_bytes`.
+pub fn validate_if_small(
+    records: &Bytes,
+    context: &ValidationContext<'_>,
+    inflated_bytes: u64,
+) -> Option<Result<ValidatedBatch, Rejection>> {
+    match validate_within(records, context, inflated_bytes) {
+        Err(Rejection {
+            reason: RejectionReason::Unreadable(bad),
+            ..
+        }) if bad.is_over_limit() => None,
+        result => Some(result),
+    }
+}
+
+fn validate_within(
+    records: &Bytes,
+    context: &ValidationContext<'_>,
+    inflated_bytes: u64,
+) -> Result<ValidatedBatch, Rejection> {
     let batch = Batch::parse_without_offset_check(records).map_err(Rejection::new)?;
-    let checked = check_batch(&batch, context, u64::MAX)?;
+    let checked = check_batch(&batch, context, inflated_bytes)?;
     // Kafka intends to renumber such a batch (KAFKA-9080), and some clients rely on it.
     let same = batch.header.codec().ok().filter(|_| checked.has_gaps);
     let validated = match required_compression(&batch.header, context)
@@ -220,14 +249,22 @@ fn check_records(
     }
 }
 
-/// The size limit of the records after decompression. Checking records needs little memory, so
-/// every size that clients can read is allowed. Recompression and compaction load all records into
-/// memory, so a lower limit applies.
+/// The size limit of the records after decompression. A check keeps at most a window of Zstandard
+/// or a block of Snappy, so a node that can spare those allows every size that clients can read.
 fn inflated_bytes_max(header: &BatchHeader, context: &ValidationContext<'_>) -> u64 {
-    match context.config.compact || required_compression(header, context).is_some() {
-        true => context.config.inflated_bytes_max,
-        false => READ_BYTES_MAX.max(context.config.inflated_bytes_max),
+    let config = context.config;
+    if config.compact || required_compression(header, context).is_some() {
+        loaded_bytes_max(config)
+    } else if config.node_bytes / 4 <= ZSTD_WINDOW_BYTES_MAX {
+        config.node_bytes / 4
+    } else {
+        READ_BYTES_MAX.max(config.inflated_bytes_max)
     }
+}
+
+/// Recompression and compaction keep up to four copies of all records of a batch.
+fn loaded_bytes_max(config: &LogConfig) -> u64 {
+    config.inflated_bytes_max.min(config.node_bytes / 16)
 }
 
 /// The invalid records of a batch, collected while all records are checked.
@@ -409,7 +446,7 @@ fn recompress(
         log_append_time_ms = context.now_ms;
         builder = builder.log_append_time(context.now_ms);
     }
-    let records = Records::decompress(batch, context.config.inflated_bytes_max)
+    let records = Records::decompress(batch, loaded_bytes_max(context.config))
         .map_err(|bad| context.unreadable(bad))?;
     for (delta, record) in (0i32..).zip(records.iter()) {
         let record = record.map_err(|bad| context.unreadable(bad))?;

@@ -38,4 +38,5 @@ pub mod tasks;
 #[cfg(any(test, feature = "sim"))]
 pub mod testkit;
 mod threads;
+pub mod two_queues;
 pub mod workers;

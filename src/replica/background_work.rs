@@ -17,6 +17,7 @@ use barnabas_log::dirs::log_dir::DeletedDir;
 use barnabas_log::fault::Fault;
 use barnabas_log::log::DeletedFiles;
 use barnabas_os::clock;
+use barnabas_os::two_queues::TwoQueues;
 
 const LOGGER: &str = "barnabas::replica::background_work";
 
@@ -59,6 +60,8 @@ pub(crate) struct BackgroundWork {
     /// Signals that logs were created, whose directories are not durable yet.
     pub(super) has_new_logs: Notify,
     pub(super) dir_assignments: DirAssignments,
+    /// Compressed batches that wait for their validation.
+    pub(super) validations: TwoQueues,
 }
 
 /// Replicas whose log directory has to be reported to the controller.

@@ -118,7 +118,7 @@ impl<'a> Decompressor<'a> {
         let decoder = match codec {
             Codec::None => Decoder::Plain(bytes),
             Codec::Gzip => Decoder::Gzip(Box::new(GzipReader::new(bytes))),
-            Codec::Snappy => Decoder::Snappy(SnappyReader::new(bytes)),
+            Codec::Snappy => Decoder::Snappy(SnappyReader::new(bytes, limit)),
             Codec::Lz4 => {
                 check_lz4_frame(bytes)?;
                 Decoder::Lz4(Box::new(FrameDecoder::new(bytes)))
@@ -251,12 +251,13 @@ fn snappy_compress(records: &[u8]) -> io::Result<Vec<u8>> {
 struct SnappyReader<'a> {
     rest: &'a [u8],
     is_raw: bool,
+    block_bytes_max: u64,
     block: Vec<u8>,
     position: usize,
 }
 
 impl<'a> SnappyReader<'a> {
-    fn new(bytes: &'a [u8]) -> Self {
+    fn new(bytes: &'a [u8], block_bytes_max: u64) -> Self {
         let framed = bytes.len() >= XERIAL_HEADER_LEN && bytes.starts_with(&XERIAL_MAGIC);
         Self {
             rest: if framed {
@@ -265,6 +266,7 @@ impl<'a> SnappyReader<'a> {
                 bytes
             },
             is_raw: !framed,
+            block_bytes_max,
             block: Vec::new(),
             position: 0,
         }
@@ -300,6 +302,9 @@ impl<'a> SnappyReader<'a> {
                 return Err(invalid_data(
                     "a snappy block declares an impossible decompressed size",
                 ));
+            }
+            if len as u64 > self.block_bytes_max {
+                return Err(size_limit_error());
             }
             self.block.resize(len, 0);
             self.position = 0;

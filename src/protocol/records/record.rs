@@ -52,6 +52,13 @@ pub enum BadRecord {
     Messages(#[from] BadMessages),
 }
 
+impl BadRecord {
+    /// Whether the records may be valid under a higher limit for their decompressed size.
+    pub fn is_over_limit(&self) -> bool {
+        matches!(self, Self::Decompression(error) if compress::is_size_limit_error(error))
+    }
+}
+
 /// The offset, timestamp and sizes of a record, without its content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordSummary {

@@ -13,6 +13,7 @@ use barnabas_log::config::LogConfig;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::configs::Resource;
 use barnabas_metadata::names::SHARE_GROUP_STATE_TOPIC;
+use barnabas_os::memory;
 use barnabas_protocol::records::batch;
 use barnabas_protocol::records::compress::{Codec, Compression};
 
@@ -39,6 +40,7 @@ pub(super) fn log_config(topic: &TopicConfig, broker: &BrokerConfig) -> LogConfi
         index_interval_bytes: u64::try_from(topic.index_interval_bytes).unwrap_or(0),
         max_message_bytes: usize::try_from(topic.max_message_bytes).unwrap_or(0),
         inflated_bytes_max: DECOMPRESSED_BYTES_LIMIT_MIN.max(request_bytes),
+        node_bytes: memory::of_node(broker.node_memory_bytes) as u64,
         record_bytes_max: topic.max_decompressed_message_bytes.unsigned_abs().into(),
         timestamp_type: match topic.timestamp_type() {
             TimestampType::CreateTime => batch::TimestampType::CreateTime,

@@ -39,6 +39,8 @@ use barnabas_log::read::{LogReader, LogSlice, LookupResult, ReadRange};
 use barnabas_log::rejection::Rejection;
 use barnabas_log::validator::{self, ValidatedBatch, ValidationContext};
 use barnabas_metadata::image::brokers::{Brokers, LOST};
+use barnabas_os::disk_watch::JobError;
+use barnabas_os::two_queues::{Attempt, short_attempts_max};
 use barnabas_os::{clock, disk};
 use barnabas_protocol::records::batch;
 
@@ -593,16 +595,22 @@ impl Partition {
             return Err(PartitionFault::NotEnoughReplicas.into());
         }
         let mut checked = if batch::is_compressed(&records) {
-            let config = self.reader.config();
-            let valid =
-                self.validate_immediately(&records, &self.validation_context(&config, origin));
-            valid.map(|batch| batch.shared_with(&records))
+            let valid = self.validate_immediately(
+                &records,
+                &self.validation_context(&self.reader.config(), origin),
+            );
+            Some(match valid {
+                Some(batch) => batch.shared_with(&records),
+                None => Box::pin(self.validate_on_other_thread(records.clone(), origin)).await?,
+            })
         } else if records.len() <= INLINE_BYTES {
             Some(self.validate_batch(&records, origin)?)
         } else {
             None
         };
-        if checked.is_some()
+        // Recompression can make a small batch large.
+        let is_small = |it: &ValidatedBatch| it.records_len() <= INLINE_BYTES;
+        if checked.as_ref().is_some_and(is_small)
             && let Some(Some(appended)) = self.write_inline(|log| {
                 Some(self.append_locked(log, checked.take()?, origin, verification, &role))
             })
@@ -618,6 +626,30 @@ impl Partition {
             this.write_locked(|log| this.append_locked(log, batch, origin, verification, &role))?
         };
         Box::pin(self.run_blocking_write(work)).await?
+    }
+
+    /// Decompression can take far more time and memory than the batch has bytes, and needs no disk.
+    async fn validate_on_other_thread(
+        self: &Arc<Self>,
+        records: Bytes,
+        origin: AppendOrigin,
+    ) -> Result<ValidatedBatch, LeaderAppendError> {
+        let this = self.clone();
+        let validated = self.background.validations.run(move |attempt| {
+            let config = this.reader.config();
+            let context = this.validation_context(&config, origin);
+            let share = config.node_bytes / 16 / short_attempts_max() as u64;
+            match attempt {
+                Attempt::Short => {
+                    validator::validate_if_small(&records, &context, share.clamp(2 << 20, 32 << 20))
+                }
+                Attempt::Long => Some(validator::validate_batch(&records, &context)),
+            }
+        });
+        let validated = validated
+            .await
+            .ok_or_else(|| PartitionFault::from(JobError::Panicked))?;
+        validated.map_err(|no| LeaderAppendError::Rejected(Box::new(no)))
     }
 
     fn validate_batch(

@@ -10,5 +10,6 @@ mod mutated_requests_do_no_harm;
 mod no_request_exhausts_a_node;
 mod pipelined_requests_are_answered_in_order;
 mod recorded_requests_get_the_responses_of_kafka;
+mod records_fit_a_small_node;
 mod reported_protocol_bugs_are_absent;
 mod stored_state_is_bounded;

@@ -62,23 +62,6 @@ fn send(port: u16, frame: &[u8]) -> bool {
     sent.is_ok() && matches!(client.receive(), Ok(Some(_)))
 }
 
-/// The most memory so far, without the code.
-fn peak_mib(node: &Broker) -> usize {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", node.process().pid())).unwrap();
-    let kib = |name| -> usize {
-        status
-            .split_once(name)
-            .unwrap()
-            .1
-            .split_whitespace()
-            .next()
-            .unwrap()
-            .parse()
-            .unwrap()
-    };
-    kib("VmHWM:").saturating_sub(kib("RssFile:")) >> 10
-}
-
 fn limit_address_space(node: &mut Broker) {
     node.run_under(&["sh", "-c", WITH_FEW_ADDRESSES, "sh"]);
 }
@@ -110,7 +93,7 @@ fn every_api_bears_swollen_requests_with_a_limited_address_space() {
         for request in swollen::requests(key, MIB) {
             let has_response = send(port, &request.frame);
             assert!(
-                node.is_alive() && peak_mib(&node) < 60,
+                node.is_alive() && node.peak_mib() < 60,
                 "{}",
                 request.description
             );
@@ -150,7 +133,7 @@ fn bytes_of_logs(node: &Broker) -> u64 {
 /// Leaves a node whose peak of memory is low again.
 fn cost_of(node: &mut Broker, port: u16, frame: &[u8]) -> Cost {
     let so_far = || Cost {
-        memory_mib: peak_mib(node),
+        memory_mib: node.peak_mib(),
         cpu: cpu_time(node.process().pid()).unwrap(),
         stored_bytes: bytes_of_logs(node),
         lines: node.process().line_count(),
@@ -276,7 +259,7 @@ fn three_small_nodes_serve_clients_beside_fifty_heavy_ones() {
                     assert!(ordinary.is_silent(Duration::from_millis(20)));
                 }
             });
-            let peaks = [1, 2, 3].map(|id| peak_mib(cluster.node(id)));
+            let peaks = [1, 2, 3].map(|id| cluster.node(id).peak_mib());
             println!("API {key}: {peaks:?} MiB");
             assert!(peaks.iter().all(|it| *it < 240), "API {key}: {peaks:?} MiB");
         }
@@ -374,9 +357,9 @@ fn stored_texts_do_not_multiply_in_a_response() {
             .with_group_id(group_id("g"))
             .with_topics(Some(vec![topic.clone(); times]))
     };
-    let before = peak_mib(&node);
+    let before = node.peak_mib();
     expect_refusal(&node, 7, &request(10), "its response would have");
-    assert!(peak_mib(&node) < before + 20);
+    assert!(node.peak_mib() < before + 20);
     let last = &client.call(7, &request(1)).topics[0].partitions[199];
     assert_eq!(last.metadata.as_ref().unwrap().len(), 32_000);
 }

@@ -1,0 +1,69 @@
+//! Many clients write and read large batches on a node with 256 MiB.
+
+use std::io::Write;
+use std::thread;
+
+use bytes::Bytes;
+use protocol_tests::wire::{Connection, encode_batch, list_offsets, record};
+use protocol_tests::{Broker, skip_unless_barnabas};
+
+const MIB: usize = 1 << 20;
+const MESSAGE_TOO_LARGE: i16 = 10;
+
+fn start() -> Broker {
+    let node = Broker::start_with(&[("node.memory.bytes", "268435456")]);
+    Connection::open(&node).create_topic("t", 1);
+    node
+}
+
+fn at_once(node: &Broker, clients: usize, run: impl Fn(Connection) + Sync) {
+    thread::scope(|scope| {
+        for _ in 0..clients {
+            let client = Connection::open(node);
+            scope.spawn(|| run(client));
+        }
+    });
+    assert!(node.peak_mib() < 170, "{} MiB", node.peak_mib());
+}
+
+/// A batch of a few kilobytes, whose decoder keeps all `bytes` of its one record.
+fn batch_with_long_window(bytes: usize, offset_delta: u8) -> Bytes {
+    let mut batch = Vec::from(encode_batch(&[record(0, &vec![0; bytes])]));
+    let mut records = batch.split_off(61);
+    // The length has four bytes, the attributes and the timestamp one each.
+    records[6] = 2 * offset_delta;
+    let mut encoder = zstd::Encoder::new(batch, 1).unwrap();
+    encoder.window_log(27).unwrap();
+    encoder.write_all(&records).unwrap();
+    let mut batch = encoder.finish().unwrap();
+    let length = u32::try_from(batch.len() - 12).unwrap();
+    batch[8..12].copy_from_slice(&length.to_be_bytes());
+    batch[22] = 4;
+    let checksum = crc_fast::crc32_iscsi(&batch[21..]);
+    batch[17..21].copy_from_slice(&checksum.to_be_bytes());
+    batch.into()
+}
+
+#[test]
+fn batches_that_expand_take_turns_or_are_refused() {
+    skip_unless_barnabas!();
+    let node = start();
+    // A wrong offset makes the broker build the batch anew.
+    for (mib, offset_delta, code) in [
+        (60, 0, 0),
+        (70, 0, MESSAGE_TOO_LARGE),
+        (15, 1, 0),
+        (60, 1, MESSAGE_TOO_LARGE),
+    ] {
+        let batch = batch_with_long_window(mib * MIB, offset_delta);
+        at_once(&node, 8, |mut it| {
+            assert_eq!(it.try_produce_batch("t", batch.clone()).0, code)
+        });
+    }
+    at_once(&node, 8, |mut it| {
+        assert_eq!(
+            it.call(7, &list_offsets("t", 0, 1)).topics[0].partitions[0].offset,
+            0
+        )
+    });
+}
