@@ -22,7 +22,7 @@ use super::journal;
 use super::shards::{ShardOptions, Shards};
 use super::share_changes;
 use super::share_state::Persister;
-use barnabas_base::logging::error;
+use barnabas_base::logging::{error, warn};
 use barnabas_base::{NodeId, TopicId};
 use barnabas_config::BrokerConfig;
 use barnabas_config::options::Options;
@@ -32,7 +32,8 @@ use barnabas_machine::request::Request;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::changes::Changes;
 use barnabas_metadata::names::GROUP_METADATA_TOPIC;
-use barnabas_os::tasks::{self, Tasks};
+use barnabas_os::tasks::Tasks;
+use barnabas_os::two_queues::{Attempt, TwoQueues};
 use barnabas_os::{clock, random};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::records::compress::{Codec, Compression};
@@ -59,6 +60,7 @@ impl GroupCoordinator {
         let effect_context = EffectContext {
             tasks: tasks.clone(),
             persister,
+            resolutions: TwoQueues::default(),
         };
         let shard_options = shard_options(options.startup_config());
         let compression = shard_options.compression;
@@ -253,6 +255,7 @@ fn record_fits(partition: &Partition, record: &GroupRecord, compression: Compres
 pub(crate) struct EffectContext {
     tasks: Tasks,
     persister: Arc<Persister>,
+    resolutions: TwoQueues,
 }
 
 impl Hosted for GroupMachine {
@@ -274,8 +277,14 @@ impl Hosted for GroupMachine {
                 patterns,
                 view,
             } => {
-                let resolved = resolve_in_background(group, patterns, view, machine.clone());
-                tasks.spawn("topics-of-patterns", resolved);
+                let resolved = resolve_in_background(
+                    group,
+                    patterns,
+                    view,
+                    machine.clone(),
+                    context.resolutions.clone(),
+                );
+                tasks.spawn_until_stopped("topics-of-patterns", resolved);
             }
             Effect::ChangeShareStates { group, change } => {
                 let persister = context.persister.clone();
@@ -300,9 +309,24 @@ async fn resolve_in_background(
     patterns: UnresolvedPatterns,
     view: MetadataView,
     machine: WeakHandle<GroupMachine>,
+    queues: TwoQueues,
 ) {
     let version = view.version;
-    let resolved = tasks::spawn_blocking(move || resolve_regexes(&patterns, &view.image)).await;
+    let resolved = queues.run(move |attempt| {
+        let deadline = clock::now()
+            + match attempt {
+                Attempt::Short => Duration::from_millis(50),
+                Attempt::Long => Duration::from_secs(10),
+            };
+        resolve_regexes(&patterns, &view.image, &|| clock::now() > deadline)
+    });
+    let resolved = resolved.await;
+    if resolved.is_none() {
+        warn!(
+            group = &*group,
+            "the regular expressions of a group take too long to match"
+        );
+    }
     let Some(handle) = machine.upgrade() else {
         return;
     };

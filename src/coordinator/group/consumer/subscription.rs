@@ -93,19 +93,24 @@ fn without_deleted_partitions(
     target
 }
 
+type ResolvedRegexes = Vec<(Arc<str>, BTreeSet<Arc<str>>)>;
+
 /// Resolves regular expressions to topics. Takes too long with many topics to run inside the state
-/// machine.
+/// machine. Returns `None` once `is_late` is true.
 pub(crate) fn resolve_regexes(
     unresolved: &UnresolvedPatterns,
     image: &MetadataImage,
-) -> Vec<(Arc<str>, BTreeSet<Arc<str>>)> {
+    is_late: &dyn Fn() -> bool,
+) -> Option<ResolvedRegexes> {
     let resolve = |pattern: &Arc<str>| {
         // A regular expression that only a later version accepts matches no topics here.
         let regex = TopicRegex::compile(pattern).ok();
         let names = image.topics.iter().map(|topic| &topic.name);
-        let matching = names.filter(|name| regex.as_ref().is_some_and(|it| it.matches(name)));
-        let visible = matching.filter(|name| unresolved.visible_topics.selects(name));
-        (pattern.clone(), visible.cloned().collect())
+        let visible = names.filter(|name| unresolved.visible_topics.selects(name));
+        let matching = visible
+            .take_while(|_| !is_late())
+            .filter(|name| regex.as_ref().is_some_and(|it| it.matches(name)));
+        Some((pattern.clone(), matching.cloned().collect())).filter(|_| !is_late())
     };
     unresolved.patterns.iter().map(resolve).collect()
 }
@@ -209,7 +214,9 @@ mod tests {
         };
         let topics = |names: &[&str]| names.iter().map(|name| Arc::from(*name)).collect();
         let resolved = |unresolved: &_| {
-            let resolved = resolve_regexes(unresolved, &image()).into_iter();
+            let resolved = resolve_regexes(unresolved, &image(), &|| false)
+                .unwrap()
+                .into_iter();
             resolved.map(|(_, topics)| topics).collect::<Vec<_>>()
         };
         let all = [&["a.b-c_1"][..], &[], &["a.b-c_1", "orders"]].map(topics);
@@ -217,5 +224,6 @@ mod tests {
         unresolved.visible_topics = TopicFilter::new(|topic| topic == "orders");
         let visible = [&[][..], &[], &["orders"]].map(topics);
         assert_eq!(resolved(&unresolved), visible);
+        assert_eq!(resolve_regexes(&unresolved, &image(), &|| true), None);
     }
 }

@@ -218,7 +218,7 @@ impl GroupScenario {
             StoreResolvedRegexes {
                 group,
                 version: view.version,
-                resolved: resolve_regexes(&patterns, &view.image),
+                resolved: resolve_regexes(&patterns, &view.image, &|| false).unwrap(),
             }
         });
         requests.collect()
