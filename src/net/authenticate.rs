@@ -293,7 +293,10 @@ impl<'a> Login<'a> {
         let limit = self.authentication.sasl.frame_limit;
         match self.socket.read_frame(limit).await? {
             Ok(frame) => frame.ok_or(LoginFailure::Disconnected(None)),
-            Err(bad) => Err(self.close(receive::describe_bad_frame(bad))),
+            Err(bad) => Err(self.close(receive::describe_bad_frame(
+                bad,
+                "sasl.server.max.receive.size",
+            ))),
         }
     }
 

@@ -20,6 +20,7 @@ use super::authenticate::{
     self, Admission, Authentication, LimitedSession, Login, LoginFailure, Renewal,
 };
 use super::budget::{RequestBudget, ReservedBytes};
+use super::buffers::return_read_buffer;
 use super::handshake::{self, HandshakeError};
 use super::memory_pool::Reservation;
 use super::receive::{Socket, describe_bad_frame, read_available, release_buffer};
@@ -45,6 +46,8 @@ const UNSENT_BYTES_MAX: usize = 1 << 20;
 
 /// A connection may keep this much of a frame, and of responses, outside the pools of the node.
 const UNCOUNTED_BYTES: usize = 128 << 10;
+
+const FRAME_LIMITS: &str = "socket.request.max.bytes, and 1/8 of node.memory.bytes";
 
 /// Consecutive responses up to this size are copied into one buffer and sent together.
 const SMALL_RESPONSE_BYTES: usize = 1 << 10;
@@ -416,7 +419,7 @@ impl Connection {
         let size = self
             .frames
             .next_frame_size(service.frame_limit())
-            .map_err(|bad| CloseConnection::new(describe_bad_frame(bad)))?;
+            .map_err(|bad| CloseConnection::new(describe_bad_frame(bad, FRAME_LIMITS)))?;
         let Some(size) = size else {
             return Ok(NextFrame::Incomplete);
         };
@@ -425,12 +428,22 @@ impl Connection {
             return Ok(NextFrame::OverBudget(size));
         };
         let Some(frame) = self.frames.complete_frame(size) else {
-            // A size alone takes nothing from other connections.
-            if self.frames.received().len() > UNCOUNTED_BYTES && reserved.in_pool.is_none() {
-                reserved.in_pool = self.context.budget.frames.try_reserve(size, &self.session);
+            if size > UNCOUNTED_BYTES && reserved.in_pool.is_none() {
+                // A size alone takes nothing from other connections.
+                let is_under_way = self.frames.received().len() > UNCOUNTED_BYTES / 2;
+                if is_under_way {
+                    let bytes = size.max(self.frames.capacity());
+                    reserved.in_pool = self.context.budget.frames.try_reserve(bytes, &self.session);
+                }
                 if reserved.in_pool.is_none() {
+                    if let Some(buffer) = self.frames.shrink() {
+                        return_read_buffer(buffer);
+                    }
                     self.reserved_bytes = Some(reserved);
-                    return Ok(NextFrame::OverBudget(size));
+                    return Ok(match is_under_way {
+                        true => NextFrame::OverBudget(size),
+                        false => NextFrame::Incomplete,
+                    });
                 }
             }
             self.frames.reserve_for(size);

@@ -71,8 +71,8 @@ impl Socket<'_> {
     }
 }
 
-/// The reason to close a connection after an invalid frame.
-pub(super) fn describe_bad_frame(bad: BadFrame) -> String {
+/// The reason to close a connection after an invalid frame. `options` are those that limit its size.
+pub(super) fn describe_bad_frame(bad: BadFrame, options: &str) -> String {
     match bad {
         // The size is the beginning of a TLS record: a handshake (22) of version 3.x.
         BadFrame::TooLarge { size, .. } if size >> 16 == 0x1603 => {
@@ -81,7 +81,8 @@ pub(super) fn describe_bad_frame(bad: BadFrame) -> String {
         BadFrame::TooLarge { size, .. } if is_http_method(size) => {
             "the client uses HTTP; metrics and health checks are at http.address".to_owned()
         }
-        BadFrame::TooLarge { .. } | BadFrame::NotPositive(_) => bad.to_string(),
+        BadFrame::TooLarge { .. } => format!("{bad} ({options})"),
+        BadFrame::NotPositive(_) => bad.to_string(),
     }
 }
 

@@ -134,14 +134,28 @@ impl FrameBuffer {
         if self.missing_large_frame_bytes().is_some() || self.buffer.capacity() == len {
             return None;
         }
-        let kept = if len == 0 {
+        Some(self.move_to_exact_buffer())
+    }
+
+    /// The memory of the buffer, from the next frame on.
+    pub fn capacity(&self) -> usize {
+        self.buffer.capacity()
+    }
+
+    /// Like [`Self::release_buffer`], also for a large frame, if the buffer has room for several reads.
+    pub fn shrink(&mut self) -> Option<BytesMut> {
+        (self.buffer.capacity() > 2 * READ_BYTES_MAX).then(|| self.move_to_exact_buffer())
+    }
+
+    fn move_to_exact_buffer(&mut self) -> BytesMut {
+        let kept = if self.buffer.is_empty() {
             BytesMut::new()
         } else {
             BytesMut::from(&self.buffer[..])
         };
         let mut buffer = std::mem::replace(&mut self.buffer, kept);
         buffer.clear();
-        Some(buffer)
+        buffer
     }
 
     /// The number of missing bytes of a large frame that has partly arrived.

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::thread;
 
 use bytes::Bytes;
-use protocol_tests::wire::{Connection, encode_batch, list_offsets, record};
+use protocol_tests::wire::{Connection, encode_batch, frame, list_offsets, produce, record};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
 const MIB: usize = 1 << 20;
@@ -65,5 +65,17 @@ fn batches_that_expand_take_turns_or_are_refused() {
             it.call(7, &list_offsets("t", 0, 1)).topics[0].partitions[0].offset,
             0
         )
+    });
+}
+
+#[test]
+fn connections_that_wait_for_memory_keep_little() {
+    skip_unless_barnabas!();
+    let node = start();
+    // The broker refuses these batches, so that they need no disk.
+    let frames = frame(9, 1, &produce("none", 1, &[&vec![0; 900_000]])).repeat(6);
+    at_once(&node, 400, |mut client| {
+        client.send(&frames).unwrap();
+        assert!((0..6).all(|_| client.receive().unwrap().is_some()));
     });
 }
