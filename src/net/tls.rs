@@ -280,6 +280,10 @@ impl TlsConnection {
         Ok(true)
     }
 
+    pub(super) fn unsent_bytes(&self) -> usize {
+        self.unsent.len()
+    }
+
     /// Sends all unsent records.
     pub(super) async fn flush(
         &mut self,

@@ -2,6 +2,7 @@
 //! buffer that rustls encrypts; the blocking thread pool reads others first.
 
 use std::io;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::tls::TlsConnection;
 use super::writer::{self, OnProgress};
@@ -14,6 +15,35 @@ use barnabas_protocol::chunk::{Chunk, Chunks, FileSlice};
 /// consumers fits in with its header, which costs 10 % less CPU time than parts of 512 KiB.
 const ENCRYPTED_BYTES_MAX: usize = (1 << 20) + (16 << 10);
 
+/// Above this much encrypted data that sockets have not accepted, all connections encrypt small parts.
+const WAITING_BYTES_MAX: usize = 16 << 20;
+const SMALL_PART_BYTES: usize = 128 << 10;
+
+static WAITING_BYTES: AtomicUsize = AtomicUsize::new(0);
+
+/// A share of [`WAITING_BYTES`], until it is dropped.
+struct WaitingBytes(usize);
+
+impl WaitingBytes {
+    fn count(bytes: usize) -> Self {
+        WAITING_BYTES.fetch_add(bytes, Ordering::Relaxed);
+        Self(bytes)
+    }
+}
+
+impl Drop for WaitingBytes {
+    fn drop(&mut self) {
+        WAITING_BYTES.fetch_sub(self.0, Ordering::Relaxed);
+    }
+}
+
+fn part_bytes() -> usize {
+    match WAITING_BYTES.load(Ordering::Relaxed) > WAITING_BYTES_MAX {
+        true => SMALL_PART_BYTES,
+        false => ENCRYPTED_BYTES_MAX,
+    }
+}
+
 /// Sends short chunks without waiting for the socket or the disk; returns whether all were sent. The
 /// rest stays in `chunks` and in the connection, for [`write_all`].
 pub(super) fn try_write(
@@ -22,7 +52,7 @@ pub(super) fn try_write(
     chunks: &mut Chunks,
 ) -> io::Result<bool> {
     let len: usize = chunks.iter().map(Chunk::len).sum();
-    if len > ENCRYPTED_BYTES_MAX || !tls.try_flush(stream)? {
+    if len > part_bytes() || !tls.try_flush(stream)? {
         return Ok(false);
     }
     let is_complete = send_cached(tls, stream, chunks)? == len;
@@ -37,7 +67,10 @@ pub(super) async fn write_all(
     progress: OnProgress<'_>,
 ) -> io::Result<()> {
     loop {
-        tls.flush(stream, progress).await?;
+        if tls.unsent_bytes() > 0 {
+            let _waiting = WaitingBytes::count(tls.unsent_bytes());
+            tls.flush(stream, progress).await?;
+        }
         if chunks.is_empty() {
             return Ok(());
         }
@@ -64,7 +97,7 @@ fn send_cached(
 ) -> io::Result<usize> {
     let len: usize = chunks.iter().map(Chunk::len).sum();
     let mut filled = 0;
-    tls.send(stream, len.min(ENCRYPTED_BYTES_MAX), |buffer| {
+    tls.send(stream, len.min(part_bytes()), |buffer| {
         filled = copy_cached(chunks, buffer);
         filled
     })?;
