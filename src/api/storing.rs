@@ -4,7 +4,7 @@
 use std::sync::LazyLock;
 
 use super::context::NodeContext;
-use super::state::growth;
+use super::state::growth::{self, Growth};
 use barnabas_base::logging::warn;
 use barnabas_os::log_limit::LogLimit;
 use barnabas_os::memory;
@@ -14,6 +14,8 @@ const LOGGER: &str = "barnabas::api::serve";
 
 /// The memory of a group, a member, a transactional id or a partition, apart from its texts.
 pub(crate) const ENTRY_BYTES: usize = 4 << 10;
+/// What the partitions of a new member may take, which only a measurement shows.
+const ASSIGNMENT_BYTES: usize = 128 << 10;
 const MESSAGE: &str =
     "The node is short of memory (node.memory.bytes), and this client has stored too much.";
 
@@ -31,14 +33,27 @@ impl NodeContext {
     }
 
     /// Admits a request whose content a coordinator keeps. All clients try again after the error.
-    pub(crate) fn admit_to_coordinator(&self) -> Result<(), Refusal> {
-        self.admit_stored(self.storable_bytes(), ErrorCode::CoordinatorNotAvailable)
+    pub(crate) fn admit_to_coordinator(&self, is_new: bool) -> Result<(), Refusal> {
+        memory::expect_growth(ASSIGNMENT_BYTES);
+        let growth = if is_new {
+            Growth::New
+        } else {
+            Growth::OfRunning
+        };
+        self.admit(
+            growth(self.storable_bytes()),
+            ErrorCode::CoordinatorNotAvailable,
+        )
     }
 
     /// Refuses with `code` if the client may not store `bytes` more.
     pub(crate) fn admit_stored(&self, bytes: usize, code: ErrorCode) -> Result<(), Refusal> {
+        self.admit(Growth::New(bytes), code)
+    }
+
+    fn admit(&self, growth: Growth, code: ErrorCode) -> Result<(), Refusal> {
         static LIMIT: LazyLock<LogLimit> = LazyLock::new(LogLimit::default);
-        memory::expect_growth(bytes);
+        memory::expect_growth(growth.bytes());
         let (user, peer, client) = (
             self.session.principal.name(),
             self.session.peer,
@@ -49,7 +64,7 @@ impl NodeContext {
                 .budgets
                 .growth
                 .lock()
-                .admit(user, (peer.ip(), client), bytes, used)
+                .admit(user, (peer.ip(), client), growth, used)
         };
         // Memory may have been freed since the last measurement.
         if admit(memory::used()) || admit(memory::measure()) {

@@ -73,7 +73,7 @@ pub async fn join(
         // Kafka returns no member id, unlike for errors of the group.
         return Ok(join_response(version, &JoinResult::refused(code, "".into())).into());
     }
-    ctx.admit_to_coordinator()?;
+    ctx.admit_to_coordinator(request.member_id.is_empty())?;
     let protocols = request.protocols.iter();
     let protocols = protocols.map(|it| copy_pair(&it.name, &it.metadata));
     let group_request = JoinGroup {
@@ -152,7 +152,9 @@ pub async fn sync(
         return Err(ErrorCode::InconsistentGroupProtocol.into());
     }
     ctx.authorize(Operation::Read, Resource::Group(&request.group_id))?;
-    ctx.admit_to_coordinator()?;
+    if !request.assignments.is_empty() {
+        ctx.admit_to_coordinator(false)?;
+    }
     let assignments = request.assignments.iter();
     let assignments = assignments.map(|it| copy_pair(&it.member_id, &it.assignment));
     let group_request = SyncGroup {

@@ -234,9 +234,12 @@ async fn admit_new_offsets(ctx: &RequestContext, commit: &CommitOffsets) -> Resu
             old.offset >= 0 && new.metadata.len() <= old.metadata.len().max(USUAL_METADATA_BYTES)
         })
     });
-    match replaces {
+    // Each open transaction has its own copy of the offsets.
+    match replaces && commit.producer.is_none() {
         true => Ok(()),
-        false => ctx.admit_to_coordinator().map_err(|refusal| refusal.code),
+        false => ctx
+            .admit_to_coordinator(!replaces)
+            .map_err(|refusal| refusal.code),
     }
 }
 

@@ -54,7 +54,7 @@ pub(crate) async fn heartbeat(
         ctx.authorize(Operation::Describe, Resource::Topic(topic))?;
     }
     if request.member_epoch >= 0 && (topics.is_some() || request.rack_id.is_some()) {
-        ctx.admit_to_coordinator()?;
+        ctx.admit_to_coordinator(request.member_epoch == 0)?;
     }
     let group_request = ShareHeartbeat {
         group: to_arc_str(&request.group_id),

@@ -201,7 +201,7 @@ pub async fn alter(
     request: Arc<AlterShareGroupOffsetsRequest>,
 ) -> Result<Reply<AlterShareGroupOffsetsResponse>, Refusal> {
     check_group(&ctx, Operation::Read, &request.group_id)?;
-    ctx.admit_to_coordinator()?;
+    ctx.admit_to_coordinator(true)?;
     let group = to_arc_str(&request.group_id);
     let topics = request.topics.iter();
     let topics = Vec::from_iter(topics.map(|it| (it, readable_topic(&ctx, &it.topic_name))));

@@ -56,8 +56,12 @@ pub(crate) async fn heartbeat(
         check_topics(&ctx, topology)?;
     }
     check_heartbeat(&request)?;
-    if request.member_epoch == 0 || (request.member_epoch > 0 && request.client_tags.is_some()) {
-        ctx.admit_to_coordinator()?;
+    let has_texts = request.client_tags.is_some()
+        || request.rack_id.is_some()
+        || request.process_id.is_some()
+        || request.user_endpoint.is_some();
+    if request.member_epoch == 0 || (request.member_epoch > 0 && has_texts) {
+        ctx.admit_to_coordinator(request.member_epoch == 0)?;
     }
 
     let group_request = StreamsHeartbeat {

@@ -17,6 +17,23 @@ pub(crate) struct GrowthLedger {
     lowest: usize,
     /// Those of a user and of a client at each index; empty while memory is not scarce.
     counters: Vec<[usize; 2]>,
+    /// The counters of the last admitted request, and the use that it was expected to leave.
+    last: Option<([usize; 2], usize)>,
+}
+
+/// What a request may store.
+#[derive(Clone, Copy)]
+pub(crate) enum Growth {
+    New(usize),
+    /// A member or a producer that exists already has to go on, as long as the node can bear that.
+    OfRunning(usize),
+}
+
+impl Growth {
+    pub(crate) fn bytes(self) -> usize {
+        let (Self::New(bytes) | Self::OfRunning(bytes)) = self;
+        bytes
+    }
 }
 
 /// Whether a node has to choose who may store more.
@@ -31,36 +48,52 @@ impl GrowthLedger {
             hasher: RandomState::new(),
             lowest: usize::MAX,
             counters: Vec::new(),
+            last: None,
         }
     }
 
-    /// Counts `bytes` if a node that has `used` so much may store them for this client.
+    /// Counts `growth` if a node that has `used` so much may store it for this client.
     pub(crate) fn admit(
         &mut self,
         user: &str,
         client: impl Hash,
-        bytes: usize,
+        growth: Growth,
         used: usize,
     ) -> bool {
         if !is_scarce(used, self.node_bytes) {
-            (self.lowest, self.counters) = (usize::MAX, Vec::new());
+            (self.lowest, self.counters, self.last) = (usize::MAX, Vec::new(), None);
             return true;
         }
         self.lowest = self.lowest.min(used);
         self.counters.resize(COUNTERS, [0; 2]);
+        // A small request can cause much, such as the assignment of a large topic.
+        if let Some((last, expected)) = self.last.take() {
+            self.add(last, used.saturating_sub(expected));
+        }
         // An eighth remains for requests. Even then, a client that has stored little is served.
-        let free = (self.node_bytes / 8 * 7)
-            .saturating_sub(used)
-            .max(self.node_bytes / 128);
-        let (user, client) = (self.index(user), self.index((user, client)));
-        let weight = |counted: usize| counted.min(used - self.lowest) + bytes;
-        let fits =
-            weight(self.counters[user][0]) <= free && weight(self.counters[client][1]) <= free / 2;
+        let free = (self.node_bytes / 8 * 7).saturating_sub(used);
+        let share = free.max(self.node_bytes / 128);
+        let (own, bytes) = (
+            [self.index(user), self.index((user, client))],
+            growth.bytes(),
+        );
+        let [of_user, of_client] = [0, 1].map(|kind| {
+            let counter = &mut self.counters[own[kind]][kind];
+            *counter = (*counter).min(used - self.lowest);
+            *counter + bytes
+        });
+        let fits = (of_user <= share && of_client <= share / 2)
+            || (matches!(growth, Growth::OfRunning(_)) && 16 * bytes <= free);
         if fits {
-            self.counters[user][0] += bytes;
-            self.counters[client][1] += bytes;
+            self.add(own, bytes);
+            self.last = Some((own, used + bytes));
         }
         fits
+    }
+
+    fn add(&mut self, [user, client]: [usize; 2], bytes: usize) {
+        self.counters[user][0] += bytes;
+        self.counters[client][1] += bytes;
     }
 
     fn index(&self, key: impl Hash) -> usize {
@@ -77,7 +110,7 @@ mod tests {
     /// Stores byte after byte, and returns the use at the first refusal.
     fn fill(ledger: &mut GrowthLedger, client: fn(usize) -> usize, from: usize) -> usize {
         (from..2 * NODE)
-            .find(|used| !ledger.admit("ann", client(*used), 1, *used))
+            .find(|used| !ledger.admit("ann", client(*used), Growth::New(1), *used))
             .unwrap()
     }
 
@@ -88,24 +121,38 @@ mod tests {
         let heavy = ledger.index(("ann", 0_usize));
         ledger.counters[heavy][1] = 0;
         assert_eq!(fill(&mut ledger, |used| used, 641), 705);
+        assert!(ledger.admit("ann", 0, Growth::OfRunning(1), 705));
+        assert!(!ledger.admit("ann", 0, Growth::OfRunning(1), NODE));
         let mut others = (0..).map(|it| format!("user {it}"));
         let other = others
             .find(|it| ledger.index(it) != ledger.index("ann"))
             .unwrap();
-        assert!(ledger.admit(&other, 0, 1, NODE));
+        // Two clients may share a counter by chance.
+        assert!((0..9).any(|client| ledger.admit(&other, client, Growth::New(1), NODE)));
     }
 
     #[test]
     fn a_client_that_causes_no_growth_is_not_refused() {
         let mut ledger = GrowthLedger::new(NODE);
-        assert!((0..NODE).all(|_| ledger.admit("ann", 0, 10, 800)));
+        assert!((0..NODE).all(|_| ledger.admit("ann", 0, Growth::New(10), 800)));
+    }
+
+    #[test]
+    fn a_request_counts_for_what_it_has_really_stored() {
+        let mut ledger = GrowthLedger::new(NODE);
+        let refused = (0..NODE)
+            .step_by(10)
+            .find(|used| !ledger.admit("ann", 0, Growth::New(1), *used));
+        assert_eq!(refused, Some(650));
     }
 
     #[test]
     fn freed_memory_ends_the_refusals() {
         let mut ledger = GrowthLedger::new(NODE);
         let used = fill(&mut ledger, |_| 0, 0);
-        assert!(ledger.admit("ann", 0_usize, 1, used - 10));
-        assert!(ledger.admit("ann", 0_usize, 1, NODE / 2) && ledger.counters.is_empty());
+        assert!(ledger.admit("ann", 0_usize, Growth::New(1), used - 10));
+        assert!(
+            ledger.admit("ann", 0_usize, Growth::New(1), NODE / 2) && ledger.counters.is_empty()
+        );
     }
 }

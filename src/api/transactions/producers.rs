@@ -170,7 +170,7 @@ pub async fn init_producer_id(
             epoch: 0,
         },
         Some(id) => {
-            ctx.admit_to_coordinator()?;
+            ctx.admit_to_coordinator(request.producer_id.0 == NO_PRODUCER_ID)?;
             init_transactional(&ctx, id, &request).await?
         }
     };
