@@ -470,7 +470,7 @@ impl Broker {
 
     /// The most memory so far, without the code.
     pub fn peak_mib(&self) -> usize {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.process().pid()))
+        let status = fs::read_to_string(format!("/proc/{}/status", self.process().pid()))
             .expect("the broker runs");
         let kib = |name| -> usize {
             status

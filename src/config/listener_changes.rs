@@ -161,6 +161,10 @@ pub fn check(
         };
         return Err(ConfigError::invalid_config(why));
     }
+    let misspelling = |config: &BrokerConfig| config.find_misspelling(&["ssl.client.auth"]);
+    if let Some(new) = misspelling(next).filter(|it| misspelling(current).as_ref() != Some(it)) {
+        return Err(ConfigError::invalid_config(new.to_string()));
+    }
     let mut stray = next.stray_client_auth_options().into_iter();
     if let Some(name) = stray.find(|it| current.given.get(*it) != next.given.get(*it))
         && let Some(open) = next.tls_listeners_without_client_auth().next()

@@ -55,7 +55,11 @@ impl ListenerSasl {
             let mechanism = SaslMechanism::parse(OPTION, name)?;
             if mechanisms.iter().all(|it| it.mechanism != mechanism) {
                 let options = SaslOptions::of_listener(config, java, listener, mechanism)?;
-                mechanisms.push(EnabledMechanism::load(&options, listener)?);
+                let enabled = EnabledMechanism::load(&options, listener)?;
+                if let Check::OAuth(check) = &enabled.check {
+                    check.refuse_lost_protection(config, &options, listener)?;
+                }
+                mechanisms.push(enabled);
             }
         }
         if mechanisms.is_empty() {

@@ -244,3 +244,29 @@ fn a_tool_sends_an_audience_outlasts_a_failure_and_shows_a_refusal() {
     let text = refused.stdout + &refused.stderr;
     assert!(text.contains("the secret has expired"), "{text}");
 }
+
+#[test]
+fn a_mistake_in_the_option_for_keys_opens_no_listener() {
+    skip_unless_barnabas!();
+    for (name, advice) in [
+        ("sasl.oauthbearer.jwks.endpoint.uri", "resembles"),
+        (
+            "listener.name.PLAINTEXT.sasl.oauthbearer.jwks.endpoint.url",
+            "in lower case",
+        ),
+        ("sasl.oauthbearer.expected.issuer", "without keys"),
+    ] {
+        let mut broker = Broker::prepare(&[
+            ("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT"),
+            ("sasl.enabled.mechanisms", "OAUTHBEARER"),
+            (
+                "listener.name.plaintext.oauthbearer.sasl.jaas.config",
+                "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;",
+            ),
+            (name, "https://localhost/keys"),
+        ]);
+        broker.launch();
+        let (status, output) = broker.wait_for_exit();
+        assert!(!status.success() && output.contains(advice), "{output}");
+    }
+}

@@ -225,13 +225,16 @@ fn an_added_listener_has_tls_and_follows_its_options() {
     assert_eq!(change(&broker, &options), 0);
     let connects = |properties| connects(port, &file(properties));
     assert!(connects("anonymous.properties"));
-    assert_eq!(
-        change(
-            &broker,
-            &[("listener.name.typo.ssl.client.auth", "required")]
-        ),
-        INVALID_REQUEST
-    );
+    for name in [
+        "typo.ssl.client.auth",
+        "SSL.ssl.client.auth",
+        "ssl.ssl.client.aut",
+    ] {
+        assert_eq!(
+            change(&broker, &[(&format!("listener.name.{name}"), "required")]),
+            INVALID_REQUEST
+        );
+    }
     assert_eq!(change(&broker, &[("ssl.client.auth", "required")]), 0);
     assert!(connects("client.properties") && !connects("anonymous.properties"));
 }

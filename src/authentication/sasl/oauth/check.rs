@@ -12,8 +12,8 @@ use super::signed::SignedTokens;
 use super::unsecured::UnsecuredTokens;
 use crate::sasl::step::{Identity, Rejection, Step};
 use barnabas_base::logging::warn;
-use barnabas_config::ConfigError;
 use barnabas_config::sasl::SaslOptions;
+use barnabas_config::{BrokerConfig, ConfigError};
 use barnabas_os::clock;
 use barnabas_os::tasks::Tasks;
 use barnabas_security::principal::Principal;
@@ -65,6 +65,43 @@ impl TokenCheck {
             rules: UnsecuredTokens::load(options)?,
             is_named: wants_unsecured,
         }))
+    }
+
+    /// Refuses options that ask for a check of tokens which the listener would not make.
+    pub(crate) fn refuse_lost_protection(
+        &self,
+        config: &BrokerConfig,
+        options: &SaslOptions<'_>,
+        listener: &str,
+    ) -> Result<(), ConfigError> {
+        if matches!(self.0, Rules::Unsecured { is_named: true, .. }) {
+            return Ok(());
+        }
+        let all = [
+            KEYS_OPTION,
+            "sasl.oauthbearer.expected.issuer",
+            "sasl.oauthbearer.expected.audience",
+        ];
+        let (set, unset): (Vec<_>, Vec<_>) =
+            all.into_iter().partition(|it| options.text(it).is_some());
+        if let Some(misspelling) = config.find_misspelling(&unset) {
+            return Err(options.error(format_args!(
+                "{misspelling}, without which more clients could log in: correct or remove it"
+            )));
+        }
+        let prefix = format!("listener.name.{listener}.").to_lowercase();
+        let mut names = config.given.keys().filter(|it| **it != it.to_lowercase());
+        if let Some(name) = names.find(|name| {
+            name.to_lowercase().starts_with(&prefix) && unset.iter().any(|it| name.ends_with(it))
+        }) {
+            return Err(options.error(format_args!("{name} has no effect: write it in lower case")));
+        }
+        match set.first().filter(|_| self.is_unsecured_by_default()) {
+            Some(name) => Err(options.error(format_args!(
+                "{name} needs {KEYS_OPTION}: without keys, every client can log in under any name"
+            ))),
+            None => Ok(()),
+        }
     }
 
     pub(crate) fn is_unsecured_by_default(&self) -> bool {
