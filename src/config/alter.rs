@@ -11,6 +11,7 @@ use super::error::ConfigError;
 use super::group::GROUP_KEYS;
 use super::group_limits;
 use super::key::{self, ConfigKey, UpdateMode};
+use super::listener_changes::FOR_ALL_LISTENERS;
 use super::properties;
 use super::quota::DYNAMIC_ONLY_KEYS;
 use super::raw_options::RawOptions;
@@ -474,13 +475,6 @@ const PER_LISTENER_ONLY: &[&str] = &[
     "ssl.truststore.location",
     "ssl.truststore.password",
     "ssl.truststore.certificates",
-];
-
-/// Options with a listener prefix that can be set for all brokers at once.
-pub(super) const FOR_ALL_LISTENERS: &[&str] = &[
-    "max.connections",
-    "max.connection.creation.rate",
-    "num.network.threads",
 ];
 
 const THREAD_OPTIONS: &[&str] = &[

@@ -3,7 +3,6 @@
 //! Listeners can be added and removed, but not redefined. Those that are advertised or serve
 //! controllers are *registered*: other nodes rely on them, so the node's file defines them.
 
-use super::alter::FOR_ALL_LISTENERS;
 use super::broker::{find_option, strip_listener_prefix};
 use super::broker_keys::BrokerConfig;
 use super::error::ConfigError;
@@ -13,6 +12,13 @@ use super::system_properties::ALLOWED_URLS;
 
 /// The options that list the listeners.
 pub const LISTS: [&str; 2] = ["listeners", "listener.security.protocol.map"];
+
+/// Options with a listener prefix that can be set for all brokers at once.
+pub(super) const FOR_ALL_LISTENERS: &[&str] = &[
+    "max.connections",
+    "max.connection.creation.rate",
+    "num.network.threads",
+];
 
 /// What cannot change while a listener is open.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,6 +7,7 @@
 //! - [`pipelined_batches`]: appends several batches with one write
 //! - [`copied_batches`]: appends the batches of another log
 //! - [`read`]: reads it without locking it
+//! - [`large_batches`]: limits the memory of reads that decompress
 //! - [`batch_list`]: lists the batches at an offset
 //! - [`record_time`]: finds the timestamp at an offset
 //! - [`record_count`]: counts the records that consumers get

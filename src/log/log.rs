@@ -17,8 +17,8 @@ use super::layout::{self, SegmentFile};
 use super::leader_epochs::LeaderEpochs;
 use super::producers::takeover::Takeover;
 use super::producers::{
-    ActiveProducer, AppendDecision, AppendOrigin, EndTxnMarker, OpenTransaction, Producers,
-    TransactionVerification, TransactionalWrite, VerificationGuard,
+    ActiveProducer, AppendDecision, AppendOrigin, EndTxnMarker, OpenTransaction, PRODUCER_BYTES,
+    Producers, TransactionVerification, TransactionalWrite, VerificationGuard,
 };
 use super::read::{LogReader, SharedState};
 use super::record_ages::{self, RecordAges};
@@ -28,6 +28,7 @@ use super::validator::ValidatedBatch;
 use barnabas_base::{LeaderEpoch, TopicId, TopicPartition};
 use barnabas_os::clock_jumps;
 use barnabas_os::disk::with_suffix;
+use barnabas_os::memory;
 use barnabas_protocol::records::batch::{Batch, BatchHeader};
 use barnabas_protocol::records::control::ControlRecord;
 use barnabas_protocol::records::record::Records;
@@ -429,7 +430,13 @@ impl Log {
                 }
             }
             None if header.is_control() => {}
-            None => self.producers.apply_batch(header),
+            None => {
+                let before = self.producers.count();
+                self.producers.apply_batch(header);
+                if self.producers.count() > before {
+                    memory::expect_growth(PRODUCER_BYTES);
+                }
+            }
         }
         self.shared
             .set_first_open_txn_offset(self.producers.first_open_txn_offset());

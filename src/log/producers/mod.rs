@@ -23,7 +23,6 @@ use std::collections::{BTreeMap, HashMap};
 use super::index::txn_index::AbortedTxn;
 use super::rejection::ProducerFault;
 use barnabas_base::FastMap;
-use barnabas_os::memory;
 use barnabas_protocol::records::batch::BatchHeader;
 use snapshot::StoredProducer;
 
@@ -67,7 +66,6 @@ struct Producer {
 
 impl Producer {
     fn new(epoch: i16) -> Self {
-        memory::expect_growth(PRODUCER_BYTES);
         Self {
             check_epoch: epoch,
             batches: Vec::new(),
@@ -453,6 +451,10 @@ impl Producers {
             && is_next_sequence(previous.last_sequence(), header.base_sequence)
             && !self.verifications.contains_key(&id)
             && ProducerCheck { header, known }.find_duplicate().is_none()
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.by_id.len()
     }
 
     pub(crate) fn contains(&self, producer_id: i64) -> bool {
