@@ -263,6 +263,7 @@ fn a_mistake_in_the_option_for_keys_opens_no_listener() {
                 "listener.name.plaintext.oauthbearer.sasl.jaas.config",
                 "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;",
             ),
+            ("sasl.mechanism.inter.broker.protocol", "OAUTHBEARER"),
             (name, "https://localhost/keys"),
         ]);
         broker.launch();
