@@ -12,8 +12,9 @@ use std::ptr::{self, NonNull};
 
 use mimalloc::MiMalloc;
 
-/// Blocks of this size and more come from mmap(2). No valid message needs one as large.
-const LARGE_BLOCK_BYTES: usize = 256 << 20;
+/// Blocks of this size and more come from mmap(2). mimalloc would keep them for a second after they
+/// are freed, which a small node cannot afford. The usual response to a follower, 10 MiB, is smaller.
+const LARGE_BLOCK_BYTES: usize = 12 << 20;
 /// The smallest page size of the kernel, to which mmap(2) aligns every block.
 const MIN_PAGE_BYTES: usize = 4096;
 
