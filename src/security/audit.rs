@@ -3,6 +3,7 @@
 //! The active controller derives the changes of the metadata from its records. Brokers add the
 //! changes that they execute themselves.
 
+use std::collections::HashSet;
 use std::fmt::Display;
 use std::net::IpAddr;
 
@@ -75,7 +76,12 @@ impl Requester {
                 continue;
             }
             log_each!(Level::DEBUG);
-            let names = alike.iter().map(Change::name);
+            // A request that repeats an entry must not lengthen the log.
+            let mut listed = HashSet::new();
+            let names = alike
+                .iter()
+                .map(Change::name)
+                .filter(|name| listed.insert(name.clone()));
             let lists = match alike[0].is_routine {
                 true => vec![Examples::from_iter(names).to_string()],
                 false => complete_lists(names),
