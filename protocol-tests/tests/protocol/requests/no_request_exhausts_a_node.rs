@@ -11,12 +11,12 @@ use kafka_protocol::messages::offset_fetch_request::{
 };
 use kafka_protocol::messages::{
     DescribeConfigsRequest, DescribeProducersRequest, ElectLeadersRequest, ListTransactionsRequest,
-    OffsetFetchRequest,
+    MetadataRequest, OffsetFetchRequest,
 };
 use kafka_protocol::protocol::Request;
 use protocol_tests::acls::{self, acl};
 use protocol_tests::bench::measure::cpu_time;
-use protocol_tests::cluster::{Cluster, Roles};
+use protocol_tests::cluster::{Cluster, Roles, create_request_on};
 use protocol_tests::memory_limit::MemoryLimit;
 use protocol_tests::metrics::commit;
 use protocol_tests::quotas::set_quota;
@@ -238,7 +238,7 @@ fn three_small_nodes_serve_clients_beside_fifty_heavy_ones() {
             let denials = [
                 "Deny All Topic t",
                 "Allow All Group stock",
-                "Allow AlterConfigs Group *",
+                "Allow Write Group *",
                 "Deny All TransactionalId *",
                 "Deny Alter Cluster",
                 "Deny ClusterAction Cluster",
@@ -331,6 +331,28 @@ fn a_small_node_returns_the_offsets_of_200_000_partitions() {
         (topics.len(), topics[0].partitions[0].committed_offset),
         (2_000, 7)
     );
+}
+
+#[test]
+fn a_small_broker_returns_the_metadata_of_200_000_partitions() {
+    skip_unless_barnabas!();
+    let nodes =
+        [Roles::Broker, Roles::Broker, Roles::Controller].map(|it| (BrokerKind::Barnabas, it));
+    let mut cluster = Cluster::prepare(&nodes, &[("broker.session.timeout.ms", "600000")]);
+    cluster.node_mut(1).set_option(SMALL_NODE.0, SMALL_NODE.1);
+    cluster.start_all();
+    // A frozen broker creates no files for its partitions.
+    cluster.freeze(2);
+    let mut client = cluster.connect(1);
+    for topic in 0..40 {
+        let request = create_request_on(&format!("t{topic}"), &vec![&[2][..]; 5_000], &[]);
+        assert_eq!(client.call(7, &request).topics[0].error_code, 0);
+    }
+    let topics = client
+        .call(12, &MetadataRequest::default().with_topics(None))
+        .topics;
+    assert_eq!(topics.iter().flat_map(|it| &it.partitions).count(), 200_000);
+    assert!(cluster.node(1).peak_mib() < 240);
 }
 
 #[test]
