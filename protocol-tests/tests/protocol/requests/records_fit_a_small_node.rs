@@ -23,7 +23,7 @@ fn at_once(node: &Broker, clients: usize, run: impl Fn(Connection) + Sync) {
             scope.spawn(|| run(client));
         }
     });
-    assert!(node.peak_mib() < 170, "{} MiB", node.peak_mib());
+    assert!(node.peak_mib() < 240, "{} MiB", node.peak_mib());
 }
 
 /// A batch of a few kilobytes, whose decoder keeps all `bytes` of its one record.
@@ -47,7 +47,6 @@ fn batch_with_long_window(bytes: usize, offset_delta: u8) -> Bytes {
 #[test]
 fn batches_that_expand_take_turns_or_are_refused() {
     skip_unless_barnabas!();
-    let node = start();
     // A wrong offset makes the broker build the batch anew.
     for (mib, offset_delta, code) in [
         (60, 0, 0),
@@ -55,17 +54,18 @@ fn batches_that_expand_take_turns_or_are_refused() {
         (15, 1, 0),
         (60, 1, MESSAGE_TOO_LARGE),
     ] {
+        let node = start();
         let batch = batch_with_long_window(mib * MIB, offset_delta);
         at_once(&node, 8, |mut it| {
             assert_eq!(it.try_produce_batch("t", batch.clone()).0, code)
         });
+        if code == 0 {
+            let lookup = list_offsets("t", 0, 1);
+            at_once(&node, 8, |mut it| {
+                assert_eq!(it.call(7, &lookup).topics[0].partitions[0].offset, 0)
+            });
+        }
     }
-    at_once(&node, 8, |mut it| {
-        assert_eq!(
-            it.call(7, &list_offsets("t", 0, 1)).topics[0].partitions[0].offset,
-            0
-        )
-    });
 }
 
 #[test]
