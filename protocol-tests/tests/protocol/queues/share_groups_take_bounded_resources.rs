@@ -199,5 +199,7 @@ fn a_node_without_share_groups_has_no_topic_file_or_thread_for_them() {
     set_start_offset(&mut client, "workers", (TOPIC, 0), 0);
     let mut session = Session::new(&broker, "workers", (topic_id, 0));
     assert_eq!(session.fetch_some().acquired, [(0..=0, 1)]);
-    assert!(traces(&mut client) >= 2);
+    broker.wait_until("the topic is listed and has a directory", || {
+        traces(&mut client) >= 2
+    });
 }
