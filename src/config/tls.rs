@@ -92,14 +92,7 @@ impl TlsOptions {
         let prefix = format!("listener.name.{}.", listener.to_lowercase());
         let own = |name: &str| config.given.get(&format!("{prefix}{name}"));
         let mut options = Self::read(&|name| own(name).or_else(|| config.given.get(name)))?;
-        // A listener with SASL asks for certificates only if that is set for the listener itself.
-        let uses_sasl = config
-            .endpoints
-            .protocol(listener)
-            .is_some_and(SecurityProtocol::uses_sasl);
-        if uses_sasl && own("ssl.client.auth").is_none() {
-            options.client_auth = ClientAuth::None;
-        }
+        options.client_auth = ClientAuth::of_listener(config, listener)?;
         Ok(options)
     }
 
@@ -119,11 +112,7 @@ impl TlsOptions {
 
     fn read<'a>(given: &dyn Fn(&str) -> Option<&'a String>) -> Result<Self, ConfigError> {
         let given = Given(given);
-        let client_auth = match given.text("ssl.client.auth")?.as_deref() {
-            Some("required") => ClientAuth::Required,
-            Some("requested") => ClientAuth::Requested,
-            _ => ClientAuth::None,
-        };
+        let client_auth = ClientAuth::read(&given)?;
         let checked = given.text("ssl.endpoint.identification.algorithm")?;
         Ok(Self {
             enabled_protocols: given.list("ssl.enabled.protocols")?,
@@ -138,6 +127,30 @@ impl TlsOptions {
                 .unwrap_or_default(),
             allow_dn_changes: given.flag("ssl.allow.dn.changes")?,
             allow_san_changes: given.flag("ssl.allow.san.changes")?,
+        })
+    }
+}
+
+impl ClientAuth {
+    /// Reads this option alone, so that it is known even if others of the listener are invalid.
+    pub fn of_listener(config: &BrokerConfig, listener: &str) -> Result<Self, ConfigError> {
+        let prefix = format!("listener.name.{}.", listener.to_lowercase());
+        let own = |name: &str| config.given.get(&format!("{prefix}{name}"));
+        // A listener with SASL asks for certificates only if that is set for the listener itself.
+        let uses_sasl = config
+            .endpoints
+            .protocol(listener)
+            .is_some_and(SecurityProtocol::uses_sasl);
+        Self::read(&Given(&|name| {
+            own(name).or_else(|| config.given.get(name).filter(|_| !uses_sasl))
+        }))
+    }
+
+    fn read(given: &Given<'_, '_>) -> Result<Self, ConfigError> {
+        Ok(match given.text("ssl.client.auth")?.as_deref() {
+            Some("required") => Self::Required,
+            Some("requested") => Self::Requested,
+            _ => Self::None,
         })
     }
 }

@@ -46,7 +46,9 @@ struct Loaded {
     reloader: Reloader,
     /// Whether the options are only those of the configuration file, at the start of the node.
     is_from_file: bool,
-    /// Options that require certificates and could not be used yet. Until then every handshake fails.
+    /// Whether every handshake fails, since options require certificates and cannot be used.
+    is_closed: bool,
+    /// Those options, if a change of their files can make them usable.
     unapplied: Option<TlsOptions>,
 }
 
@@ -63,6 +65,7 @@ impl ListenerTls {
             loaded: Mutex::new(Loaded {
                 reloader: Reloader::new(listener, Users::Clients, settings),
                 is_from_file: true,
+                is_closed: false,
                 unapplied: None,
             }),
         })
@@ -121,25 +124,39 @@ impl ListenerTls {
     /// Uses new options, and reads files that have changed. The first update comes at the start of
     /// the node, with the options that were set at run time before: all of them apply.
     fn update(&self, config: &BrokerConfig) -> Result<(), TlsError> {
-        let options = TlsOptions::of_listener(config, &self.listener)?;
-        self.apply_or_close(&mut self.loaded.lock(), options)
+        let mut loaded = self.loaded.lock();
+        let options = TlsOptions::of_listener(config, &self.listener).inspect_err(|_| {
+            let wanted = ClientAuth::of_listener(config, &self.listener);
+            self.close_unless_enforced(&mut loaded, wanted.unwrap_or(ClientAuth::Required));
+        })?;
+        self.apply_or_close(&mut loaded, options)
+    }
+
+    /// Returns whether the listener is closed, because its settings do not require what is `wanted`.
+    fn close_unless_enforced(&self, loaded: &mut Loaded, wanted: ClientAuth) -> bool {
+        loaded.unapplied = None;
+        if wanted != ClientAuth::Required
+            || loaded.reloader.settings().options.client_auth == wanted
+        {
+            return false;
+        }
+        // Without a certificate of its own, a server neither begins nor resumes a session.
+        Arc::make_mut(&mut self.server_config.write()).cert_resolver =
+            Arc::new(ResolvesServerCertUsingSni::new());
+        loaded.is_closed = true;
+        true
     }
 
     fn apply_or_close(&self, loaded: &mut Loaded, options: TlsOptions) -> Result<(), TlsError> {
         let applied = self.apply(&mut loaded.reloader, options.clone(), loaded.is_from_file);
-        let settings = loaded.reloader.settings();
-        if options.client_auth == ClientAuth::Required
-            && settings.options.client_auth != ClientAuth::Required
-        {
-            // Without a certificate of its own, a server neither begins nor resumes a session.
-            Arc::make_mut(&mut self.server_config.write()).cert_resolver =
-                Arc::new(ResolvesServerCertUsingSni::new());
+        if self.close_unless_enforced(loaded, options.client_auth) {
             loaded.unapplied = Some(options);
             return applied;
         }
         loaded.is_from_file = false;
-        if loaded.unapplied.take().is_some() {
-            *self.server_config.write() = Arc::new(settings.server_config()?);
+        if loaded.is_closed {
+            *self.server_config.write() = Arc::new(loaded.reloader.settings().server_config()?);
+            loaded.is_closed = false;
             info!(
                 listener = self.listener,
                 "the listener accepts connections again"
@@ -181,7 +198,9 @@ impl ListenerTls {
         if let Some(options) = loaded.unapplied.clone() {
             // The update has logged the cause.
             let _ = self.apply_or_close(&mut loaded, options);
-        } else if let Err(why) = self.refresh(&mut loaded.reloader) {
+        } else if !loaded.is_closed
+            && let Err(why) = self.refresh(&mut loaded.reloader)
+        {
             warn!(
                 listener = self.listener,
                 "the listener keeps its previous keystore and truststore: {why}"
@@ -311,9 +330,9 @@ impl TlsListeners {
     pub fn update(&self, config: &BrokerConfig) {
         for tls in self.all() {
             if let Err(why) = tls.update(config) {
-                let consequence = match tls.loaded.lock().unapplied {
-                    Some(_) => "so the listener refuses all clients",
-                    None => "the previous ones stay",
+                let consequence = match tls.loaded.lock().is_closed {
+                    true => "so the listener refuses all clients",
+                    false => "the previous ones stay",
                 };
                 warn!(
                     listener = tls.listener,

@@ -418,3 +418,26 @@ fn all_options_that_were_set_at_run_time_apply_at_the_start_and_later() {
     changed.push(("ssl.enabled.protocols", "SSLv3"));
     listener.check(&node(&changed)).unwrap_err();
 }
+
+#[test]
+fn invalid_options_that_require_certificates_close_the_listener() {
+    let path = testdata("java.p12");
+    let (valid, client) = (java_key_store(&path), pem_client(None, "root.pem"));
+    let listener = load(&valid).unwrap();
+    for client_auth in ["none", "required"] {
+        let stored = [
+            ("ssl.client.auth", client_auth),
+            ("ssl.truststore.password", "without a store"),
+        ];
+        let stored = node(&[&valid[..], &stored].concat());
+        TlsOptions::of_listener(&stored, &listener.listener).unwrap_err();
+        listener.update(&stored).unwrap_err();
+        listener.reload_changed_files();
+        assert_eq!(
+            connect(&listener, &client, "localhost").is_ok(),
+            client_auth == "none"
+        );
+    }
+    listener.update(&node(&valid)).unwrap();
+    connect(&listener, &client, "localhost").unwrap();
+}
