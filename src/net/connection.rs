@@ -446,6 +446,11 @@ impl Connection {
                     });
                 }
             }
+            if let Some(in_pool) = &mut reserved.in_pool
+                && self.frames.received().len() > size / 2
+            {
+                in_pool.extend_once();
+            }
             self.frames.reserve_for(size);
             self.reserved_bytes = Some(reserved);
             return Ok(NextFrame::Incomplete);

@@ -40,7 +40,14 @@ struct State {
 
 /// A part of a pool, until it is dropped. It is boxed, since most connections and requests have none.
 #[derive(Debug)]
-pub struct Reservation(Box<(Arc<MemoryPool>, Key)>);
+pub struct Reservation(Box<Held>);
+
+#[derive(Debug)]
+struct Held {
+    pool: Arc<MemoryPool>,
+    key: Key,
+    is_extended: bool,
+}
 
 impl MemoryPool {
     pub fn new(purpose: &'static str, capacity: usize) -> Arc<Self> {
@@ -127,7 +134,11 @@ impl MemoryPool {
         (state.used, state.next_number) = (state.used + bytes, state.next_number + 1);
         let key = (bytes, state.next_number);
         state.holders.insert(key, (clock::now(), session.clone()));
-        Reservation(Box::new((self.clone(), key)))
+        Reservation(Box::new(Held {
+            pool: self.clone(),
+            key,
+            is_extended: false,
+        }))
     }
 
     fn close_overdue(&self, bytes_min: usize) {
@@ -153,9 +164,25 @@ impl MemoryPool {
     }
 }
 
+impl Reservation {
+    /// Doubles the time for a holder that is half done. Slow clients would otherwise close each other.
+    pub(crate) fn extend_once(&mut self) {
+        let Held {
+            pool,
+            key,
+            is_extended,
+        } = &mut *self.0;
+        if !std::mem::replace(is_extended, true)
+            && let Some((since, _)) = pool.state.lock().holders.get_mut(key)
+        {
+            *since += HOLD_MAX;
+        }
+    }
+}
+
 impl Drop for Reservation {
     fn drop(&mut self) {
-        let (pool, key) = &*self.0;
+        let Held { pool, key, .. } = &*self.0;
         let mut state = pool.state.lock();
         state.used -= key.0;
         let holder = state.holders.remove(key);
@@ -191,6 +218,18 @@ mod tests {
         assert!(large.1.is_aborted() && !small.1.is_aborted());
         tokio::join!(biased; pool.reserve(500, &next.0), async { drop(held) });
         assert_eq!(pool.state.lock().used, 50);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_reservation_is_extended_only_once() {
+        let pool = MemoryPool::new("tests", 900);
+        let [slow, next] = [(); 2].map(|()| connect());
+        let mut held = pool.try_reserve(500, &slow.0).unwrap();
+        for is_closed in [false, true] {
+            held.extend_once();
+            let _ = clock::timeout(HOLD_MAX / 4 * 5, pool.reserve(500, &next.0)).await;
+            assert_eq!(slow.1.is_aborted(), is_closed);
+        }
     }
 
     #[tokio::test(start_paused = true)]
