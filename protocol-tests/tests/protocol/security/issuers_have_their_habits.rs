@@ -163,6 +163,35 @@ fn a_proxy_comes_from_system_properties_and_not_from_variables() {
 }
 
 #[test]
+fn a_proxy_for_https_is_asked_for_a_tunnel_and_gets_no_credentials() {
+    skip_unless_barnabas!();
+    let [keys, proxy] = [(); 2].map(|()| Server::start(|_| "403 No\r\n\r\n".to_owned()));
+    let mut broker = prepare(&keys);
+    broker.set_option(
+        "sasl.oauthbearer.jwks.endpoint.url",
+        &keys.url().replace("http", "https"),
+    );
+    set_bearer_token(&mut broker);
+    let authority = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../src/authentication/tls/testdata/chains/root.pem"
+    );
+    broker.set_env("SSL_CERT_FILE", authority);
+    let properties = format!(
+        "-Dhttps.proxyHost=127.0.0.1 -Dhttps.proxyPort={} -Dhttp.nonProxyHosts=",
+        proxy.port
+    );
+    broker.set_env("KAFKA_OPTS", &properties);
+    assert!(start(&mut broker).contains("through the proxy"));
+    let request = &proxy.requests()[0];
+    assert!(
+        request.starts_with(&format!("connect 127.0.0.1:{} ", keys.port)),
+        "{request}"
+    );
+    assert!(!request.contains("of-the-pod") && keys.requests().is_empty());
+}
+
+#[test]
 fn wrong_signatures_cause_no_requests() {
     skip_unless_barnabas!();
     let (keys, began) = (Server::start(|_| KEYS.to_owned()), Instant::now());
