@@ -118,7 +118,9 @@ pub async fn create(
         -1 => it.assignments.len().max(default.try_into().unwrap_or(0)),
         count => count.try_into().unwrap_or(0),
     });
-    admit_partitions(&ctx, counts.sum())?;
+    if !request.validate_only {
+        admit_partitions(&ctx, counts.sum())?;
+    }
     let quota = mutation_quota(&ctx, 6);
     let controller_request = CreateTopics {
         topics: topics.map(new_topic).collect(),
@@ -406,7 +408,9 @@ pub async fn create_partitions(
             .ok()?
             .checked_sub(topic.partitions.len())
     });
-    admit_partitions(&ctx, added.sum())?;
+    if !request.validate_only {
+        admit_partitions(&ctx, added.sum())?;
+    }
     let node_ids = |it: &CreatePartitionsAssignment| {
         let ids = it.broker_ids.iter();
         ids.map(|id| NodeId(id.0)).collect()

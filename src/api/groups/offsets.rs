@@ -208,7 +208,7 @@ async fn commit_to_group(
     committed.await.unwrap_or(too_late)?
 }
 
-/// A commit that only replaces offsets needs no more memory, so running consumers are never refused.
+/// A commit that only replaces offsets needs no more memory, so it is never refused.
 async fn admit_new_offsets(ctx: &RequestContext, commit: &CommitOffsets) -> Result<(), ErrorCode> {
     let topics = commit.topics.iter().map(|topic| RequestedTopic {
         name: topic.name.clone(),
@@ -234,11 +234,15 @@ async fn admit_new_offsets(ctx: &RequestContext, commit: &CommitOffsets) -> Resu
             old.offset >= 0 && new.metadata.len() <= old.metadata.len().max(USUAL_METADATA_BYTES)
         })
     });
+    // The coordinator checks the membership. A rebalance can give a member partitions without offsets.
+    let mut offsets = commit.topics.iter().flat_map(|it| &it.partitions);
+    let is_usual_of_member =
+        commit.generation >= 0 && offsets.all(|it| it.metadata.len() <= USUAL_METADATA_BYTES);
     // Each open transaction has its own copy of the offsets.
     match replaces && commit.producer.is_none() {
         true => Ok(()),
         false => ctx
-            .admit_to_coordinator(!replaces)
+            .admit_to_coordinator(!replaces && !is_usual_of_member)
             .map_err(|refusal| refusal.code),
     }
 }

@@ -82,6 +82,8 @@ fn new_offsets_and_topics_are_refused_until_groups_are_deleted() {
         client.call(7, &create_topics("large", 9_000)).topics[0].error_code,
         POLICY_VIOLATION
     );
+    let validation = create_topics("large", 9_000).with_validate_only(true);
+    assert_eq!(client.call(7, &validation).topics[0].error_code, 0);
     let groups = (1..last).map(|it| group_id(&it.to_string()));
     client.call(
         2,
@@ -90,6 +92,34 @@ fn new_offsets_and_topics_are_refused_until_groups_are_deleted() {
     for number in 1..last / 2 {
         node.wait_until("the memory is free", || store(&mut client, number) == 0);
     }
+}
+
+#[test]
+fn a_running_member_commits_its_first_offset_while_its_client_is_refused() {
+    skip_unless_barnabas!();
+    let (node, last) = fill(COORDINATOR_NOT_AVAILABLE, |client, number| {
+        commit_as(client, HEAVY, &number.to_string(), &long_text(0))
+    });
+    let mut client = Connection::open(&node);
+    let join = ConsumerGroupHeartbeatRequest::default()
+        .with_group_id(group_id("joined"))
+        .with_rebalance_timeout_ms(60_000)
+        .with_subscribed_topic_names(Some(vec![topic_name("t")]))
+        .with_topic_partitions(Some(Vec::new()));
+    let mut joins = ["a", "b", "c"]
+        .iter()
+        .map(|id| client.call_as_client(id, 0, &join));
+    let member = joins.find(|it| it.error_code == 0).unwrap();
+    (last..)
+        .find(|it| commit_as(&mut client, HEAVY, &it.to_string(), "") != 0)
+        .unwrap();
+    let first = commit_request("joined", "t", 1)
+        .with_member_id(member.member_id.unwrap())
+        .with_generation_id_or_member_epoch(member.member_epoch);
+    assert_eq!(
+        client.call_as_client(HEAVY, 9, &first).topics[0].partitions[0].error_code,
+        0
+    );
 }
 
 #[test]
