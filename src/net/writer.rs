@@ -1,5 +1,5 @@
-//! Sends the chunks of a response: bytes by vectored writes, file slices in the page cache by
-//! sendfile(2). Other file slices are read by the blocking thread pool first.
+//! Sends the chunks of a response: bytes and short file slices by vectored writes, long file slices by
+//! sendfile(2). The blocking thread pool reads what is not in the page cache.
 
 use std::io::{self, IoSlice};
 
@@ -52,19 +52,52 @@ pub(super) async fn write_all(
     chunks: &mut Chunks,
     progress: OnProgress<'_>,
 ) -> io::Result<()> {
-    let mut rest = &chunks[..];
-    while let Some(first) = rest.first() {
-        let done = match first {
+    let mut rest = &mut chunks[..];
+    while !rest.is_empty() {
+        let copied = try_send_short_slices(stream, rest)?;
+        let done = match &rest[0] {
+            _ if copied > 0 => advance(rest, copied),
             Chunk::Bytes(_) => write_leading_bytes(stream, rest, progress).await?,
+            // The failed copy has started a read, whose pages count as cached before they arrive.
+            chunk @ Chunk::File(slice)
+                if send::is_copied(chunk)
+                    && page_cache::is_end_missing(&slice.file, slice.position, slice.len) =>
+            {
+                write_from_disk(stream, slice.clone(), progress).await?;
+                1
+            }
             Chunk::File(slice) => {
                 write_file_slice(stream, slice, progress).await?;
                 1
             }
         };
-        rest = &rest[done..];
+        rest = &mut rest[done..];
+        if copied > 0 {
+            progress();
+            // Each slice counts for the turn of this task, as it does with sendfile(2).
+            for _ in 0..=done / 2 {
+                tokio::task::coop::consume_budget().await;
+            }
+        }
     }
     chunks.clear();
     Ok(())
+}
+
+/// Sends the records of several partitions at once, if they are short. Returns the number of bytes
+/// sent, which is 0 if the socket or the disk would make it wait.
+fn try_send_short_slices(stream: &TcpStream, chunks: &[Chunk]) -> io::Result<usize> {
+    let first_slice = chunks
+        .iter()
+        .take(2)
+        .find(|it| matches!(it, Chunk::File(_)));
+    if !first_slice.is_some_and(send::is_copied) {
+        return Ok(0);
+    }
+    match send::try_send(stream, chunks) {
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(0),
+        sent => sent,
+    }
 }
 
 /// Sends the chunks before the first file slice; returns their number.
@@ -161,7 +194,13 @@ pub(super) async fn read_from_disk(slice: FileSlice) -> io::Result<Bytes> {
 }
 
 /// Removes the first `sent` bytes from `chunks`.
-pub(super) fn remove_sent(chunks: &mut Chunks, mut sent: usize) {
+pub(super) fn remove_sent(chunks: &mut Chunks, sent: usize) {
+    let sent_chunks = advance(chunks, sent);
+    chunks.drain(..sent_chunks);
+}
+
+/// Shortens the chunk in which the first `sent` bytes end, and returns the number of those before it.
+fn advance(chunks: &mut [Chunk], mut sent: usize) -> usize {
     let mut sent_chunks = 0;
     for chunk in chunks.iter_mut() {
         if sent < chunk.len() {
@@ -177,7 +216,7 @@ pub(super) fn remove_sent(chunks: &mut Chunks, mut sent: usize) {
         sent -= chunk.len();
         sent_chunks += 1;
     }
-    chunks.drain(..sent_chunks);
+    sent_chunks
 }
 
 #[cfg(test)]
@@ -322,6 +361,37 @@ mod tests {
             })
             .await;
             assert!(got == expected, "{len}");
+        }
+    }
+
+    #[tokio::test]
+    async fn the_short_slices_of_many_partitions_share_their_writes() {
+        let dir = TempDir::new();
+        let (file, content) = log_file(&dir);
+        let is_copying_possible = page_cache::read_if_cached(&file, 0, &mut [0]);
+        // The second response fills the socket, and has long slices between the short ones.
+        for (partitions, len_max) in [(48, 100), (1000, 40_000)] {
+            let (mut chunks, mut expected) = (Vec::new(), Vec::new());
+            for at in 0..partitions {
+                let len = 1 + at * 7919 % len_max;
+                chunks.extend([
+                    bytes(b"head"),
+                    Chunk::File(file_slice(&file, at as u64, len)),
+                ]);
+                expected.extend([b"head", &content[at..at + len]].concat());
+            }
+            let writes = &parking_lot::Mutex::new(0);
+            let got = bytes_received_from(|stream| async move {
+                write_all(&stream, &mut chunks, &|| *writes.lock() += 1)
+                    .await
+                    .unwrap();
+            })
+            .await;
+            assert!(got == expected);
+            assert!(
+                *writes.lock() < partitions || !is_copying_possible,
+                "{writes:?}"
+            );
         }
     }
 

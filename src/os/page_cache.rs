@@ -64,6 +64,13 @@ pub fn is_cached(file: &impl AsFd, position: u64, len: usize) -> bool {
         .all(|at| read_if_cached(file, at, &mut [0]))
 }
 
+/// Whether a read of the last byte of a range is known to wait for the disk.
+pub fn is_end_missing(file: &impl AsFd, position: u64, len: usize) -> bool {
+    len > 0
+        && !read_if_cached(file, position + len as u64 - 1, &mut [0])
+        && HAS_NOWAIT.load(Ordering::Relaxed)
+}
+
 /// Whether the file is cached well beyond `end`, or does not reach that far.
 ///
 /// Otherwise the data before `end` may be cached only because the kernel reads ahead. Such pages
