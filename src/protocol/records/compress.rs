@@ -6,10 +6,10 @@
 
 use std::io::{self, Read, Write};
 
-use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
-use twox_hash::XxHash32;
+use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
 
 use super::lz4_high;
+use super::lz4_reader::Lz4Reader;
 
 /// The value of net.jpountz.lz4.LZ4Constants.DEFAULT_COMPRESSION_LEVEL.
 const LZ4_DEFAULT_LEVEL: i32 = 9;
@@ -108,7 +108,7 @@ enum Decoder<'a> {
     Plain(&'a [u8]),
     Gzip(Box<GzipReader<'a>>),
     Snappy(SnappyReader<'a>),
-    Lz4(Box<FrameDecoder<&'a [u8]>>),
+    Lz4(Lz4Reader<'a>),
     Zstd(zstd::stream::read::Decoder<'static, &'a [u8]>),
 }
 
@@ -119,10 +119,7 @@ impl<'a> Decompressor<'a> {
             Codec::None => Decoder::Plain(bytes),
             Codec::Gzip => Decoder::Gzip(Box::new(GzipReader::new(bytes))),
             Codec::Snappy => Decoder::Snappy(SnappyReader::new(bytes, limit)),
-            Codec::Lz4 => {
-                check_lz4_frame(bytes)?;
-                Decoder::Lz4(Box::new(FrameDecoder::new(bytes)))
-            }
+            Codec::Lz4 => Decoder::Lz4(Lz4Reader::new(bytes)?),
             Codec::Zstd => Decoder::Zstd(zstd::stream::read::Decoder::with_buffer(bytes)?),
         };
         Ok(Self {
@@ -176,53 +173,6 @@ impl<'a> GzipReader<'a> {
             }
             *self = Self::new(rest);
         }
-    }
-}
-
-/// The flag of an LZ4 frame header that contains the content size.
-const LZ4_CONTENT_SIZE: u8 = 0x08;
-
-/// Validates that the data is a complete LZ4 frame of version 1 with independent blocks. Java
-/// clients can read no other frames, so these must not get into a log (Lz4BlockInputStream).
-fn check_lz4_frame(bytes: &[u8]) -> io::Result<()> {
-    parse_lz4_frame(bytes)
-        .ok_or_else(|| invalid_data("not a complete LZ4 frame of independent blocks"))
-}
-
-/// Corrects the header checksum of an LZ4 frame. Old clients computed it over too many bytes
-/// (KAFKA-3160).
-pub(crate) fn fix_lz4_header_checksum(bytes: &[u8]) -> io::Result<Vec<u8>> {
-    let cut = || invalid_data("an LZ4 frame is incomplete");
-    let flags = *bytes.get(4).ok_or_else(cut)?;
-    let end = if flags & LZ4_CONTENT_SIZE == 0 { 6 } else { 14 };
-    let hash = XxHash32::oneshot(0, bytes.get(4..end).ok_or_else(cut)?);
-    let mut mended = bytes.to_vec();
-    *mended.get_mut(end).ok_or_else(cut)? = hash.to_be_bytes()[2];
-    Ok(mended)
-}
-
-fn parse_lz4_frame(bytes: &[u8]) -> Option<()> {
-    const VERSION_1_INDEPENDENT: u8 = 0x60;
-    const BLOCK_CHECKSUM: u8 = 0x10;
-    const CONTENT_CHECKSUM: u8 = 0x04;
-    let (head, rest) = bytes.split_first_chunk::<6>()?;
-    let [0x04, 0x22, 0x4d, 0x18, flags, _] = *head else {
-        return None;
-    };
-    if flags & 0xe0 != VERSION_1_INDEPENDENT {
-        return None;
-    }
-    let if_set = |flag: u8, len: usize| if flags & flag == 0 { 0 } else { len };
-    // The frame descriptor ends with a checksum of one byte.
-    let mut rest = rest.get(if_set(LZ4_CONTENT_SIZE, 8) + 1..)?;
-    loop {
-        let (size, block) = rest.split_first_chunk::<4>()?;
-        // The highest bit of the block size marks an uncompressed block.
-        let size = u32::from_le_bytes(*size) & 0x7fff_ffff;
-        if size == 0 {
-            return block.get(if_set(CONTENT_CHECKSUM, 4)..).map(|_| ());
-        }
-        rest = block.get(size as usize + if_set(BLOCK_CHECKSUM, 4)..)?;
     }
 }
 

@@ -15,7 +15,8 @@ use std::borrow::Cow;
 use std::io::{self, BufReader, Read};
 
 use super::batch::{BadBatch, CommonHeader, LOG_OVERHEAD, TimestampType};
-use super::compress::{self, Codec, Decompressor};
+use super::compress::{Codec, Decompressor};
+use super::lz4_reader;
 use super::record::{BadMessages, BadRecord};
 
 /// The minimum length of a message in bytes: offset, size, checksum, magic, attributes and eight
@@ -166,7 +167,7 @@ impl<'a> LegacyBatch<'a> {
         let packed = match self.head.magic {
             // Kafka ignores the header checksum of LZ4 frames in this format, because old clients
             // computed it wrongly (KAFKA-3160).
-            0 if codec == Codec::Lz4 => Cow::Owned(compress::fix_lz4_header_checksum(value)?),
+            0 if codec == Codec::Lz4 => Cow::Owned(lz4_reader::fix_header_checksum(value)?),
             _ => Cow::Borrowed(value),
         };
         Ok(Some(WrapperValue {

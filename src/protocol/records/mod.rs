@@ -6,6 +6,8 @@
 //! - [`build`]: creates batches
 //! - [`compress`]: compression codecs with a limit on the decompressed size
 //! - [`lz4_high`]: LZ4 at other levels than the default
+//! - [`lz4_reader`]: the frames of LZ4
+//! - [`scratch`]: buffers that decompression uses again
 //! - [`checksum`][]: CRC-32C
 //! - [`legacy`]: batches in formats 0 and 1
 //! - [`any_batch`]: batches in any format
@@ -21,7 +23,9 @@ pub mod compress;
 pub mod control;
 pub mod legacy;
 mod lz4_high;
+mod lz4_reader;
 pub mod record;
+mod scratch;
 
 #[cfg(test)]
 mod hostile_test;

@@ -9,6 +9,7 @@ use std::io::{self, Read};
 
 use super::batch::{BadBatch, Batch};
 use super::compress::{self, Codec, Decompressor};
+use super::scratch::Scratch;
 use barnabas_base::varint;
 
 /// The default and the highest value of `max.decompressed.message.bytes`.
@@ -234,7 +235,7 @@ const VARINT_BYTES_MAX: usize = 10;
 /// A decompression stream of which only a small window is in memory.
 struct StreamSource<'a> {
     stream: Decompressor<'a>,
-    window: Box<[u8]>,
+    window: Scratch,
     start: usize,
     end: usize,
     /// The number of bytes that were read and are no longer in the window.
@@ -247,7 +248,7 @@ impl<'a> StreamSource<'a> {
     fn new(stream: Decompressor<'a>, record_bytes_max: u64) -> Self {
         Self {
             stream,
-            window: vec![0; WINDOW_BYTES].into_boxed_slice(),
+            window: Scratch::new(WINDOW_BYTES),
             start: 0,
             end: 0,
             consumed_bytes: 0,
