@@ -17,6 +17,7 @@ use mimalloc::MiMalloc;
 const LARGE_BLOCK_BYTES: usize = 12 << 20;
 /// The smallest page size of the kernel, to which mmap(2) aligns every block.
 const MIN_PAGE_BYTES: usize = 4096;
+const WORD_BYTES: usize = size_of::<usize>();
 
 /// The allocator is declared here because this crate is optimized, unlike that of the binary.
 #[global_allocator]
@@ -53,6 +54,11 @@ unsafe impl GlobalAlloc for Allocator {
         count_allocation(layout.size());
         if is_large_block(layout) {
             return map_pages(layout.size());
+        }
+        if layout.align() <= WORD_BYTES {
+            // The function for any alignment takes a slow path for blocks over 1 KiB, such as futures.
+            // SAFETY: mimalloc aligns every block to a word.
+            return unsafe { libmimalloc_sys::mi_malloc(layout.size()) }.cast();
         }
         // SAFETY: the caller guarantees that `layout` is valid.
         unsafe { MiMalloc.alloc(layout) }
