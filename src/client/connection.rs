@@ -33,6 +33,8 @@ const RESPONSE_BYTES_MAX: usize = 1 << 30;
 /// The number of bytes to reserve for the part of a response that has not arrived yet. The
 /// responses to a follower fit in by default, so they are never copied to a larger buffer.
 const RESERVED_BYTES: usize = 16 << 20;
+/// The usual response to a follower that keeps pace fits. Copying it is cheaper than a second read.
+const READ_BUFFER_BYTES: usize = 32 << 10;
 
 /// The versions of ApiVersions to try, the newest first. A broker answers an unknown version with
 /// version 0 (KIP-511).
@@ -395,7 +397,10 @@ async fn connect(
     let ends = Box::new([stream.local_addr()?, stream.peer_addr()?]);
     let Some(config) = tls else {
         // With a buffer, one read returns both the size and the body of a small response.
-        return Ok((Box::new(BufReader::new(stream)), ends));
+        return Ok((
+            Box::new(BufReader::with_capacity(READ_BUFFER_BYTES, stream)),
+            ends,
+        ));
     };
     let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
     let secured = TlsConnector::from(config.clone()).connect(name, stream);
