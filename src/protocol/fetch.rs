@@ -20,6 +20,8 @@ pub(super) const FLEXIBLE_SINCE: i16 = 12;
 pub(super) const TOPIC_IDS_SINCE: i16 = 13;
 /// First version with sessions and a top-level error (KIP-227).
 const SESSIONS_SINCE: i16 = 7;
+/// The encoded fields of a partition without aborted transactions fit into this size.
+const USUAL_PARTITION_BYTES: usize = 48;
 
 /// A Fetch response whose records are ranges of log files. `records[n]` belongs to the n-th
 /// partition, counted over all topics. The `records` fields in `response` must be empty.
@@ -32,7 +34,7 @@ pub struct FetchResponseFrame {
 impl FetchResponseFrame {
     /// Encodes the response with its header and the frame size in front.
     pub(crate) fn encode(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
-        let mut writer = ResponseWriter::new(version);
+        let mut writer = ResponseWriter::new(version, &self.records);
         writer.out.put_u32(0);
         header::put_response_header(&mut writer.out, correlation_id, version >= FLEXIBLE_SINCE);
         writer.write_session_fields(&self.response)?;
@@ -55,13 +57,13 @@ struct ResponseWriter {
 }
 
 impl ResponseWriter {
-    fn new(version: i16) -> Self {
+    fn new(version: i16, records: &[Option<FileSlice>]) -> Self {
         Self {
             version,
-            out: BytesMut::with_capacity(256),
+            out: BytesMut::with_capacity(128 + USUAL_PARTITION_BYTES * records.len()),
             frame_start: None,
-            // A response with one file range has three chunks.
-            chunks: Vec::with_capacity(3),
+            // Each file range has bytes before and after it.
+            chunks: Vec::with_capacity(1 + 2 * records.iter().flatten().count()),
             written: 0,
         }
     }

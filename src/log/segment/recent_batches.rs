@@ -124,9 +124,10 @@ impl RecentBatches {
             return None;
         }
         let below = |batch: &RecentBatch| batch.last_offset() < offset;
-        // Most reads end at the end of the log, and each step of a search misses the processor's cache.
-        if self.batches.back().is_some_and(below) {
-            return Some(self.batches.len());
+        // Most reads begin and end near the end of the log, and each step of a binary search misses the
+        // processor's cache.
+        if let Some(newer) = self.batches.iter().rev().take(8).position(below) {
+            return Some(self.batches.len() - newer);
         }
         Some(self.batches.partition_point(below))
     }

@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 pub struct WaitList {
     waiting: Mutex<RegisteredWaiters>,
     count: AtomicUsize,
+    changes: AtomicUsize,
 }
 
 #[derive(Debug, Default)]
@@ -64,7 +65,14 @@ impl WaitList {
         }
     }
 
+    /// The number of changes so far. If it is the same before a check and after the registration
+    /// that follows, the waiter has missed nothing and need not check again.
+    pub fn changes(&self) -> usize {
+        self.changes.load(Ordering::SeqCst)
+    }
+
     pub(crate) fn wake_all(&self) {
+        self.changes.fetch_add(1, Ordering::SeqCst);
         if self.count.load(Ordering::SeqCst) == 0 {
             return;
         }

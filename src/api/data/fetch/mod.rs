@@ -53,7 +53,7 @@ use barnabas_metadata::names::NAME_LENGTH_MAX;
 use barnabas_os::clock;
 use barnabas_protocol::error::Refusal;
 use barnabas_protocol::fetch::FetchResponseFrame;
-use barnabas_replica::partition::wait_list::WaitRegistration;
+use barnabas_replica::partition::wait_list::{WaitList, WaitRegistration};
 use barnabas_security::acl::{Operation, Resource};
 
 /// Each change makes a waiting request read its partitions again. After a failover, thousands change
@@ -148,12 +148,13 @@ pub(crate) async fn fetch(
         session_use,
         throttle: LeaderThrottle::default(),
     };
+    let changes = fetch.count_changes();
     let outcomes = fetch.read(Some(now)).await;
     if fetch.can_respond(&outcomes) {
         return Ok(Reply::Now(fetch.into_response(outcomes)));
     }
     let in_order = fetch.session_use.is_existing();
-    let waiting = Box::pin(fetch.wait_for_records(now, sum_of_log_starts(&outcomes)));
+    let waiting = Box::pin(fetch.wait_for_records(now, sum_of_log_starts(&outcomes), changes));
     Ok(if in_order {
         Reply::PendingInOrder(waiting)
     } else {
@@ -204,24 +205,29 @@ impl PendingFetch {
         mut self,
         arrival: Instant,
         mut log_starts: i64,
+        changes_before_read: usize,
     ) -> FetchResponseFrame {
         let deadline = self.deadline(arrival);
         let waker = Arc::new(Notify::new());
         let mut registrations: Vec<_> = self.register(&self.partitions, &waker).collect();
         let parked = self.session_use.parked_activity();
         let mut late = false;
+        let mut must_read = self.count_changes() != changes_before_read;
         loop {
-            // The waker is registered before this read, so that no append in between is missed.
-            let outcomes = self.read(None).await;
-            if partitions::refuse_revoked(&self.ctx, self.client, &mut self.partitions) {
-                late = true;
-                continue;
+            if must_read {
+                // The waker is registered before this read, so that no append in between is missed.
+                let outcomes = self.read(None).await;
+                if partitions::refuse_revoked(&self.ctx, self.client, &mut self.partitions) {
+                    late = true;
+                    continue;
+                }
+                let has_new_start =
+                    self.client.is_follower() && sum_of_log_starts(&outcomes) != log_starts;
+                if late || has_new_start || self.can_respond(&outcomes) {
+                    return self.into_response(outcomes);
+                }
             }
-            let has_new_start =
-                self.client.is_follower() && sum_of_log_starts(&outcomes) != log_starts;
-            if late || has_new_start || self.can_respond(&outcomes) {
-                return self.into_response(outcomes);
-            }
+            must_read = true;
             let retry_time = self.throttle.retry_time(deadline);
             tokio::select! {
                 biased;
@@ -241,14 +247,25 @@ impl PendingFetch {
         partitions: &[ResolvedPartition],
         waker: &Arc<Notify>,
     ) -> impl Iterator<Item = WaitRegistration> {
+        self.wait_lists(partitions).map(|list| list.register(waker))
+    }
+
+    fn count_changes(&self) -> usize {
+        self.wait_lists(&self.partitions)
+            .fold(0, |sum, list| sum.wrapping_add(list.changes()))
+    }
+
+    fn wait_lists<'a>(
+        &self,
+        partitions: &'a [ResolvedPartition],
+    ) -> impl Iterator<Item = &'a Arc<WaitList>> {
         let replicas = partitions.iter().filter_map(|it| it.replica.as_ref().ok());
-        let for_commits = replicas.clone().filter(|_| self.needs_high_watermarks);
-        let for_commits = for_commits.map(|replica| replica.waiters().register(waker));
+        let for_commits = replicas.clone().take_while(|_| self.needs_high_watermarks);
         let waiting = replicas.map(|replica| match self.client.is_follower() {
-            true => replica.log_end_waiters().register(waker),
-            false => replica.waiters().register(waker),
+            true => replica.log_end_waiters(),
+            false => replica.waiters(),
         });
-        waiting.chain(for_commits)
+        waiting.chain(for_commits.map(|replica| replica.waiters()))
     }
 
     /// Adds the skipped partitions that have changed to those that the request reads and waits for.

@@ -14,6 +14,7 @@ use crate::state::fetch_session::requested::{
     FetchPosition, RequestedKey, RequestedPartition, TopicKey,
 };
 use barnabas_base::TopicId;
+use barnabas_metadata::image::topics::Topic;
 use barnabas_os::per_worker::WorkerRef;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_replica::partition::Partition;
@@ -59,9 +60,12 @@ pub(super) fn requested_partitions(
                 rank: 0,
             };
             let next = requested.len();
-            // Most requests have a single partition, which needs no search for duplicates.
+            // Most requests have so few partitions that a search is cheaper than a table.
             let index = match count {
-                1 => 0,
+                ..=16 => requested
+                    .iter()
+                    .position(|it| it.key == partition.key)
+                    .unwrap_or(next),
                 _ => *indexes.entry(partition.key.clone()).or_insert(next),
             };
             match requested.get_mut(index) {
@@ -125,6 +129,7 @@ pub(super) fn resolve_partitions(
 ) -> Vec<ResolvedPartition> {
     let mut partitions: Vec<ResolvedPartition> = Vec::with_capacity(requested.len());
     let mut is_allowed = true;
+    let mut topic = None;
     for requested in requested {
         // One decision and one log line serve all partitions of a topic, or of a follower.
         let is_decided = ctx.node.authorizer.is_none()
@@ -135,7 +140,7 @@ pub(super) fn resolve_partitions(
             is_allowed = may_fetch(ctx, client, &requested);
         }
         let replica = match is_allowed {
-            true => find_replica(ctx, &requested),
+            true => find_replica(ctx, &requested, &mut topic),
             false => Err(ErrorCode::TopicAuthorizationFailed),
         };
         partitions.push(ResolvedPartition { requested, replica });
@@ -198,15 +203,19 @@ fn may_fetch(ctx: &RequestContext, client: FetchClient, requested: &RequestedPar
     name.is_none_or(|name| ctx.may(Operation::Read, Resource::Topic(name)))
 }
 
-fn find_replica(
-    ctx: &RequestContext,
+/// `topic` keeps the last result, since the partitions of a topic mostly follow each other.
+fn find_replica<'a>(
+    ctx: &'a RequestContext,
     requested: &RequestedPartition,
+    topic: &mut Option<&'a Arc<Topic>>,
 ) -> Result<Arc<Partition>, ErrorCode> {
     let Some(name) = &requested.topic_name else {
         return Err(ErrorCode::UnknownTopicId);
     };
     let index = requested.key.index;
-    let topic = ctx.image().topics.topic_by_name(name);
+    if topic.is_none_or(|it| it.name != *name) {
+        *topic = ctx.image().topics.topic_by_name(name);
+    }
     let topic = topic
         .filter(|topic| topic.partitions.contains_key(&index))
         .ok_or(ErrorCode::UnknownTopicOrPartition)?;

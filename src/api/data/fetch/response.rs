@@ -174,13 +174,21 @@ fn group_by_topic(read: Vec<(ResolvedPartition, PartitionResult)>) -> FetchRespo
     let mut frame = FetchResponseFrame::default();
     let topics = &mut frame.response.responses;
     let mut last: Option<TopicKey> = None;
-    for (partition, outcome) in read {
+    frame.records.reserve_exact(read.len());
+    let mut rest = read.into_iter();
+    while let Some((partition, outcome)) = rest.next() {
         let key = partition.requested.key.topic;
         frame.records.push(outcome.records);
         match topics.last_mut().filter(|_| last.as_ref() == Some(&key)) {
             Some(topic) => topic.partitions.push(outcome.data),
             None => {
-                topics.push(empty_topic_response(&key).with_partitions(vec![outcome.data]));
+                let further = rest
+                    .as_slice()
+                    .iter()
+                    .take_while(|it| it.0.requested.key.topic == key);
+                let mut partitions = Vec::with_capacity(1 + further.count());
+                partitions.push(outcome.data);
+                topics.push(empty_topic_response(&key).with_partitions(partitions));
                 last = Some(key);
             }
         }
