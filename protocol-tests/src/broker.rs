@@ -78,6 +78,8 @@ pub struct Broker {
     pub(crate) binary: Option<PathBuf>,
     /// Other options of Apache Kafka's virtual machine than those for a quick start.
     pub(crate) java_options: Option<&'static [&'static str]>,
+    /// It is dropped before the directory, in which it would create files again.
+    process: Option<RunningProgram>,
     directory: TempDir,
     /// The IP address of the listeners. Only nodes of a cluster have another than 127.0.0.1.
     pub(crate) host: String,
@@ -92,7 +94,6 @@ pub struct Broker {
     client_variables: Vec<(&'static str, String)>,
     /// A program that runs the broker binary, such as valgrind, with its options.
     runner: Vec<String>,
-    process: Option<RunningProgram>,
     /// Whether the last start was one of Barnabas on existing data, which may hang because of that data.
     pub(crate) is_recovering: bool,
     launches: usize,
