@@ -30,10 +30,10 @@ use super::transport::Transport;
 use super::{CloseConnection, EncodedReply, Received, Service};
 use barnabas_authentication::tls::ListenerTls;
 use barnabas_base::logging::{debug, warn};
-use barnabas_os::clock;
 use barnabas_os::log_limit::LogLimit;
 use barnabas_os::net::TcpStream;
 use barnabas_os::tasks::Tasks;
+use barnabas_os::{clock, wake_ups};
 use barnabas_protocol::chunk::{Chunk, Chunks};
 use barnabas_protocol::frame::FrameBuffer;
 use barnabas_security::session::Session;
@@ -381,6 +381,7 @@ impl Connection {
         while !stopping && self.may_execute_next() {
             match self.next_frame()? {
                 NextFrame::Complete(size, taken) => {
+                    wake_ups::hold();
                     let requests = self.execute(size, taken).await?;
                     self.count_for_turn(requests).await;
                 }
@@ -394,6 +395,7 @@ impl Connection {
                 }
             }
         }
+        wake_ups::release();
         if self.write_ready_responses().await? {
             return Ok(());
         }

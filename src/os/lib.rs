@@ -39,4 +39,5 @@ pub mod tasks;
 pub mod testkit;
 mod threads;
 pub mod two_queues;
+pub mod wake_ups;
 pub mod workers;

@@ -24,6 +24,7 @@ use super::runtime_id::RuntimeId;
 use super::sim;
 use super::stop_signal::StopSignal;
 use super::threads::{new_runtime, spawn_thread};
+use super::wake_ups::{self, WakeUps};
 use super::{clock, node_threads, per_worker};
 use barnabas_base::FastMap;
 use barnabas_base::logging::debug;
@@ -79,6 +80,7 @@ struct WorkerThread {
     /// Counts the starts and the ends of polls, and so is odd during one.
     polls: AtomicU64,
     stop: StopSignal,
+    wake_ups: Arc<WakeUps>,
 }
 
 /// A future that no runtime owns, so that another one can continue it.
@@ -240,6 +242,7 @@ impl Worker {
             per_worker::become_worker(worker.index);
             thread.id.make_current();
             CURRENT.set(Arc::downgrade(&worker));
+            runtime.spawn(thread.wake_ups.clone().serve());
             runtime.block_on(node_threads::run_until_crash(thread.stop.wait()));
             worker.move_all_to_current_thread();
         };
@@ -266,6 +269,7 @@ impl Worker {
             "a new thread takes over the tasks of a blocked one"
         );
         self.move_all_to_current_thread();
+        former.wake_ups.send_held();
         former.stop.set();
         Ok(())
     }
@@ -290,8 +294,12 @@ impl Worker {
             let has_moved = std::mem::replace(&mut state.runtime, id) != id;
             drop(state);
             if has_moved {
-                let task = task.clone();
-                runtime.spawn(poll_fn(move |cx| task.poll_on(&thread, cx)));
+                let (task, mut waker) = (task.clone(), None);
+                runtime.spawn(poll_fn(move |cx| {
+                    let waker =
+                        waker.get_or_insert_with(|| thread.wake_ups.waker(cx.waker().clone()));
+                    task.poll_on(&thread, &mut Context::from_waker(waker))
+                }));
             }
             if self.thread().id == id {
                 return;
@@ -314,6 +322,7 @@ impl WorkerThread {
             runtime,
             polls: AtomicU64::new(0),
             stop: StopSignal::default(),
+            wake_ups: Arc::default(),
         })
     }
 }
@@ -333,6 +342,7 @@ impl Task {
         let poll = thread.polls.load(Ordering::Relaxed) | 1;
         thread.polls.store(poll, Ordering::Relaxed);
         let result = future.as_mut().poll(cx);
+        wake_ups::release();
         state.future = result.is_pending().then_some(future);
         thread.polls.store(poll + 1, Ordering::Relaxed);
         result
@@ -359,6 +369,37 @@ mod tests {
     use super::*;
     use crate::net::connected_sockets;
     use crate::tasks::spawn_blocking;
+
+    #[tokio::test]
+    async fn the_held_wake_ups_of_a_blocked_task_are_sent() {
+        let pools = ["blocked", "waiting"].map(|name| WorkerPool::start(name).unwrap());
+        let (release, released) = std::sync::mpsc::channel::<()>();
+        let [(wait, waits), (wake, woken), (end, mut has_ended)] =
+            [(); 3].map(|()| oneshot::channel());
+        pools[1].next_worker().spawn(Box::pin(async move {
+            tokio::join!(biased; woken, async { wait.send(()) })
+                .0
+                .unwrap();
+            end.send(()).unwrap();
+        }));
+        pools[0].next_worker().spawn(Box::pin(async move {
+            waits.await.unwrap();
+            // The task that serves the wake-ups of this thread has started after this pause.
+            clock::sleep(Duration::from_millis(1)).await;
+            wake_ups::hold();
+            wake.send(()).unwrap();
+            released.recv().unwrap();
+        }));
+        let story = async {
+            while clock::timeout(BLOCKED_AFTER, &mut has_ended).await.is_err() {
+                pools[0].replace_blocked_threads();
+            }
+        };
+        clock::timeout(Duration::from_secs(60), story)
+            .await
+            .unwrap();
+        release.send(()).unwrap();
+    }
 
     #[tokio::test]
     async fn sockets_and_timers_continue_beside_a_blocked_task() {

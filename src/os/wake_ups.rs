@@ -1,0 +1,146 @@
+//! Lets a task hold back its wake-ups of other workers until it has done a piece of work.
+//!
+//! A request changes several partitions, and each change wakes several tasks. Without this module,
+//! each of these is a system call, and a Fetch on another thread responds after the first partition.
+//! Held wake-ups are no later than those of the same thread: they leave when the poll ends.
+
+use std::cell::{Cell, OnceCell};
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::{Poll, Wake, Waker};
+
+use futures_util::task::AtomicWaker;
+use parking_lot::Mutex;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Holding {
+    No,
+    Nothing,
+    Some,
+}
+
+thread_local! {
+    static HOLDING: Cell<Holding> = const { Cell::new(Holding::No) };
+    static OWN: OnceCell<Arc<WakeUps>> = const { OnceCell::new() };
+}
+
+/// Holds back wake-ups until [`release`] or the end of this poll. Only workers do so.
+#[inline]
+pub fn hold() {
+    if HOLDING.get() == Holding::No {
+        HOLDING.set(Holding::Nothing);
+    }
+}
+
+#[inline]
+pub fn release() {
+    if HOLDING.replace(Holding::No) == Holding::Some {
+        OWN.with(|own| own.get().map(|it| it.send_held()));
+    }
+}
+
+/// The wake-ups from and to one worker thread.
+#[derive(Debug, Default)]
+pub(super) struct WakeUps {
+    held: Mutex<Vec<Arc<TaskWaker>>>,
+    received: Mutex<Vec<Waker>>,
+    receiver: AtomicWaker,
+}
+
+#[derive(Debug)]
+struct TaskWaker {
+    task: Waker,
+    thread: Arc<WakeUps>,
+}
+
+impl WakeUps {
+    /// Runs on the thread of this value, and wakes its tasks for other threads.
+    pub(super) async fn serve(self: Arc<Self>) {
+        OWN.with(|own| drop(own.set(self.clone())));
+        poll_fn(|cx| {
+            self.receiver.register(cx.waker());
+            self.received.lock().drain(..).for_each(Waker::wake);
+            Poll::Pending
+        })
+        .await
+    }
+
+    /// Wraps the waker of a task of this thread.
+    pub(super) fn waker(self: &Arc<Self>, task: Waker) -> Waker {
+        Arc::new(TaskWaker {
+            task,
+            thread: self.clone(),
+        })
+        .into()
+    }
+
+    /// Wakes each other thread once. If a disk blocks this thread, another one calls this for it.
+    pub(super) fn send_held(&self) {
+        let mut held = self.held.lock();
+        for waker in &*held {
+            waker.thread.received.lock().push(waker.task.clone());
+        }
+        held.dedup_by(|a, b| Arc::ptr_eq(&a.thread, &b.thread));
+        held.drain(..).for_each(|it| it.thread.receiver.wake());
+    }
+}
+
+impl Wake for TaskWaker {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        let try_hold = |own: &OnceCell<Arc<WakeUps>>| {
+            let own = own.get().filter(|own| !Arc::ptr_eq(own, &self.thread));
+            own.map(|own| own.held.lock().push(self.clone())).is_some()
+        };
+        match HOLDING.get() != Holding::No && OWN.with(try_hold) {
+            true => HOLDING.set(Holding::Some),
+            false => self.task.wake_by_ref(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::task::Context;
+
+    use futures_util::FutureExt;
+
+    use super::*;
+    use crate::testkit::on_worker;
+
+    #[derive(Default)]
+    struct Counter(Mutex<usize>);
+
+    impl Wake for Counter {
+        fn wake(self: Arc<Self>) {
+            *self.0.lock() += 1;
+        }
+    }
+
+    #[test]
+    fn many_tasks_of_another_thread_cost_one_wake_up() {
+        on_worker(0, || {
+            let [here, there] = <[Arc<WakeUps>; 2]>::default();
+            let [thread, tasks] = <[Arc<Counter>; 2]>::default();
+            let counts = || [&thread, &tasks].map(|it| *it.0.lock());
+            here.serve().now_or_never();
+            let mut receiver = pin!(there.clone().serve());
+            let _ = receiver
+                .as_mut()
+                .poll(&mut Context::from_waker(&thread.clone().into()));
+            let wake_task = || there.waker(tasks.clone().into()).wake();
+            hold();
+            (0..3).for_each(|_| wake_task());
+            assert_eq!(counts(), [0, 0]);
+            release();
+            assert_eq!(counts(), [1, 0]);
+            receiver.now_or_never();
+            wake_task();
+            assert_eq!(counts(), [1, 4]);
+        });
+    }
+}
