@@ -15,6 +15,7 @@ use super::partition::config::{duration_from_ms, partition_config};
 use super::partition::replica_move::MoveQueue;
 use super::pending_updates::PendingUpdates;
 use super::quota::{ReplicationQuota, Side};
+use super::replication::lost_leader::LostLeader;
 use super::traffic::{DepartedTraffic, TrafficCounts};
 use barnabas_base::{FastMap, LeaderEpoch, NodeId, TopicId, TopicPartition};
 use barnabas_config::options::Options;
@@ -71,6 +72,7 @@ pub struct ReplicaManager {
     /// Changes whenever a log directory fails.
     pub(super) dir_failures: watch::Sender<()>,
     pub(super) isr_changes: IsrChangeCounts,
+    pub lost_leader: LostLeader,
     pub leader_quota: ReplicationQuota,
     pub(super) follower_quota: ReplicationQuota,
     /// This lock is taken before that of `partitions`, and held while a partition is removed there.
@@ -99,6 +101,7 @@ impl ReplicaManager {
             cleaner_stats: Mutex::default(),
             moves: MoveQueue::default(),
             dir_failures: watch::Sender::default(),
+            lost_leader: LostLeader::default(),
             isr_changes: IsrChangeCounts::default(),
             departed_traffic: Mutex::default(),
         }

@@ -32,7 +32,8 @@ use barnabas_base::{NodeId, TopicId};
 use barnabas_metadata::image::topics::{Partition, Topic};
 use barnabas_metadata::names;
 use barnabas_metadata::view::NoLeader;
-use barnabas_os::random;
+use barnabas_os::per_worker::WorkerRef;
+use barnabas_os::{clock, random};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::{Operation, Resource};
 use barnabas_security::session::ListenerKind;
@@ -88,9 +89,10 @@ impl Refuse for MetadataRequest {
 
 /// Returns the brokers and the topics with their leaders. Creates missing topics if allowed.
 pub(crate) async fn metadata(
-    ctx: RequestContext,
+    mut ctx: RequestContext,
     request: Arc<MetadataRequest>,
 ) -> Result<Reply<MetadataResponse>, Refusal> {
+    let earlier_brokers = wait_for_expected_election(&mut ctx).await;
     let mut topics: Vec<_> = match requested_topics(&request, ctx.version)? {
         RequestedTopics::All => {
             let topics = ctx.image().topics.sorted().into_iter();
@@ -126,11 +128,37 @@ pub(crate) async fn metadata(
         .with_cluster_id(Some(to_str_bytes(&ctx.node.cluster_id)))
         .with_controller_id(BrokerId(random_alive_broker(&ctx)))
         .with_topics(topics);
+    // If one response removes a broker and moves its partitions, librdkafka loses their new leaders.
+    for broker in earlier_brokers {
+        if response
+            .brokers
+            .iter()
+            .all(|it| it.node_id != broker.node_id)
+        {
+            response.brokers.push(broker);
+        }
+    }
     if carries_cluster_operations(ctx.version) {
         let requested = request.include_cluster_authorized_operations;
         response.cluster_authorized_operations = ctx.cluster_operations_if(requested);
     }
     Ok(response.into())
+}
+
+/// Gives `ctx` the metadata after the fencing of a leader that was just lost. If that needs a wait,
+/// returns the brokers that the response would have had without it.
+async fn wait_for_expected_election(ctx: &mut RequestContext) -> Vec<MetadataResponseBroker> {
+    let now = clock::now();
+    let expected = ctx.broker.replicas.lost_leader.expected_fencing(now);
+    let Some(fencing) = expected.filter(|it| !it.is_in(ctx.image())) else {
+        return Vec::new();
+    };
+    let (brokers, mut images) = (alive_brokers(ctx), ctx.node.metadata.clone());
+    let fenced = images.wait_for(|it| fencing.is_in(&it.image));
+    if let Ok(Ok(latest)) = Box::pin(clock::timeout(fencing.deadline - now, fenced)).await {
+        ctx.common.metadata = WorkerRef::new(latest.clone());
+    }
+    brokers
 }
 
 fn requested_topics(

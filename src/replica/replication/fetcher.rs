@@ -34,7 +34,7 @@ use crate::partition::leader_contact::ResponseTime;
 use crate::quota::{Grant, Peer, Side, Transfer};
 use barnabas_base::logging::{debug, warn};
 use barnabas_base::{Backoff, NodeId};
-use barnabas_client::NodeConnector;
+use barnabas_client::{ClientError, NodeConnector};
 use barnabas_log::dirs::log_dir::LogDir;
 use barnabas_metadata::version::MetadataVersion;
 use barnabas_os::clock;
@@ -455,6 +455,17 @@ impl Fetcher {
             Ok(response) => return Some(response),
             Err(failure) => failure,
         };
+        if matches!(failure, ClientError::Disconnected { .. })
+            && self
+                .manager
+                .options
+                .startup_config()
+                .broker_exit_detection_enable
+        {
+            self.manager
+                .lost_leader
+                .record(self.id.leader, self.id.broker_epoch, clock::now());
+        }
         self.pause_after_failure(failure).await;
         None
     }
