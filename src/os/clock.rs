@@ -1,9 +1,11 @@
 //! Time: the wall clock for timestamps, the monotonic clock for deadlines, and sleeping.
 
+use std::cell::RefCell;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use futures_util::FutureExt;
 use nix::time::{ClockId, clock_gettime};
 use pin_project_lite::pin_project;
 use tokio::task::coop;
@@ -49,6 +51,27 @@ pub fn stopwatch_nanos() -> u64 {
 
 /// Sleeps until `deadline` by the clock of the tokio runtime.
 pub async fn sleep_until(deadline: Instant) {
+    Timer::at(deadline).await;
+}
+
+/// Like [`sleep_until`], for frequent waits that mostly end early.
+///
+/// tokio wakes its own thread through the kernel for a timer that is earlier than all others. A worker
+/// therefore leaves one such timer running, which costs one wake-up for many waits.
+pub async fn sleep_at_most_until(deadline: Instant) {
+    thread_local! {
+        static EARLIEST: RefCell<Option<Pin<Box<Timer>>>> = const { RefCell::new(None) };
+    }
+    if RuntimeId::current() != RuntimeId::NO_WORKER {
+        EARLIEST.with_borrow_mut(|earliest| {
+            if earliest
+                .as_ref()
+                .is_none_or(|it| it.sleep.is_elapsed() || it.sleep.deadline() > deadline.into())
+            {
+                coop::unconstrained(earliest.insert(Box::pin(Timer::at(deadline)))).now_or_never();
+            }
+        });
+    }
     Timer::at(deadline).await;
 }
 

@@ -2,6 +2,7 @@
 //! not depend on other load on the machine.
 
 use std::io;
+use std::time::Duration;
 
 use protocol_tests::bench::measure::{count_system_calls, trace_system_calls};
 use protocol_tests::callgrind::{count_second_run, start_under_callgrind, stop_and_read_counts};
@@ -15,6 +16,7 @@ use protocol_tests::load::produce::{self, ProduceLoad};
 use protocol_tests::load::share::{self, ShareLoad};
 use protocol_tests::load::stream::tls_config;
 use protocol_tests::share::{QUICK_GROUPS, set_start_offset};
+use protocol_tests::wait::pause;
 use protocol_tests::wire::{self, Connection};
 use protocol_tests::{Broker, BrokerKind, skip, skip_unless_barnabas};
 
@@ -117,6 +119,48 @@ fn a_request_takes_few_system_calls() {
             || consume::run(&drain),
         );
     }
+}
+
+#[test]
+fn a_waiting_fetch_gets_all_partitions_of_a_produce_with_few_system_calls() {
+    skip_unless_barnabas!();
+    const ROUNDS: u64 = 100;
+    let broker = Broker::start();
+    let [mut producer, mut consumer] = [(); 2].map(|()| Connection::open(&broker));
+    producer.create_topic("t", 4);
+    let mut produce = wire::produce("t", 1, &[&[7; 500]]);
+    let mut fetch = wire::fetch("t", 0)
+        .with_min_bytes(1)
+        .with_max_wait_ms(10_000);
+    let (batches, positions) = (
+        &mut produce.topic_data[0].partition_data,
+        &mut fetch.topics[0].partitions,
+    );
+    for index in 1..4 {
+        batches.push(batches[0].clone().with_index(index));
+        positions.push(positions[0].clone().with_partition(index));
+    }
+    let mut round = || {
+        consumer.send(&wire::frame(12, 1, &fetch))?;
+        pause(Duration::from_millis(3));
+        producer.call(9, &produce);
+        fetch.topics[0]
+            .partitions
+            .iter_mut()
+            .for_each(|it| it.fetch_offset += 1);
+        Ok::<_, io::Error>(consumer.receive()?.unwrap().len() > 4 * 500)
+    };
+    // Each request is received and answered, each batch written and read, and a thread is woken.
+    check_system_calls(
+        &broker,
+        "a Produce and a Fetch of four partitions",
+        (ROUNDS, 13.7),
+        || {
+            let complete = (0..ROUNDS).filter(|_| round().unwrap()).count();
+            assert!(complete > 80, "{complete}");
+            Ok(())
+        },
+    );
 }
 
 /// Positions of old batches are in the index file, those of new batches in memory.

@@ -235,7 +235,7 @@ impl PendingFetch {
                     late = !self.add_changed(&waker, &mut registrations, &mut log_starts);
                 }
                 () = waker.notified() => {}
-                () = clock::sleep_until(retry_time.unwrap_or(deadline)) => late = retry_time.is_none(),
+                () = clock::sleep_at_most_until(retry_time.unwrap_or(deadline)) => late = retry_time.is_none(),
                 () = self.ctx.node.shutdown.stopped() => late = true,
             }
         }
