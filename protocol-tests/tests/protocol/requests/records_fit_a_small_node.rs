@@ -2,8 +2,11 @@
 
 use std::io::Write;
 use std::thread;
+use std::time::Duration;
 
 use bytes::Bytes;
+use nix::sys::signal::Signal;
+use protocol_tests::wait::pause;
 use protocol_tests::wire::{Connection, encode_batch, frame, list_offsets, produce, record};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
@@ -73,9 +76,27 @@ fn connections_that_wait_for_memory_keep_little() {
     skip_unless_barnabas!();
     let node = start();
     // The broker refuses these batches, so that they need no disk.
-    let frames = frame(9, 1, &produce("none", 1, &[&vec![0; 900_000]])).repeat(6);
-    at_once(&node, 400, |mut client| {
-        client.send(&frames).unwrap();
-        assert!((0..6).all(|_| client.receive().unwrap().is_some()));
+    let request = frame(9, 1, &produce("none", 1, &[&vec![0; 900_000]]));
+    let finish = |client: &mut Connection, from: usize| {
+        client.send(&request[from..]).unwrap();
+        assert!(client.receive().unwrap().is_some());
+    };
+    let mut clients: Vec<_> = (0..500).map(|_| Connection::open(&node)).collect();
+    // The buffers of the sockets grow with these requests, and fill up while the node is stopped.
+    for client in &mut clients {
+        (0..2).for_each(|_| finish(client, 0));
+    }
+    node.process().signal(Signal::SIGSTOP);
+    thread::scope(|scope| {
+        for client in &mut clients {
+            scope.spawn(|| {
+                client.send(&request[..600_000]).unwrap();
+                pause(Duration::from_secs(2));
+                finish(client, 600_000);
+            });
+        }
+        pause(Duration::from_millis(500));
+        node.process().signal(Signal::SIGCONT);
     });
+    assert!(node.peak_mib() < 220, "{} MiB", node.peak_mib());
 }
