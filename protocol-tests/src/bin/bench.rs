@@ -32,7 +32,7 @@ fn main() -> ExitCode {
         ["report", dir, page] => write_report(Path::new(dir), Some(Path::new(page))),
         ["cells"] => {
             for cell in ALL {
-                println!("{:<16} {}", cell.name, cell.title);
+                println!("{:<24} {}", cell.name, cell.title);
             }
             Ok(())
         }

@@ -12,6 +12,7 @@ pub mod consume;
 pub mod control;
 pub mod frames;
 pub mod idle;
+pub mod orders;
 pub mod paced;
 pub mod partitions;
 pub mod produce;

@@ -6,11 +6,13 @@ mod clients;
 mod cluster;
 mod compressed;
 mod concurrency;
+mod failover;
 mod fetch;
 mod footprint;
 mod groups;
 mod latency;
 mod life;
+mod orders;
 mod partitions;
 mod produce;
 mod replay;
@@ -201,6 +203,16 @@ fn latency_figures(latencies: &Histogram<u64>) -> Vec<(&'static str, f64)> {
 
 /// Every cell, in the order of the table.
 pub const ALL: &[Cell] = &[
+    orders::JAVA,
+    orders::LIBRDKAFKA,
+    orders::SINGLE,
+    orders::SINGLE_LIBRDKAFKA,
+    orders::GUARDED,
+    orders::SECURED,
+    orders::FLUSHED,
+    orders::WIDE,
+    failover::KILLED,
+    failover::FROZEN,
     produce::LARGE,
     produce::MIDDLE,
     produce::SMALL,

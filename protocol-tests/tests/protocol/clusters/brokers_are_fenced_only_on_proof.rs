@@ -12,6 +12,7 @@ use kafka_protocol::messages::MetadataRequest;
 use protocol_tests::BrokerKind::Barnabas;
 use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles};
 use protocol_tests::link::Link;
+use protocol_tests::load::orders::{self, Library, Orders};
 use protocol_tests::process::run;
 use protocol_tests::replicas::PATIENT;
 use protocol_tests::wait::pause;
@@ -126,6 +127,24 @@ fn a_killed_controller_is_fenced_with_tls_and_proxies_before_the_controllers() {
     cluster.wait_until_watched(active);
     cluster.kill(active);
     assert_ne!(cluster.leader("t", 0), active);
+}
+
+/// The request of the client sometimes overtakes the follower, so not every pause is short.
+#[test]
+fn librdkafka_gets_the_new_leaders_with_its_first_request_after_a_kill() {
+    let pauses = (0..12).map(|_| {
+        let mut cluster = Cluster::start(&[BOTH; 3], PATIENT);
+        cluster.create_topic(orders::TOPIC, 12, 3, &[]);
+        let mut producer = Orders::start(Library::Librdkafka, &cluster.bootstrap(), 0, &[]);
+        producer.run(200, Duration::from_secs(1));
+        let delays = producer.run_beside(200, Duration::from_secs(1), || {
+            pause(Duration::from_millis(300));
+            cluster.kill(2);
+        });
+        println!("{delays:?}");
+        delays.longest_acknowledgement_ms
+    });
+    assert_eq!(pauses.filter(|millis| *millis < 200.0).take(3).count(), 3);
 }
 
 #[test]
