@@ -13,6 +13,7 @@
 //! - `background_work`: the queue in which partitions leave work for `background`.
 //! - `changed_partitions`: the partitions that the next round of periodic work visits.
 //! - `cleaner_stats`: the statistics of compaction.
+//! - `lost_leader`: a leader that has just closed its connection.
 //! - `traffic`: counts the writes and reads of partitions.
 //! - `quota`: limits the bytes per second of throttled replication.
 //! - `throttler`: limits the bytes per second of compaction and of moves.
@@ -24,6 +25,7 @@ mod changed_partitions;
 pub mod cleaner_stats;
 pub mod dirs;
 pub mod fault;
+pub mod lost_leader;
 pub mod manager;
 mod metadata_dispatch;
 mod metadata_updates;

@@ -5,7 +5,6 @@
 //! - `assignment`: the partitions of a fetcher, and their changes.
 //! - `fetcher`: fetches from one leader.
 //! - `leader_link`: the connections and sessions of a fetcher.
-//! - `lost_leader`: a leader that has just closed its connection.
 //! - `fetch_state`: decides when to fetch and where to truncate.
 //! - `follower_throttle`: decides which throttled partitions a request has.
 //! - `follower_append`: stores what a follower has fetched.
@@ -22,7 +21,6 @@ mod fetcher;
 mod follower_append;
 mod follower_throttle;
 mod leader_link;
-pub mod lost_leader;
 mod missed_markers;
 pub mod stats;
 mod tasks;
