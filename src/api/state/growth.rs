@@ -66,9 +66,13 @@ impl GrowthLedger {
         }
         self.lowest = self.lowest.min(used);
         self.counters.resize(COUNTERS, [0; 2]);
-        // A small request can cause much, such as the assignment of a large topic.
+        // A small request can cause much, such as the assignment of a large topic. The growth may also
+        // have another cause, such as new connections, so one request is charged only a part of the node.
         if let Some((last, expected)) = self.last.take() {
-            self.add(last, used.saturating_sub(expected));
+            self.add(
+                last,
+                used.saturating_sub(expected).min(self.node_bytes / 128),
+            );
         }
         // An eighth remains for requests. Even then, a client that has stored little is served.
         let free = (self.node_bytes / 8 * 7).saturating_sub(used);
@@ -143,7 +147,17 @@ mod tests {
         let refused = (0..NODE)
             .step_by(10)
             .find(|used| !ledger.admit("ann", 0, Growth::New(1), *used));
-        assert_eq!(refused, Some(650));
+        assert_eq!(refused, Some(660));
+    }
+
+    #[test]
+    fn growth_from_another_cause_does_not_lock_out_the_last_client() {
+        let mut ledger = GrowthLedger::new(NODE);
+        assert!(
+            [530, 800]
+                .iter()
+                .all(|used| ledger.admit("ann", 0, Growth::New(1), *used))
+        );
     }
 
     #[test]
