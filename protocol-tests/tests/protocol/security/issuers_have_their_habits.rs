@@ -284,6 +284,20 @@ fn a_mistake_in_the_option_for_keys_opens_no_listener() {
             "in lower case",
         ),
         ("sasl.oauthbearer.expected.issuer", "without keys"),
+        (
+            "listener.name.client.sasl.oauthbearer.jwks.endpoint.url",
+            "does not set",
+        ),
+        (
+            "listener.name.plaintext.oauth.sasl.oauthbearer.jwks.endpoint.url",
+            "does not set",
+        ),
+        (
+            "listener.name.plaintext.oauthbearer.jwks.endpoint.url",
+            "does not set",
+        ),
+        ("sasl.oauth.jwks.url", "does not set"),
+        ("sasl.oauthbearer.issuer", "does not set"),
     ] {
         let mut broker = Broker::prepare(&[
             ("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT"),

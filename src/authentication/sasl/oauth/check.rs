@@ -12,6 +12,7 @@ use super::signed::SignedTokens;
 use super::unsecured::UnsecuredTokens;
 use crate::sasl::step::{Identity, Rejection, Step};
 use barnabas_base::logging::warn;
+use barnabas_config::listeners::SecurityProtocol;
 use barnabas_config::sasl::SaslOptions;
 use barnabas_config::{BrokerConfig, ConfigError};
 use barnabas_os::clock;
@@ -89,12 +90,19 @@ impl TokenCheck {
                 "{misspelling}, without which more clients could log in: correct or remove it"
             )));
         }
-        let prefix = format!("listener.name.{listener}.").to_lowercase();
-        let mut names = config.given.keys().filter(|it| **it != it.to_lowercase());
-        if let Some(name) = names.find(|name| {
-            name.to_lowercase().starts_with(&prefix) && unset.iter().any(|it| name.ends_with(it))
-        }) {
-            return Err(options.error(format_args!("{name} has no effect: write it in lower case")));
+        for option in unset {
+            if let Some(name) = find_lost_option(config, options, listener, option) {
+                let way_out = match option {
+                    KEYS_OPTION => {
+                        "sasl.server.callback.handler.class can name the unsecured handler"
+                    }
+                    _ => "remove it",
+                };
+                return Err(options.error(format_args!(
+                    "{name:.200} does not set {option} for this listener, so more clients could log in: \
+                     set that option, with a prefix in lower case or none; if it is not needed, {way_out}"
+                )));
+            }
         }
         match set.first().filter(|_| self.is_unsecured_by_default()) {
             Some(name) => Err(options.error(format_args!(
@@ -164,6 +172,48 @@ impl TokenCheck {
         };
         Ok(Step::Accepted(Vec::new(), identity))
     }
+}
+
+/// Finds a name that was meant to set `option`, but has no value, a wrong prefix or a wrong place.
+fn find_lost_option(
+    config: &BrokerConfig,
+    options: &SaslOptions<'_>,
+    listener: &str,
+    option: &str,
+) -> Option<String> {
+    let last_word = option.rsplit('.').next()?;
+    let is_meant = |name: &str, value: &str| match option {
+        KEYS_OPTION => {
+            name.contains("jwk")
+                && ["url", "uri", "endpoint"]
+                    .iter()
+                    .any(|it| name.ends_with(it))
+        }
+        _ => {
+            !value.trim().is_empty()
+                && ["expected", "oauthbearer"]
+                    .iter()
+                    .any(|it| name.ends_with(&format!("{it}.{last_word}")))
+        }
+    };
+    let is_of_other_listener = |name: &str| {
+        let parts = name
+            .strip_prefix("listener.name.")
+            .and_then(|it| it.split_once('.'));
+        parts.is_some_and(|(other, rest)| {
+            !other.eq_ignore_ascii_case(listener)
+                && rest.strip_prefix("oauthbearer.").unwrap_or(rest) == option
+                && config
+                    .endpoints
+                    .protocol(&other.to_uppercase())
+                    .is_some_and(SecurityProtocol::uses_sasl)
+        })
+    };
+    let of_jaas = options.jaas_with_prefix("");
+    let mut all = config.given.iter().chain(&of_jaas);
+    let lost = all
+        .find(|(name, value)| is_meant(&name.to_lowercase(), value) && !is_of_other_listener(name));
+    lost.map(|(name, _)| name.clone())
 }
 
 fn reject_token(invalid: &InvalidToken, claimed_name: Option<&str>) -> Step {
