@@ -64,6 +64,7 @@ pub struct DiskWatch {
     is_monitor_asleep: AtomicBool,
     wake_monitor: Notify,
     readers: Arc<Semaphore>,
+    searches: Arc<Semaphore>,
     writers: Arc<Semaphore>,
 }
 
@@ -95,6 +96,7 @@ impl DiskWatch {
             is_monitor_asleep: false.into(),
             wake_monitor: Notify::new(),
             readers: Semaphore::new(THREADS_MAX).into(),
+            searches: Semaphore::new(THREADS_MAX / 4).into(),
             writers: Semaphore::new(THREADS_MAX).into(),
         })
     }
@@ -213,6 +215,15 @@ impl DiskWatch {
         self.unless_stuck(done)
             .await?
             .map_err(|_| JobError::Panicked)
+    }
+
+    /// [`Self::read`] for a job that may take long. Such jobs leave most threads to the others.
+    pub async fn search<T: Send + 'static>(
+        &self,
+        job: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, JobError> {
+        let permit = self.thread_of(&self.searches).await?;
+        self.read(move || (job(), permit).0).await
     }
 
     async fn thread_of(&self, threads: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, JobError> {
@@ -365,6 +376,25 @@ mod tests {
         .await;
         states.dedup();
         assert_eq!(states, [Working, Slow, Hanging, Stuck, Slow, Working]);
+    }
+
+    #[tokio::test]
+    async fn long_searches_leave_threads_for_other_reads() {
+        let (watch, end) = (DiskWatch::new(), Arc::new(std::sync::OnceLock::new()));
+        let searches = (0..THREADS_MAX).map(|_| {
+            let end = end.clone();
+            watch.search(move || *end.wait())
+        });
+        let read = async {
+            clock::sleep(SECOND / 10).await;
+            let read = clock::timeout(60 * SECOND, watch.read(|| ())).await;
+            end.get_or_init(|| ());
+            read
+        };
+        assert_eq!(
+            tokio::join!(futures_util::future::join_all(searches), read).1,
+            Ok(Ok(()))
+        );
     }
 
     #[tokio::test(start_paused = true)]

@@ -231,7 +231,7 @@ async fn find_offset_by_time(
         }
     };
     let found = partition
-        .run_blocking_read(search)
+        .run_blocking_search(search)
         .await
         .map_err(partition_error)?;
     Ok(found.map_or(NO_OFFSET, |found| FoundOffset {

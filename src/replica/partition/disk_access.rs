@@ -100,6 +100,15 @@ impl Partition {
         result.map_err(|fault| self.read_failed(fault))
     }
 
+    /// [`Self::run_blocking_read`] for a search that may decompress large batches.
+    pub async fn run_blocking_search<T: Send + 'static>(
+        &self,
+        search: impl FnOnce() -> Result<T, Fault> + Send + 'static,
+    ) -> Result<T, PartitionFault> {
+        let result = Box::pin(self.dir().watch.search(search)).await?;
+        result.map_err(|fault| self.read_failed(fault))
+    }
+
     fn read_failed(&self, fault: Fault) -> PartitionFault {
         match fault.is_not_found() {
             true => self.background.report_missing_file(&self.name, &fault),
