@@ -176,7 +176,7 @@ pub fn check(
         && let Some(open) = next.tls_listeners_without_client_auth().next()
     {
         return Err(ConfigError::invalid_config(format!(
-            "{name:.200} belongs to no listener, so {open} would still ask for no certificate"
+            "{name:.200} belongs to no listener with TLS, so {open} would still ask for no certificate"
         )));
     }
     next.check_authorizer_class()

@@ -85,7 +85,7 @@ one of these options in a letter or two prevents the start, unless that option i
 | in a cluster | replication factors, minimum ISRs, retention times, `log.cleanup.policy` |
 | on a node with partitions, if the value would keep records longer | retention times and `log.cleanup.policy`, also without `log.` |
 
-An `ssl.client.auth` other than `none` with a prefix that belongs to no listener of the node prevents the
+An `ssl.client.auth` other than `none` with a prefix that belongs to no TLS listener of the node prevents the
 start if one of its TLS listeners asks for no certificate. Otherwise it causes a warning. The prefix is
 `listener.name.NAME.`, with the name in lower case.
 ";

@@ -2,6 +2,7 @@
 
 use super::broker::{self, is_known_outside_table, strip_listener_prefix};
 use super::broker_keys::{BROKER_KEYS, BrokerConfig};
+use super::listeners::SecurityProtocol;
 
 /// An unknown option that resembles a known one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -73,12 +74,17 @@ impl BrokerConfig {
         })
     }
 
-    /// The options that ask for client certificates under a prefix that no listener has.
+    /// The options that ask for client certificates under a prefix that no listener with TLS has.
     pub fn stray_client_auth_options(&self) -> Vec<&str> {
         let endpoints = &self.endpoints;
         let listeners = endpoints.listeners.iter().map(|it| &it.listener);
         let prefixes: Vec<String> = listeners
             .chain(&endpoints.controller_names)
+            .filter(|name| {
+                endpoints
+                    .protocol(&name.to_uppercase())
+                    .is_none_or(SecurityProtocol::uses_tls)
+            })
             .map(|name| format!("listener.name.{}", name.to_lowercase()))
             .collect();
         let stray = self.given.iter().filter(|(name, value)| {

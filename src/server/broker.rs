@@ -199,6 +199,7 @@ fn warn_of_settings(node: &NodeParts, route: &ControllerRoute, image: &MetadataI
     let config = node.options.startup_config();
     unsupported::warn_of_unsupported_features(config, image);
     authorization::warn_of_open_access(config, image);
+    security_hints::warn_of_stored_client_auth(config, &node.options.current().config);
     if node.authorizer.is_some() && !node.quorum.is_only_voter() {
         let check = security_hints::warn_of_controller_without_authorizer(route.channel());
         node.tasks.spawn_until_stopped("authorizer-check", check);

@@ -104,7 +104,7 @@ pub enum Fault {
     #[error("{0}, and {1}: correct the name, or remove the option")]
     Misspelled(Misspelling, &'static str),
     #[error(
-        "{option} names no listener of this node, and the listener {listener} asks no client for a \
+        "{option} names no listener with TLS here, and the listener {listener} asks no client for a \
          certificate: write listener.name.{}.ssl.client.auth, or remove the option",
         .listener.to_lowercase()
     )]
@@ -414,7 +414,7 @@ fn check_client_auth(config: &BrokerConfig) -> Result<(), Fault> {
                 listener: listener.to_owned(),
             });
         }
-        warn!("{option} has no effect: it names no listener of this node");
+        warn!("{option} has no effect: it names no listener of this node with TLS");
     }
     Ok(())
 }

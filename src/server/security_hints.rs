@@ -9,6 +9,7 @@ use kafka_protocol::protocol::StrBytes;
 use barnabas_base::logging::warn;
 use barnabas_client::ControllerChannel;
 use barnabas_config::alter::is_sasl_option;
+use barnabas_config::tls::ClientAuth;
 use barnabas_config::{BrokerConfig, SecurityProtocol};
 use barnabas_protocol::error::ErrorCode;
 
@@ -124,6 +125,25 @@ fn authorizer_hints(config: &BrokerConfig) -> Vec<String> {
         )
     };
     odd.map(hint).collect()
+}
+
+/// Stored options can be deleted only while the node runs, so they must not prevent its start.
+pub(super) fn warn_of_stored_client_auth(file: &BrokerConfig, current: &BrokerConfig) {
+    for listener in current.tls_listeners_without_client_auth() {
+        if ClientAuth::of_listener(file, listener).is_ok_and(|it| it != ClientAuth::None) {
+            warn!(
+                listener,
+                "the listener asks for no certificate: a stored ssl.client.auth overrides the file"
+            );
+        }
+        for option in current.stray_client_auth_options() {
+            warn!(
+                listener,
+                option,
+                "the listener asks for no certificate: a stored option names no listener with TLS"
+            );
+        }
+    }
 }
 
 #[cfg(test)]

@@ -52,6 +52,22 @@ struct Loaded {
     unapplied: Option<TlsOptions>,
 }
 
+impl Loaded {
+    /// Whether certificates should be required, and are not.
+    fn ignores(&self, wanted: ClientAuth) -> bool {
+        wanted == ClientAuth::Required && self.reloader.settings().options.client_auth != wanted
+    }
+
+    /// Whether the node has started with the trust store of the file, which stored options have
+    /// replaced. That store may admit clients that were refused before the restart.
+    fn has_replaced_trust(&self, wanted: &TlsOptions) -> bool {
+        let used = &self.reloader.settings().options;
+        self.is_from_file
+            && used.client_auth != ClientAuth::None
+            && used.trust_store != wanted.trust_store
+    }
+}
+
 impl ListenerTls {
     /// Reads the key store and the trust store of a listener, which waits for the disk.
     pub fn load(config: &BrokerConfig, listener: &str) -> Result<Self, TlsError> {
@@ -127,33 +143,29 @@ impl ListenerTls {
         let mut loaded = self.loaded.lock();
         let options = TlsOptions::of_listener(config, &self.listener).inspect_err(|_| {
             let wanted = ClientAuth::of_listener(config, &self.listener);
-            self.close_unless_enforced(&mut loaded, wanted.unwrap_or(ClientAuth::Required));
+            loaded.unapplied = None;
+            if loaded.ignores(wanted.unwrap_or(ClientAuth::Required)) {
+                self.close(&mut loaded);
+            }
         })?;
         self.apply_or_close(&mut loaded, options)
     }
 
-    /// Returns whether the listener is closed, because its settings do not require what is `wanted`.
-    fn close_unless_enforced(&self, loaded: &mut Loaded, wanted: ClientAuth) -> bool {
-        loaded.unapplied = None;
-        if wanted != ClientAuth::Required
-            || loaded.reloader.settings().options.client_auth == wanted
-        {
-            return false;
-        }
+    fn close(&self, loaded: &mut Loaded) {
         // Without a certificate of its own, a server neither begins nor resumes a session.
         Arc::make_mut(&mut self.server_config.write()).cert_resolver =
             Arc::new(ResolvesServerCertUsingSni::new());
         loaded.is_closed = true;
-        true
     }
 
     fn apply_or_close(&self, loaded: &mut Loaded, options: TlsOptions) -> Result<(), TlsError> {
         let applied = self.apply(&mut loaded.reloader, options.clone(), loaded.is_from_file);
-        if self.close_unless_enforced(loaded, options.client_auth) {
+        if loaded.ignores(options.client_auth) || loaded.has_replaced_trust(&options) {
+            self.close(loaded);
             loaded.unapplied = Some(options);
             return applied;
         }
-        loaded.is_from_file = false;
+        (loaded.is_from_file, loaded.unapplied) = (false, None);
         if loaded.is_closed {
             *self.server_config.write() = Arc::new(loaded.reloader.settings().server_config()?);
             loaded.is_closed = false;

@@ -441,3 +441,24 @@ fn invalid_options_that_require_certificates_close_the_listener() {
     listener.update(&node(&valid)).unwrap();
     connect(&listener, &client, "localhost").unwrap();
 }
+
+#[test]
+fn the_trust_store_of_the_file_does_not_replace_a_missing_stored_one() {
+    let (path, trusted) = (testdata("java.p12"), testdata("root.pem"));
+    let with_store = |store| {
+        let trust = [
+            ("ssl.client.auth", "required"),
+            ("ssl.truststore.type", "PEM"),
+            ("ssl.truststore.location", store),
+        ];
+        [&java_key_store(&path)[..], &trust].concat()
+    };
+    let listener = load(&with_store(&trusted)).unwrap();
+    let client = pem_client(Some("all.pem"), "root.pem");
+    listener
+        .update(&node(&with_store("missing.pem")))
+        .unwrap_err();
+    connect(&listener, &client, "localhost").unwrap_err();
+    listener.update(&node(&with_store(&trusted))).unwrap();
+    connect(&listener, &client, "localhost").unwrap();
+}
