@@ -296,6 +296,7 @@ pub(crate) fn clean_with_callbacks(
         },
         now_ms,
         throttle,
+        flush: &mut || Ok(log.lock().flush_now()?),
         on_replaced,
     })
 }

@@ -49,6 +49,8 @@ pub struct CleaningJob<'a> {
     /// Called with the number of bytes read and written. It may sleep to limit the rate, or stop
     /// the compaction.
     pub throttle: &'a mut dyn FnMut(u64) -> CleaningSignal,
+    /// Makes all records of the log durable.
+    pub flush: &'a mut dyn FnMut() -> Result<(), CleaningError>,
     /// Receives the replaced segments, whose files can be removed.
     pub on_replaced: &'a mut dyn FnMut(DeletedFiles),
 }
@@ -158,6 +160,10 @@ pub fn clean_log(mut job: CleaningJob<'_>) -> Result<CompactionStats, CleaningEr
     if end <= job.range.first_dirty {
         stats.end_offset = job.range.first_dirty;
         return Ok(stats);
+    }
+    // A loss of power must not take the records and markers for whose sake older records are removed.
+    if job.log.lock().recovery_point() < reader.log_end_offset() {
+        (job.flush)()?;
     }
     let map = build_offset_map(&mut job, &reader, closed, &mut stats)?;
     stats.map_utilization = map.utilization();

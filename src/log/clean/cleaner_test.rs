@@ -388,3 +388,19 @@ fn a_compaction_after_an_unfinished_swap_keeps_the_records() {
     drop(log);
     assert_eq!(records(&open(&dir)), before);
 }
+
+/// Found by the seeds 134550727 and 134550886 of the crash simulation.
+#[test]
+fn the_records_that_replace_others_are_durable_first() {
+    let dir = TempDir::new();
+    let log = open(&dir);
+    for value in [b"old", b"new"] {
+        log.lock().flush_now().unwrap();
+        let batch = single(BatchBuilder::new(0), NOW, Some(b"key"), Some(value));
+        log.lock().append(&batch, client_append(0)).unwrap();
+        roll(&log);
+    }
+    clean(&log, LATER);
+    assert_eq!(records(&log).len(), 1);
+    assert_eq!(log.lock().recovery_point(), 2);
+}

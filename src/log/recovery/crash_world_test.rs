@@ -551,9 +551,10 @@ fn check(simulation: &CrashSimulation, log: &Log, mark: usize) -> (LogContents, 
         let mut aborted = before.aborted.iter().chain(&after.aborted);
         aborted.any(|txn| contains(offset, record, txn))
     };
+    // A record that the crash has lost replaces no other.
     let not_aborted = after
         .records
-        .iter()
+        .range(..end)
         .filter(|(offset, record)| !is_aborted(**offset, record));
     let newest = not_aborted.map(|(offset, record)| (record.key.as_str(), *offset));
     let newest: HashMap<&str, i64> = newest.collect();

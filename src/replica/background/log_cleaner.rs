@@ -320,6 +320,8 @@ impl ReplicaManager {
             memory: memory_per_thread(&self.options.current().config),
             now_ms: clock::wall_ms(),
             keeps_expired: !partition.leader_and_isr().has_all_in_sync(),
+            // The partition has reported the fault.
+            flush: &mut || partition.flush_now().map_err(|_| CleaningError::Aborted),
             throttle: &mut |bytes| {
                 let throttled = progress.add_bytes(bytes, partition);
                 if throttled > 0 {
