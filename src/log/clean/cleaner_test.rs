@@ -328,6 +328,8 @@ fn is_stopped_by_a_full_disk(after: usize) -> bool {
     let left = dir.path().join("00000000000000000999.log.cleaned");
     Disk.replace_without_sync(&left, b"x").unwrap();
     let before = batches(&log);
+    // The faults should meet the compaction, and not the flush before it.
+    log.lock().flush_now().unwrap();
     sim_disk::start_recording();
     sim_disk::fail_after(after, Failure::Full);
     let is_stopped = try_clean(&log, None, NOW, 1000).is_err();
@@ -396,7 +398,7 @@ fn the_records_that_replace_others_are_durable_first() {
     let log = open(&dir);
     for value in [b"old", b"new"] {
         log.lock().flush_now().unwrap();
-        let batch = single(BatchBuilder::new(0), NOW, Some(b"key"), Some(value));
+        let batch = single(BatchBuilder::new(0), 1000, Some(b"key"), Some(value));
         log.lock().append(&batch, client_append(0)).unwrap();
         roll(&log);
     }
