@@ -99,6 +99,8 @@ pub(super) const GUARDED: Cell = Cell {
 pub(super) const SECURED: Cell = Cell {
     name: "orders-tls",
     title: "the same with TLS and SCRAM for clients",
+    // The clients lack Java's optimizing compiler, and cannot encrypt at the higher rate.
+    figures: GUARDED.figures.split_at(2).0,
     once: &ContestantKind::ALL,
     run: |it| {
         measure(
@@ -125,7 +127,8 @@ pub(super) const FLUSHED: Cell = Cell {
             },
         )
     },
-    ..SECURED
+    once: &ContestantKind::ALL,
+    ..GUARDED
 };
 
 pub(super) const WIDE: Cell = Cell {
@@ -140,7 +143,8 @@ pub(super) const WIDE: Cell = Cell {
             },
         )
     },
-    ..SECURED
+    once: &ContestantKind::ALL,
+    ..GUARDED
 };
 
 #[derive(Clone, Copy)]
