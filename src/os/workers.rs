@@ -86,11 +86,12 @@ struct WorkerThread {
 /// A future that no runtime owns, so that another one can continue it.
 struct Task {
     worker: Weak<Worker>,
+    /// Is not locked during a poll, which may block.
     state: Mutex<TaskState>,
 }
 
 struct TaskState {
-    /// `None` after the end, and after a panic.
+    /// `None` during a poll, after the end, and after a panic.
     future: Option<BoxFuture<'static, ()>>,
     runtime: RuntimeId,
 }
@@ -287,8 +288,12 @@ impl Worker {
 
     /// Leaves a task that is being polled. A former thread moves its task when that poll has ended.
     fn move_to_current_thread(&self, task: &Arc<Task>) {
-        // The thread may be replaced while the task is locked here, so the check is repeated.
-        while let Some(mut state) = task.state.try_lock() {
+        // The thread may be replaced before it gets the task, so the check is repeated.
+        loop {
+            let mut state = task.state.lock();
+            if state.future.is_none() {
+                return;
+            }
             let thread = self.thread();
             let (id, runtime) = (thread.id, thread.runtime.clone());
             let has_moved = std::mem::replace(&mut state.runtime, id) != id;
@@ -339,11 +344,15 @@ impl Task {
         let Some(mut future) = state.future.take_if(|_| is_here) else {
             return Poll::Ready(());
         };
+        drop(state);
         let poll = thread.polls.load(Ordering::Relaxed) | 1;
         thread.polls.store(poll, Ordering::Relaxed);
         let result = future.as_mut().poll(cx);
         wake_ups::release();
-        state.future = result.is_pending().then_some(future);
+        match result {
+            Poll::Pending => self.state.lock().future = Some(future),
+            Poll::Ready(()) => drop(future),
+        }
         thread.polls.store(poll + 1, Ordering::Relaxed);
         result
     }
@@ -399,6 +408,59 @@ mod tests {
             .await
             .unwrap();
         release.send(()).unwrap();
+    }
+
+    /// Returns the former thread.
+    async fn replace_thread(pool: &WorkerPool) -> Weak<WorkerThread> {
+        let former = pool.workers[0].thread();
+        while pool.workers[0].thread().id == former.id {
+            pool.replace_blocked_threads();
+            clock::sleep(BLOCKED_AFTER / 4).await;
+        }
+        Arc::downgrade(&former)
+    }
+
+    async fn wait_for_end(thread: Weak<WorkerThread>) {
+        while thread.strong_count() > 0 {
+            clock::sleep(Duration::from_millis(1)).await;
+        }
+    }
+
+    #[tokio::test]
+    async fn a_task_that_blocks_the_next_thread_too_is_not_lost() {
+        let pool = WorkerPool::start("worker").unwrap();
+        let worker = pool.next_worker();
+        let [(release_first, first_held), (release_second, second_held)] =
+            [(); 2].map(|()| std::sync::mpsc::channel::<()>());
+        let [(wake, woken), (block, has_blocked), (end, has_ended)] =
+            [(); 3].map(|()| oneshot::channel());
+        worker.spawn(Box::pin(async move {
+            woken.await.unwrap();
+            block.send(()).unwrap();
+            second_held.recv().unwrap();
+            clock::sleep(BLOCKED_AFTER).await;
+            end.send(()).unwrap();
+        }));
+        let (begin, has_begun) = oneshot::channel();
+        worker.spawn(Box::pin(async move {
+            // The other task stays in the queue of this thread after it has moved.
+            wake.send(()).unwrap();
+            begin.send(()).unwrap();
+            first_held.recv().unwrap();
+        }));
+        let story = async {
+            has_begun.await.unwrap();
+            let first = replace_thread(&pool).await;
+            has_blocked.await.unwrap();
+            replace_thread(&pool).await;
+            release_first.send(()).unwrap();
+            wait_for_end(first).await;
+            release_second.send(()).unwrap();
+            has_ended.await.unwrap();
+        };
+        clock::timeout(Duration::from_secs(60), story)
+            .await
+            .unwrap();
     }
 
     #[tokio::test]
