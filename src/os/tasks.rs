@@ -192,9 +192,13 @@ pub fn spawn_blocking<T: Send + 'static>(
     if sim::is_active() {
         return sim::process::spawn_blocking(work);
     }
-    // A runtime that was replaced is about to end, and would cancel the work.
-    let runtime = Worker::current().map_or_else(Handle::current, |it| it.handle());
-    runtime.spawn_blocking(work)
+    // The runtime of this thread may have been replaced, and be about to end.
+    let worker = Worker::current().map(|it| it.runtime_for_job());
+    let (runtime, queued) = worker.unzip();
+    runtime.unwrap_or_else(Handle::current).spawn_blocking(|| {
+        drop(queued);
+        work()
+    })
 }
 
 /// Runs `work` on this thread and on `threads` - 1 others, and blocks until all have finished.

@@ -18,6 +18,8 @@ use std::time::{Duration, Instant};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::runtime::{Handle, Runtime};
+use tokio_util::task::TaskTracker;
+use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::runtime_id::RuntimeId;
 #[cfg(any(test, feature = "sim"))]
@@ -79,6 +81,8 @@ struct WorkerThread {
     runtime: Handle,
     /// Counts the starts and the ends of polls, and so is odd during one.
     polls: AtomicU64,
+    /// The blocking jobs that have not begun, which the end of the runtime would cancel.
+    queued_jobs: TaskTracker,
     stop: StopSignal,
     wake_ups: Arc<WakeUps>,
 }
@@ -198,8 +202,10 @@ impl Worker {
         CURRENT.with_borrow(Weak::upgrade)
     }
 
-    pub(super) fn handle(&self) -> Handle {
-        self.state.lock().thread.runtime.clone()
+    /// The runtime for a blocking job. If it is replaced, it lasts until the token is dropped.
+    pub(super) fn runtime_for_job(&self) -> (Handle, TaskTrackerToken) {
+        let thread = &self.state.lock().thread;
+        (thread.runtime.clone(), thread.queued_jobs.token())
     }
 
     pub(super) fn spawn(self: &Arc<Self>, future: BoxFuture<'static, ()>) {
@@ -246,6 +252,10 @@ impl Worker {
             runtime.spawn(thread.wake_ups.clone().serve());
             runtime.block_on(node_threads::run_until_crash(thread.stop.wait()));
             worker.move_all_to_current_thread();
+            if worker.thread().id != thread.id {
+                thread.queued_jobs.close();
+                runtime.block_on(node_threads::run_until_crash(thread.queued_jobs.wait()));
+            }
         };
         spawn_thread(self.name, run).map(drop)
     }
@@ -326,6 +336,7 @@ impl WorkerThread {
             id: RuntimeId::unused(),
             runtime,
             polls: AtomicU64::new(0),
+            queued_jobs: TaskTracker::new(),
             stop: StopSignal::default(),
             wake_ups: Arc::default(),
         })
@@ -457,6 +468,25 @@ mod tests {
             wait_for_end(first).await;
             release_second.send(()).unwrap();
             has_ended.await.unwrap();
+        };
+        clock::timeout(Duration::from_secs(60), story)
+            .await
+            .unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_replaced_thread_still_runs_its_queued_jobs() {
+        let pool = WorkerPool::start("worker").unwrap();
+        let worker = pool.next_worker();
+        let (release, released) = std::sync::mpsc::channel::<()>();
+        worker.spawn(Box::pin(async move { released.recv().unwrap() }));
+        let (runtime, queued) = worker.runtime_for_job();
+        let story = async {
+            let former = replace_thread(&pool).await;
+            release.send(()).unwrap();
+            clock::sleep(BLOCKED_AFTER).await;
+            runtime.spawn_blocking(|| drop(queued)).await.unwrap();
+            wait_for_end(former).await;
         };
         clock::timeout(Duration::from_secs(60), story)
             .await
