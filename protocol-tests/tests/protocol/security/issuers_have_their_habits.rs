@@ -296,11 +296,24 @@ fn a_mistake_in_the_option_for_keys_opens_no_listener() {
             "listener.name.plaintext.oauthbearer.jwks.endpoint.url",
             "does not set",
         ),
+        (
+            "listener.name.sasl_ssl.oauthbearer.sasl.oauthbearer.jwks.endpoint.url",
+            "does not set",
+        ),
+        (
+            "listener.name.other.sasl.oauthbearer.jwks.endpoint.url",
+            "does not set",
+        ),
         ("sasl.oauth.jwks.url", "does not set"),
         ("sasl.oauthbearer.issuer", "does not set"),
     ] {
         let mut broker = Broker::prepare(&[
-            ("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT"),
+            (
+                "listener.security.protocol.map",
+                "PLAINTEXT:SASL_PLAINTEXT,OTHER:SASL_PLAINTEXT,SASL_SSL:SASL_SSL",
+            ),
+            ("listeners", "PLAINTEXT://127.0.0.1:0,OTHER://127.0.0.1:0"),
+            ("listener.name.other.sasl.enabled.mechanisms", "PLAIN"),
             ("sasl.enabled.mechanisms", "OAUTHBEARER"),
             (
                 "listener.name.plaintext.oauthbearer.sasl.jaas.config",

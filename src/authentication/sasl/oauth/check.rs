@@ -13,7 +13,7 @@ use super::unsecured::UnsecuredTokens;
 use crate::sasl::step::{Identity, Rejection, Step};
 use barnabas_base::logging::warn;
 use barnabas_config::listeners::SecurityProtocol;
-use barnabas_config::sasl::SaslOptions;
+use barnabas_config::sasl::{SaslMechanism, SaslOptions};
 use barnabas_config::{BrokerConfig, ConfigError};
 use barnabas_os::clock;
 use barnabas_os::tasks::Tasks;
@@ -203,10 +203,7 @@ fn find_lost_option(
         parts.is_some_and(|(other, rest)| {
             !other.eq_ignore_ascii_case(listener)
                 && rest.strip_prefix("oauthbearer.").unwrap_or(rest) == option
-                && config
-                    .endpoints
-                    .protocol(&other.to_uppercase())
-                    .is_some_and(SecurityProtocol::uses_sasl)
+                && may_take_tokens(config, &other.to_uppercase())
         })
     };
     let of_jaas = options.jaas_with_prefix("");
@@ -214,6 +211,30 @@ fn find_lost_option(
     let lost = all
         .find(|(name, value)| is_meant(&name.to_lowercase(), value) && !is_of_other_listener(name));
     lost.map(|(name, _)| name.clone())
+}
+
+/// Whether a listener has OAUTHBEARER here, or may have it on another node with the same file.
+fn may_take_tokens(config: &BrokerConfig, listener: &str) -> bool {
+    let endpoints = &config.endpoints;
+    let own = endpoints.listeners.iter().map(|it| &it.listener);
+    let is_known = own
+        .chain(&endpoints.controller_names)
+        .any(|it| it == listener);
+    let has_mechanism = |own: BrokerConfig| {
+        let mechanisms = &own.sasl_enabled_mechanisms;
+        mechanisms
+            .iter()
+            .any(|it| it == SaslMechanism::OAuthBearer.name())
+    };
+    // The default map has the name of each protocol, whether or not a node has such a listener.
+    let is_plausible = match is_known {
+        true => config.for_listener(listener, None).is_ok_and(has_mechanism),
+        false => SecurityProtocol::from_name(listener).is_none(),
+    };
+    is_plausible
+        && endpoints
+            .protocol(listener)
+            .is_some_and(SecurityProtocol::uses_sasl)
 }
 
 fn reject_token(invalid: &InvalidToken, claimed_name: Option<&str>) -> Step {
