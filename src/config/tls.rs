@@ -89,11 +89,17 @@ impl BrokerConfig {
 impl TlsOptions {
     /// The options of a listener: `listener.name.<listener>.ssl.*`, then `ssl.*`.
     pub fn of_listener(config: &BrokerConfig, listener: &str) -> Result<Self, ConfigError> {
-        let prefix = format!("listener.name.{}.", listener.to_lowercase());
-        let own = |name: &str| config.given.get(&format!("{prefix}{name}"));
-        let mut options = Self::read(&|name| own(name).or_else(|| config.given.get(name)))?;
+        let mut options = Self::read(&given_to_listener(config, listener))?;
         options.client_auth = ClientAuth::of_listener(config, listener)?;
         Ok(options)
+    }
+
+    /// Reads the trust store alone, so that it is known even if other options are invalid.
+    pub fn trust_store_of_listener(
+        config: &BrokerConfig,
+        listener: &str,
+    ) -> Result<Option<Store>, ConfigError> {
+        read_trust_store(&Given(&given_to_listener(config, listener)))
     }
 
     /// Whether the options for handshakes are equal, apart from the stores.
@@ -152,6 +158,17 @@ impl ClientAuth {
             Some("requested") => Self::Requested,
             _ => Self::None,
         })
+    }
+}
+
+fn given_to_listener<'a>(
+    config: &'a BrokerConfig,
+    listener: &str,
+) -> impl Fn(&str) -> Option<&'a String> {
+    let prefix = format!("listener.name.{}.", listener.to_lowercase());
+    move |name| {
+        let own = config.given.get(&format!("{prefix}{name}"));
+        own.or_else(|| config.given.get(name))
     }
 }
 

@@ -20,10 +20,10 @@ use super::rehearsal::{self, Failure};
 use super::reload::{Reloader, Users};
 use super::settings::Settings;
 use barnabas_base::logging::{info, warn};
-use barnabas_config::BrokerConfig;
 use barnabas_config::listeners::SecurityProtocol;
 use barnabas_config::roles::Membership;
-use barnabas_config::tls::{ClientAuth, TlsOptions};
+use barnabas_config::tls::{ClientAuth, Store, TlsOptions};
+use barnabas_config::{BrokerConfig, ConfigError};
 use barnabas_os::clock;
 use barnabas_os::tasks::{self, Tasks};
 use barnabas_security::principal::Principal;
@@ -60,11 +60,11 @@ impl Loaded {
 
     /// Whether the node has started with the trust store of the file, which stored options have
     /// replaced. That store may admit clients that were refused before the restart.
-    fn has_replaced_trust(&self, wanted: &TlsOptions) -> bool {
+    fn has_replaced_trust(&self, wanted: Result<&Option<Store>, &ConfigError>) -> bool {
         let used = &self.reloader.settings().options;
         self.is_from_file
             && used.client_auth != ClientAuth::None
-            && used.trust_store != wanted.trust_store
+            && wanted.ok() != Some(&used.trust_store)
     }
 }
 
@@ -143,8 +143,11 @@ impl ListenerTls {
         let mut loaded = self.loaded.lock();
         let options = TlsOptions::of_listener(config, &self.listener).inspect_err(|_| {
             let wanted = ClientAuth::of_listener(config, &self.listener);
+            let trust_store = TlsOptions::trust_store_of_listener(config, &self.listener);
             loaded.unapplied = None;
-            if loaded.ignores(wanted.unwrap_or(ClientAuth::Required)) {
+            if loaded.ignores(wanted.unwrap_or(ClientAuth::Required))
+                || loaded.has_replaced_trust(trust_store.as_ref())
+            {
                 self.close(&mut loaded);
             }
         })?;
@@ -160,7 +163,9 @@ impl ListenerTls {
 
     fn apply_or_close(&self, loaded: &mut Loaded, options: TlsOptions) -> Result<(), TlsError> {
         let applied = self.apply(&mut loaded.reloader, options.clone(), loaded.is_from_file);
-        if loaded.ignores(options.client_auth) || loaded.has_replaced_trust(&options) {
+        if loaded.ignores(options.client_auth)
+            || loaded.has_replaced_trust(Ok(&options.trust_store))
+        {
             self.close(loaded);
             loaded.unapplied = Some(options);
             return applied;

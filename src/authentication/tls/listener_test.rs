@@ -453,12 +453,20 @@ fn the_trust_store_of_the_file_does_not_replace_a_missing_stored_one() {
         ];
         [&java_key_store(&path)[..], &trust].concat()
     };
-    let listener = load(&with_store(&trusted)).unwrap();
     let client = pem_client(Some("all.pem"), "root.pem");
-    listener
-        .update(&node(&with_store("missing.pem")))
-        .unwrap_err();
-    connect(&listener, &client, "localhost").unwrap_err();
-    listener.update(&node(&with_store(&trusted))).unwrap();
-    connect(&listener, &client, "localhost").unwrap();
+    let invalid_key_store = ("ssl.keystore.key", "without a chain");
+    for (store, mistake, is_open) in [
+        ("missing.pem", None, false),
+        ("other.pem", Some(invalid_key_store), false),
+        (&trusted, Some(("ssl.truststore.certificates", "a")), false),
+        (&trusted, Some(invalid_key_store), true),
+    ] {
+        let listener = load(&with_store(&trusted)).unwrap();
+        let stored = [&with_store(store)[..], mistake.as_slice()].concat();
+        listener.update(&node(&stored)).unwrap_err();
+        let connected = connect(&listener, &client, "localhost");
+        assert_eq!(connected.is_ok(), is_open, "{store}, {mistake:?}");
+        listener.update(&node(&with_store(&trusted))).unwrap();
+        connect(&listener, &client, "localhost").unwrap();
+    }
 }
