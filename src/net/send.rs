@@ -25,6 +25,15 @@ pub(super) fn is_copied(chunk: &Chunk) -> bool {
     matches!(chunk, Chunk::File(slice) if slice.len <= COPIED_SLICE_MAX)
 }
 
+/// Whether [`try_send`] would copy this slice, but a part of it must come from the disk.
+pub(super) fn is_short_and_uncached(slice: &FileSlice) -> bool {
+    slice.len <= COPIED_SLICE_MAX
+        && COPY_BUFFER.with_borrow_mut(|copy| {
+            copy.resize(copy.len().max(slice.len), 0);
+            page_cache::is_missing(&slice.file, slice.position, &mut copy[..slice.len])
+        })
+}
+
 /// Sends the first of these chunks and returns the number of bytes sent. Fails with `WouldBlock` if
 /// the socket is full or the first chunk is not in the page cache.
 pub(super) fn try_send(stream: &TcpStream, chunks: &[Chunk]) -> io::Result<usize> {

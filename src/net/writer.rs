@@ -59,10 +59,7 @@ pub(super) async fn write_all(
             _ if copied > 0 => advance(rest, copied),
             Chunk::Bytes(_) => write_leading_bytes(stream, rest, progress).await?,
             // The failed copy has started a read, whose pages count as cached before they arrive.
-            chunk @ Chunk::File(slice)
-                if send::is_copied(chunk)
-                    && page_cache::is_end_missing(&slice.file, slice.position, slice.len) =>
-            {
+            Chunk::File(slice) if send::is_short_and_uncached(slice) => {
                 write_from_disk(stream, slice.clone(), progress).await?;
                 1
             }

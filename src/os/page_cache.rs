@@ -64,11 +64,9 @@ pub fn is_cached(file: &impl AsFd, position: u64, len: usize) -> bool {
         .all(|at| read_if_cached(file, at, &mut [0]))
 }
 
-/// Whether a read of the last byte of a range is known to wait for the disk.
-pub fn is_end_missing(file: &impl AsFd, position: u64, len: usize) -> bool {
-    len > 0
-        && !read_if_cached(file, position + len as u64 - 1, &mut [0])
-        && HAS_NOWAIT.load(Ordering::Relaxed)
+/// Whether a read that fills `buffer` is known to wait for the disk.
+pub fn is_missing(file: &impl AsFd, position: u64, buffer: &mut [u8]) -> bool {
+    !read_if_cached(file, position, buffer) && HAS_NOWAIT.load(Ordering::Relaxed)
 }
 
 /// Whether the file is cached well beyond `end`, or does not reach that far.
