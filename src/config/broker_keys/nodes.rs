@@ -64,7 +64,8 @@ macro_rules! node_keys {
     /// The controller fences a broker from which no heartbeat has come for this long.
     "broker.session.timeout.ms" broker_session_timeout_ms: i32 = "9000", Any, ReadOnly;
     /// Whether a controller ends the session of a broker as soon as its exit is proven, which fences
-    /// it and admits its next process. If false, only `broker.session.timeout.ms` does that.
+    /// it and admits its next process. If false, only `broker.session.timeout.ms` does that, and a
+    /// broker holds no Metadata request for an expected election.
     "broker.exit.detection.enable"
         broker_exit_detection_enable: bool = "true", Any, ReadOnly, Own;
     /// Whether a stopping broker hands its partitions to other brokers first.
