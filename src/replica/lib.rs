@@ -25,7 +25,7 @@ mod changed_partitions;
 pub mod cleaner_stats;
 pub mod dirs;
 pub mod fault;
-pub mod lost_leader;
+mod lost_leader;
 pub mod manager;
 mod metadata_dispatch;
 mod metadata_updates;
