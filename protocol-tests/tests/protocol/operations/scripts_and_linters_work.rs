@@ -237,6 +237,8 @@ fn each_tier_gets_its_binary_and_the_first_installs_nothing() {
     for (line, installs, words) in [
         ("test", false, "passes has debug/barnabas"),
         ("test --repeat 1", false, "barnabas and pauses"),
+        ("test -- --nocapture", false, "--nocapture a::passes\n"),
+        ("test protocol -- --ignored", true, " -- c::"),
         ("test skips", true, "skips has debug/barnabas"),
         ("test upgrades", true, "pass has release/barnabas"),
         ("test release pass", true, "installs earlier-release"),
