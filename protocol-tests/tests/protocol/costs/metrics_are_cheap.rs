@@ -123,8 +123,9 @@ fn a_scrape_leaves_no_work_for_an_idle_node() {
         println!("{counts:?}");
         counts.values().sum::<u64>()
     };
-    // A stall can delay the end of a scrape or of the start, but not each time.
-    assert!((0..3).any(|_| count_after_scrape() == 0));
+    // A stall can delay the end of a scrape or of the start, so the median of three counts.
+    let idle_runs = (0..3).filter(|_| count_after_scrape() == 0);
+    assert_eq!(idle_runs.take(2).count(), 2);
 }
 
 /// Creates topics, each with a client and a group of its own, scrapes them and removes them.

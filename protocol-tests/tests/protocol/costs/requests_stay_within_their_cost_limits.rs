@@ -57,7 +57,7 @@ fn fetch_load(load: &ProduceLoad, bytes: u64) -> FetchLoad {
 }
 
 /// Checks the system calls for each request, without epoll_wait, whose number depends on the machine.
-/// The best of three runs counts, since a stall adds heartbeats and changes how requests are batched.
+/// The median of three runs counts, since a stall adds heartbeats and changes how requests are batched.
 #[track_caller]
 fn check_system_calls<T>(
     broker: &Broker,
@@ -66,14 +66,15 @@ fn check_system_calls<T>(
     mut work: impl FnMut() -> io::Result<T>,
 ) {
     let pid = broker.process().pid();
-    let is_within_limit = |_| {
+    let is_within_limit = |_: &i32| {
         let (counts, _) = count_system_calls(pid, broker.directory(), &mut work).unwrap();
         let waits = counts.get("epoll_wait").copied().unwrap_or(0);
         let each = (counts.values().sum::<u64>() - waits) as f64 / requests as f64;
         println!("{each:.2} system calls for {what}: {counts:?}");
         each <= most
     };
-    assert!((0..3).any(is_within_limit), "more than {most} for {what}");
+    let within_limit = (0..3).filter(is_within_limit).take(2).count();
+    assert_eq!(within_limit, 2, "more than {most} for {what}");
 }
 
 #[test]
