@@ -303,7 +303,7 @@ impl Broker {
             command.args(inner.get_args());
         }
         let command = without_kafka_variables(&mut command).envs(self.variables.iter().cloned());
-        self.process = Some(RunningProgram::start("the broker", command));
+        self.process = Some(RunningProgram::start_node("the broker", command));
     }
 
     /// Waits until a launched broker serves clients.

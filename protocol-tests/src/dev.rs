@@ -61,7 +61,7 @@ impl DevCluster {
     pub fn start_command(command: &mut Command) -> Self {
         let temporary = tempfile::tempdir().expect("a temporary directory");
         let command = command.env("TMPDIR", temporary.path());
-        let process = RunningProgram::start("barnabas dev", command);
+        let process = RunningProgram::start_node("barnabas dev", command);
         let printed = |name: &str| {
             let line = process.wait_for_line(0, |line| line.starts_with(name), LIMIT);
             line[name.len()..].to_owned()

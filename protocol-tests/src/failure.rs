@@ -6,6 +6,10 @@
 use std::cell::Cell;
 use std::fmt::Display;
 use std::io::Write;
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
+
+use nix::libc::{SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV};
 
 const TIME_LIMIT: &str = "[time limit] ";
 const SET_UP: &str = "[failed set-up] ";
@@ -59,9 +63,26 @@ pub fn wait_ran_out(message: impl Display) -> ! {
 
 /// Copies the panics in the output of another program to that of the test, for the runner.
 pub fn report_panics(output: &str) {
-    for line in output.lines().filter(|line| line.contains(PANIC)) {
-        let _ = std::io::stderr().write_all(format!("{PROGRAM_PANIC}{line}\n").as_bytes());
+    let panics = output.lines().filter(|line| line.contains(PANIC));
+    panics.for_each(report_panic);
+}
+
+/// Treats the crash of a node like its panic. A failed allocation or a stack overflow prints none.
+pub(crate) fn report_crash(exit: ExitStatus) {
+    if is_crash(exit) {
+        report_panic(&format!("a node has ended with {exit}"));
     }
+}
+
+fn is_crash(exit: ExitStatus) -> bool {
+    matches!(
+        exit.signal(),
+        Some(SIGABRT | SIGBUS | SIGFPE | SIGILL | SIGSEGV)
+    )
+}
+
+fn report_panic(line: &str) {
+    let _ = std::io::stderr().write_all(format!("{PROGRAM_PANIC}{line}\n").as_bytes());
 }
 
 /// Whether the output of a test has a line of [`report_panics`].
@@ -117,6 +138,13 @@ mod tests {
             assert!(!may_run_again(&format!("{slow}{other}")), "{other}");
             assert!(!may_run_again(&format!("{other}{slow}")), "{other}");
         }
+    }
+
+    #[test]
+    fn an_abort_is_a_crash_but_a_kill_or_a_refused_start_is_not() {
+        let statuses = [SIGABRT, SIGSEGV, nix::libc::SIGKILL, SIGABRT << 8];
+        let crashes = statuses.map(ExitStatus::from_raw).map(is_crash);
+        assert_eq!(crashes, [true, true, false, false]);
     }
 
     #[test]

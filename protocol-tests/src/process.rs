@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::failure::{report_panics, wait_ran_out};
+use crate::failure::{report_crash, report_panics, wait_ran_out};
 use crate::pauses::{PAUSES, Signals};
 use crate::permission::require_program;
 
@@ -84,6 +84,15 @@ fn spawn(name: &str, command: &mut Command) -> (Child, Pid) {
 
 impl RunningProgram {
     pub fn start(name: &str, command: &mut Command) -> Self {
+        Self::start_with(name, command, drop)
+    }
+
+    /// Starts a node, whose crash fails the test even if the test no longer needs the node.
+    pub(crate) fn start_node(name: &str, command: &mut Command) -> Self {
+        Self::start_with(name, command, report_crash)
+    }
+
+    fn start_with(name: &str, command: &mut Command, on_exit: fn(ExitStatus)) -> Self {
         let started = Instant::now();
         let (mut child, pid) = spawn(name, command);
         let printed = Arc::new(SharedState::default());
@@ -99,6 +108,7 @@ impl RunningProgram {
         thread::spawn(move || {
             let exit = child.wait().expect("a child can be waited for");
             watched.mark_ended();
+            on_exit(exit);
             watcher.update(|state| state.exit = Some(exit));
         });
         Self {
