@@ -182,6 +182,8 @@ fn scripts_accept_their_documented_options() {
         ("test a -- --show-output", 1, "\n1 passed, 1 failed"),
         ("test --bin barnabas", 0, "fast --lib --bin barnabas"),
         ("test --list", 0, "passes\nsecond protocol::b::exits\n"),
+        ("test third", 2, "is no tier"),
+        ("test --repeat=2 passes", 0, "\n2 passed, 0 failed"),
         ("test --repeat a", 2, "needs a number"),
         ("test release new-seeds", 0, "\n4 passed, 0 failed"),
         ("test a protocol", 2, "would select all"),
@@ -236,6 +238,7 @@ fn each_tier_gets_its_binary_and_the_first_installs_nothing() {
     let copy = ScriptsCopy::new();
     for (line, installs, words) in [
         ("test", false, "passes has debug/barnabas"),
+        ("test first", false, "\n1 passed, 0 failed"),
         ("test --repeat 1", false, "barnabas and pauses"),
         ("test -- --nocapture", false, "--nocapture a::passes\n"),
         ("test protocol -- --ignored", true, " -- c::"),
