@@ -304,13 +304,17 @@ fn a_mistake_in_the_option_for_keys_opens_no_listener() {
             "listener.name.other.sasl.oauthbearer.jwks.endpoint.url",
             "does not set",
         ),
+        (
+            "listener.name.unused.sasl.oauthbearer.jwks.endpoint.url",
+            "does not set",
+        ),
         ("sasl.oauth.jwks.url", "does not set"),
         ("sasl.oauthbearer.issuer", "does not set"),
     ] {
         let mut broker = Broker::prepare(&[
             (
                 "listener.security.protocol.map",
-                "PLAINTEXT:SASL_PLAINTEXT,OTHER:SASL_PLAINTEXT,SASL_SSL:SASL_SSL",
+                "PLAINTEXT:SASL_PLAINTEXT,OTHER:SASL_PLAINTEXT,SASL_SSL:SASL_SSL,UNUSED:SASL_SSL",
             ),
             ("listeners", "PLAINTEXT://127.0.0.1:0,OTHER://127.0.0.1:0"),
             ("listener.name.other.sasl.enabled.mechanisms", "PLAIN"),

@@ -203,7 +203,7 @@ fn find_lost_option(
         parts.is_some_and(|(other, rest)| {
             !other.eq_ignore_ascii_case(listener)
                 && rest.strip_prefix("oauthbearer.").unwrap_or(rest) == option
-                && may_take_tokens(config, &other.to_uppercase())
+                && may_take_tokens(config, &other.to_uppercase(), option)
         })
     };
     let of_jaas = options.jaas_with_prefix("");
@@ -213,8 +213,9 @@ fn find_lost_option(
     lost.map(|(name, _)| name.clone())
 }
 
-/// Whether a listener has OAUTHBEARER here, or may have it on another node with the same file.
-fn may_take_tokens(config: &BrokerConfig, listener: &str) -> bool {
+/// Whether a listener has OAUTHBEARER here, or may have it on the brokers that share the file of
+/// this controller. That guess never excuses missing keys, without which anyone can log in.
+fn may_take_tokens(config: &BrokerConfig, listener: &str, option: &str) -> bool {
     let endpoints = &config.endpoints;
     let own = endpoints.listeners.iter().map(|it| &it.listener);
     let is_known = own
@@ -226,10 +227,9 @@ fn may_take_tokens(config: &BrokerConfig, listener: &str) -> bool {
             .iter()
             .any(|it| it == SaslMechanism::OAuthBearer.name())
     };
-    // The default map has the name of each protocol, whether or not a node has such a listener.
     let is_plausible = match is_known {
         true => config.for_listener(listener, None).is_ok_and(has_mechanism),
-        false => SecurityProtocol::from_name(listener).is_none(),
+        false => !config.roles.broker && option != KEYS_OPTION,
     };
     is_plausible
         && endpoints
