@@ -220,12 +220,18 @@ async fn read_response(mut response: Response) -> Result<Document, HttpError> {
             retry_after: header(RETRY_AFTER).and_then(seconds),
         });
     }
-    let mut directives = header(CACHE_CONTROL).unwrap_or_default().split(',');
-    let max_age = directives.find_map(|it| seconds(it.trim().strip_prefix("max-age=")?));
     Ok(Document {
         body: body?,
-        max_age,
+        max_age: header(CACHE_CONTROL).and_then(max_age),
     })
+}
+
+/// Directives ignore case, and their values may have quotes (RFC 9111, section 5.2).
+fn max_age(cache_control: &str) -> Option<Duration> {
+    let mut directives = cache_control.split(',').filter_map(|it| it.split_once('='));
+    let (_, value) = directives.find(|(name, _)| name.trim().eq_ignore_ascii_case("max-age"))?;
+    let seconds = value.trim().trim_matches('"').parse().ok()?;
+    Some(Duration::from_secs(seconds))
 }
 
 async fn read_body(response: &mut Response) -> Result<Bytes, HttpError> {
@@ -304,6 +310,18 @@ mod tests {
     use super::*;
     use barnabas_config::sasl::JavaEnvironment;
     use barnabas_os::net::{self, SocketOptions};
+
+    #[test]
+    fn the_maximum_age_is_found_among_other_directives() {
+        for (header, seconds) in [
+            ("public, max-age=19302, must-revalidate", Some(19302)),
+            ("s-maxage=5,Max-Age=\"600\"", Some(600)),
+            ("no-cache", None),
+            ("max-age=-1", None),
+        ] {
+            assert_eq!(max_age(header), seconds.map(Duration::from_secs));
+        }
+    }
 
     #[tokio::test]
     async fn an_address_that_drops_packets_leaves_time_for_the_next() {

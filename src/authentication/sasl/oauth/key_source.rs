@@ -142,13 +142,13 @@ impl KeySource {
                     info!(from = %self.endpoint, keys, "read the keys that verify tokens");
                     known = Some(body);
                 }
-                Ok(max_age.unwrap_or(Duration::MAX).max(MAX_AGE_MIN))
+                Ok(max_age)
             });
             self.record_attempt(began, read.is_ok());
             let delay = match read {
                 Ok(max_age) => {
                     backoff = Backoff::doubling(self.backoff_min);
-                    self.refresh_interval.min(max_age)
+                    refresh_delay(self.refresh_interval, max_age)
                 }
                 Err(error) => {
                     if backoff.failures() == 0 {
@@ -206,5 +206,25 @@ impl KeySource {
         self.status.lock().usable_keys = count;
         self.state.send_modify(|it| it.keys = Some(Arc::new(keys)));
         Ok(count)
+    }
+}
+
+fn refresh_delay(interval: Duration, max_age: Option<Duration>) -> Duration {
+    max_age.map_or(interval, |it| it.max(MAX_AGE_MIN).min(interval))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_issuer_shortens_the_interval_down_to_five_minutes() {
+        let delay = |interval, max_age: Option<u64>| {
+            let max_age = max_age.map(Duration::from_secs);
+            refresh_delay(Duration::from_secs(interval), max_age).as_secs()
+        };
+        let ages = [None, Some(15), Some(900), Some(86_400)];
+        assert_eq!(ages.map(|it| delay(3600, it)), [3600, 300, 900, 3600]);
+        assert_eq!(ages.map(|it| delay(60, it)), [60; 4]);
     }
 }
