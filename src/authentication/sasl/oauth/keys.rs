@@ -123,10 +123,27 @@ impl Key {
         }
         Some(Self {
             id: text("kid"),
-            algorithm: text("alg"),
+            algorithm: text("alg").and_then(standard_name),
             material: Material::parse(json, is_private)?,
         })
     }
+}
+
+/// Some issuers name the algorithm of a key as Java does, or only its family.
+fn standard_name(algorithm: String) -> Option<String> {
+    let bits = algorithm.strip_prefix("SHA");
+    match bits.and_then(|it| it.strip_suffix("withRSA")) {
+        Some(bits) => Some(format!("RS{bits}")),
+        None => Some(algorithm).filter(|it| it != "RSA"),
+    }
+}
+
+/// A number without leading zeros. Some issuers add one for the sign, drop those of a coordinate, or
+/// use the standard alphabet of Base64.
+fn parse_number(json: &Value) -> Option<Vec<u8>> {
+    let text = json.as_str()?.replace('+', "-").replace('/', "_");
+    let bytes = BASE64.decode(text).ok()?;
+    Some(bytes.into_iter().skip_while(|it| *it == 0).collect())
 }
 
 impl Material {
@@ -134,27 +151,23 @@ impl Material {
         if json["kty"] == "EC" {
             return Self::parse_point(json);
         }
+        if json["kty"] == "RSA" {
+            let (modulus, exponent) = (parse_number(&json["n"])?, parse_number(&json["e"])?);
+            let key = DecodingKey::from_rsa_raw_components(&modulus, &exponent);
+            return Some(Self::Other(key));
+        }
         let jwk = Jwk::deserialize(json).ok()?;
-        let key = if let AlgorithmParameters::RSA(rsa) = &jwk.algorithm {
-            // Issuers in Java may write the modulus with a zero byte in front.
-            let (modulus, exponent) = (BASE64.decode(&rsa.n).ok()?, BASE64.decode(&rsa.e).ok()?);
-            let modulus = modulus.strip_prefix(&[0]).unwrap_or(&modulus);
-            DecodingKey::from_rsa_raw_components(modulus, &exponent)
-        } else if matches!(jwk.algorithm, AlgorithmParameters::OctetKey(_)) && !is_private {
+        if matches!(jwk.algorithm, AlgorithmParameters::OctetKey(_)) && !is_private {
             return None;
-        } else {
-            DecodingKey::from_jwk(&jwk).ok()?
-        };
-        Some(Self::Other(key))
+        }
+        DecodingKey::from_jwk(&jwk).ok().map(Self::Other)
     }
 
-    /// Some issuers drop the leading zeros of a coordinate, or add one for the sign.
     fn parse_point(json: &Value) -> Option<Self> {
         let curve = CURVES.iter().find(|it| json["crv"] == it.name)?;
         let mut point = vec![4];
         for name in ["x", "y"] {
-            let bytes = BASE64.decode(json[name].as_str()?).ok()?;
-            let digits = bytes.strip_prefix(&[0]).unwrap_or(&bytes);
+            let digits = parse_number(&json[name])?;
             let zeros = curve.coordinate_bytes.checked_sub(digits.len())?;
             point.resize(point.len() + zeros, 0);
             point.extend(digits);
@@ -182,10 +195,37 @@ impl Material {
 #[cfg(test)]
 mod tests {
     use aws_lc_rs::rand::SystemRandom;
-    use aws_lc_rs::signature::{EcdsaKeyPair, KeyPair};
+    use aws_lc_rs::rsa::KeySize;
+    use aws_lc_rs::signature::{EcdsaKeyPair, KeyPair, RsaKeyPair};
+    use base64::engine::general_purpose::STANDARD;
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn an_rsa_key_verifies_in_each_form_that_kafka_accepts() {
+        let pair = RsaKeyPair::generate(KeySize::Rsa2048).unwrap();
+        let modulus = pair.public_key().modulus();
+        let modulus = modulus.big_endian_without_leading_zero();
+        let signed = format!("{}.a", BASE64.encode(r#"{"alg":"RS256"}"#));
+        let (mut bytes, padding) = ([0; 256], &signature::RSA_PKCS1_SHA256);
+        (pair.sign(padding, &SystemRandom::new(), signed.as_bytes(), &mut bytes)).unwrap();
+        let token = format!("{signed}.{}", BASE64.encode(bytes));
+        for (name, value, is_accepted) in [
+            ("n", &*STANDARD.encode([&[0], modulus].concat()), true),
+            ("e", "AAEAAQ", true),
+            ("alg", "RSA", true),
+            ("alg", "SHA256withRSA", true),
+            ("alg", "SHA512withRSA", false),
+            ("alg", "RSA-OAEP", false),
+        ] {
+            let mut key = json!({"kty": "RSA", "n": BASE64.encode(modulus), "e": "AQAB"});
+            key[name] = value.into();
+            let keys = KeySet::parse(json!({"keys": [key]}).to_string().as_bytes(), false).unwrap();
+            let verified = keys.verify(&Jwt::parse(&token).unwrap(), "RS256".parse().unwrap());
+            assert_eq!(verified.is_ok(), is_accepted, "{name}={value}");
+        }
+    }
 
     #[test]
     fn each_curve_verifies_with_coordinates_of_any_length() {
