@@ -82,6 +82,18 @@ pub(super) fn early_voters(
     Ok(own.map_or(EarlyVoters::Nobody, EarlyVoters::Principals))
 }
 
+/// Refuses a class that is not built in if the cluster has ACLs, which the operator wants enforced.
+pub(super) fn check_stored_acls(config: &BrokerConfig, image: &MetadataImage) -> Result<(), Fault> {
+    let (class, acls) = (config.authorizer_class_name.trim(), image.acls.len());
+    if class.is_empty() || is_built_in(class) || acls == 0 {
+        return Ok(());
+    }
+    Err(Fault::Option(format!(
+        "authorizer.class.name={class} is a Java class that this broker cannot run, so the {acls} \
+         ACLs of this cluster would not be enforced: use {STANDARD_AUTHORIZER}, or leave the option out"
+    )))
+}
+
 /// Warns of an authorizer class or of ACLs that have no effect.
 pub(super) fn warn_of_open_access(config: &BrokerConfig, image: &MetadataImage) {
     let (class, acls) = (config.authorizer_class_name.trim(), image.acls.len());

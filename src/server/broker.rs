@@ -100,6 +100,7 @@ impl Broker {
             .config
             .check_authorizer_class()
             .map_err(|why| Fault::Option(why.message))?;
+        authorization::check_stored_acls(node.options.startup_config(), &image)?;
         warn_of_settings(node, route, &image);
         load_logs(&replicas, image.clone()).await?;
         disks::watch_log_dirs(node, &replicas);

@@ -176,6 +176,15 @@ fn acls_in_a_directory_of_apache_kafka_take_effect() {
     let refused = creation_error(&mut controller, "prefixed");
     assert_eq!(refused, TOPIC_AUTHORIZATION_FAILED);
     assert_eq!(lines_with(&broker, "are not enforced: every"), [""; 0]);
+
+    broker.stop();
+    broker.set_option(AUTHORIZER.0, &AUTHORIZER.1.replace("izer", "iser"));
+    broker.launch();
+    let (status, output) = broker.wait_for_exit();
+    assert!(
+        !status.success() && output.contains("would not be enforced"),
+        "{output}"
+    );
 }
 
 #[test]
