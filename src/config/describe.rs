@@ -97,28 +97,60 @@ impl ConfigLayers {
     }
 
     /// The configuration that results from all layers, and the names of the options that were left
-    /// out because the value that was set at run time is invalid.
+    /// out because the value that was set at run time is invalid or contradicts another one.
     pub fn readable_config(&self) -> Result<(BrokerConfig, Vec<String>), ConfigError> {
         let (cluster, mut unreadable) = remove_unreadable(&self.cluster);
         let (node, more) = remove_unreadable(&self.node);
         unreadable.extend(more);
-        let mut layers = Self {
+        let layers = Self {
             file: self.file.clone(),
             cluster: RawOptions(cluster),
             node: RawOptions(node),
         };
-        let config = layers
-            .to_config()
-            .or_else(|_| {
-                // The file may have other listeners by now, which must not void the other options.
-                let stored = LISTS
-                    .into_iter()
-                    .filter(|it| layers.node.0.remove(*it).is_some());
-                unreadable.extend(stored.map(str::to_owned));
-                layers.to_config()
-            })
-            .or_else(|_| BrokerConfig::from_values(self.file.0.clone()))?;
+        let config = layers.to_config().or_else(|_| {
+            let (consistent, left_out) = layers.without_contradictions();
+            unreadable.extend(left_out);
+            consistent.to_config()
+        })?;
         Ok((config, unreadable))
+    }
+
+    /// Keeps each stored option that fits the file and those kept so far, and names the others. The
+    /// file may have changed, or another broker may have checked a default for all.
+    fn without_contradictions(&self) -> (Self, Vec<String>) {
+        let is_list = |name: &str| LISTS.contains(&name);
+        let only =
+            |(name, value): (&String, &String)| RawOptions([(name.clone(), value.clone())].into());
+        let none = RawOptions::default;
+        let mut lists = self.node.clone();
+        lists.0.retain(|name, _| is_list(name));
+        // Each candidate has options of the cluster and of the node. The lists fit only together.
+        let own = self.node.iter().filter(|(name, _)| !is_list(name));
+        let mut candidates: Vec<_> = (own.map(|it| (none(), only(it))))
+            .chain(self.cluster.iter().map(|it| (only(it), none())))
+            .chain([(none(), lists)])
+            .collect();
+        let mut kept = Self {
+            file: self.file.clone(),
+            ..Self::default()
+        };
+        // An option may fit only after a later one, as a local retention does after the total one.
+        loop {
+            let count = candidates.len();
+            candidates.retain(|(cluster, node)| {
+                let mut next = kept.clone();
+                next.cluster.0.extend(cluster.0.clone());
+                next.node.0.extend(node.0.clone());
+                next.to_config().map(|_| kept = next).is_err()
+            });
+            if candidates.len() == count {
+                break;
+            }
+        }
+        let left_out = candidates
+            .iter()
+            .flat_map(|(cluster, node)| [cluster, node]);
+        (kept, left_out.flat_map(|it| it.keys().cloned()).collect())
     }
 
     fn with_sources(&self) -> [(&OptionValues, ConfigSource); 3] {

@@ -269,6 +269,20 @@ fn invalid_values_set_at_run_time_are_ignored() {
 }
 
 #[test]
+fn a_default_that_contradicts_this_broker_voids_no_other_option() {
+    let mut layers = initial_layers();
+    let options = |text| RawOptions(properties::parse_pairs(text).into_iter().collect());
+    layers.cluster = options("log.cleaner.dedupe.buffer.size=2000000\nlog.retention.ms=-1");
+    layers.node = options("log.cleaner.threads=2\nmessage.max.bytes=1000");
+    let (config, left_out) = layers.readable_config().unwrap();
+    assert_eq!(left_out, ["log.cleaner.dedupe.buffer.size"]);
+    assert_eq!(
+        (config.message_max_bytes, config.log_retention_ms),
+        (1000, Some(-1))
+    );
+}
+
+#[test]
 fn types_and_defaults_follow_the_level() {
     let mut layers = initial_layers();
     let file = &mut layers.file.0;

@@ -239,7 +239,8 @@ impl Publisher {
                 for name in unreadable {
                     warn!(
                         name,
-                        "ignoring an option with an invalid value that was set at run time"
+                        "ignoring an option with an invalid value that was set at run time; it may \
+                         contradict another option of this node"
                     );
                 }
                 self.options.replace(EffectiveOptions { layers, config });
