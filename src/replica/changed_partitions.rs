@@ -23,6 +23,8 @@ const WAIT_MAX: Duration = Duration::from_secs(24 * 3600);
 pub(crate) struct ChangedPartitions {
     keys: Mutex<HashSet<PartitionKey>>,
     not_empty: Notify,
+    /// Ends the pause between two rounds, so that its length is read again.
+    pub(super) options_changed: Notify,
 }
 
 impl ChangedPartitions {

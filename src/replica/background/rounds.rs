@@ -47,10 +47,11 @@ impl ReplicaManager {
         (first_delay, interval): (Duration, &(dyn Fn() -> Duration + Sync)),
         job: &RoundJob<'_>,
     ) {
-        let mut round_at = clock::now() + first_delay;
+        let (first_at, mut last_at) = (clock::now() + first_delay, None);
         let (mut due, mut jobs) = (VisitTimers::default(), DirJobs::default());
         loop {
             let has_leftovers = jobs.can_start();
+            let round_at = last_at.map_or(first_at, |last| last + interval());
             let round = async {
                 tokio::select! {
                     biased;
@@ -72,8 +73,9 @@ impl ReplicaManager {
                         }
                     }
                 }
+                () = changed.options_changed.notified() => {}
                 () = round => {
-                    round_at = clock::now() + interval();
+                    last_at = Some(clock::now());
                     jobs.add_partitions(self, due.take_due(changed, clock::now()));
                     jobs.start(job);
                 }
