@@ -85,7 +85,9 @@ impl ReplicaManager {
             let config = configs
                 .entry(partition.topic_id)
                 .or_insert_with(|| config::partition_config(&self.options, image, name));
+            let former = partition.reader().config();
             partition.with_log(|open| open.set_config(config.log.clone()));
+            partition.flush_if_stricter_than(&former);
             partition.handle_event(|it, end| it.apply_limits(config.isr_limits, end));
             partition.apply_throttles(config, self.node);
             partition.requeue_for_cleanup();

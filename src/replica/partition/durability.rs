@@ -12,6 +12,7 @@ use super::leadership::Leadership;
 use super::partition::Partition;
 use crate::background_work::RETRY_DELAY;
 use crate::fault::PartitionFault;
+use barnabas_log::config::LogConfig;
 use barnabas_log::fault::Fault;
 use barnabas_log::flush_state::{Flush, FlushDeadline};
 use barnabas_log::log::{Log, LogAppendInfo};
@@ -46,6 +47,15 @@ impl Partition {
         if self.visible_end_offset() < end {
             let required = &self.durability.required_end_offset;
             required.fetch_max(end, Ordering::AcqRel);
+        }
+    }
+
+    /// Records that wait under former limits must not wait longer than new ones. The flush also ends
+    /// the former timer's claim to be the next flush.
+    pub(crate) fn flush_if_stricter_than(&self, former: &LogConfig) {
+        let config = self.reader().config();
+        if config.flush_ms < former.flush_ms || config.flush_messages < former.flush_messages {
+            self.flush_in_background();
         }
     }
 
@@ -176,7 +186,6 @@ impl Partition {
 mod tests {
     use super::*;
     use crate::testkit::leader;
-    use barnabas_log::config::LogConfig;
     use barnabas_log::producers::TransactionVerification;
     use barnabas_log::testkit::batch;
     use barnabas_os::testkit::TempDir;
