@@ -303,6 +303,22 @@ pub fn check_broker(
     Ok(next)
 }
 
+/// Refuses new values for the options of the authorizer, which reads only the file. Kafka stores
+/// them without effect, so that a node stays open although its operator has closed it.
+pub fn refuse_authorizer_options(
+    new_values: &OptionValues,
+    stored: &OptionValues,
+) -> Result<(), ConfigError> {
+    let is_refused = |name: &str| {
+        ["super.users", "allow.everyone.if.no.acl.found"].contains(&name)
+            && new_values.get(name) != stored.get(name)
+    };
+    refuse_names(new_values, "Set", NOT_DYNAMIC, &is_refused)
+        .map_err(ConfigError::into_invalid_request)
+}
+
+const NOT_DYNAMIC: &str = "Cannot update these configs dynamically";
+
 /// Whether an option belongs to SASL, with or without the prefix of a listener.
 pub fn is_sasl_option(name: &str) -> bool {
     super::broker::find_option(name).is_some_and(|key| key.name.starts_with("sasl."))
@@ -322,12 +338,9 @@ fn check_broker_names(target: BrokerTarget, new_values: &OptionValues) -> Result
     let plain = |name: &str, test: &dyn Fn(&ConfigKey) -> bool| {
         key::find(BROKER_KEYS, name).is_some_and(test)
     };
-    refuse_names(
-        new_values,
-        "Set",
-        "Cannot update these configs dynamically",
-        &|name| plain(name, &|key| !key.is_dynamic()),
-    )?;
+    refuse_names(new_values, "Set", NOT_DYNAMIC, &|name| {
+        plain(name, &|key| !key.is_dynamic())
+    })?;
     refuse_names(
         new_values,
         "HashSet",

@@ -38,9 +38,13 @@ takes precedence over all three. The mode of an option says what can be changed:
 
 A change that is accepted takes effect, unless the option's description says that it has none.
 `num.recovery.threads.per.data.dir` applies from the next start. [Listeners](listeners.md) have rules
-of their own.
+of their own. As in Kafka, a name that is no option is stored without effect. `super.users` and
+`allow.everyone.if.no.acl.found` are read-only. A node ignores a default for all brokers that contradicts
+one of its own options, and its log names that default.
 
-With the prefix `listener.name.NAME.` an option applies to one listener.
+With the prefix `listener.name.NAME.`, in lower case, an option applies to one listener. That holds for
+the options of TLS and SASL, `max.connections` and `max.connection.creation.rate`. Other options have no
+effect with a prefix. The same applies to a listener that does not exist, or lacks TLS or SASL.
 
 The tables omit `cluster.id`, with which a node [formats empty directories](clusters.md#configuration).
 

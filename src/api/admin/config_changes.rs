@@ -320,7 +320,7 @@ fn check_changed_resource(
             loggers::alter(ctx, name, changes, validate_only)?;
             return Ok(None);
         }
-        ResourceType::Broker if ctx.session.kind == ListenerKind::Broker => {
+        ResourceType::Broker if has_files_for(ctx, name) => {
             broker_change = check_broker_options(ctx, name, |own| {
                 let changes = to_config_changes(ResourceKind::Broker, changes)?;
                 alter::apply_changes(ResourceKind::Broker, own, &changes)
@@ -361,7 +361,7 @@ fn check_replaced_resource(
     let mut broker_change = None;
     match resource.kind {
         ResourceType::BrokerLogger => return Err(unknown_resource_type(kind)),
-        ResourceType::Broker if ctx.session.kind == ListenerKind::Broker => {
+        ResourceType::Broker if has_files_for(ctx, name) => {
             broker_change = check_broker_options(ctx, name, |_| Ok(all))?;
         }
         ResourceType::Broker
@@ -375,6 +375,14 @@ fn check_replaced_resource(
         changes: options,
         broker_change,
     })
+}
+
+/// Whether this node checks the options of the node `name` against its own files. A controller does
+/// that for itself, since no broker can.
+fn has_files_for(ctx: &NodeContext, name: &str) -> bool {
+    let is_only_controller = !ctx.node.options.startup_config().roles.broker;
+    ctx.session.kind == ListenerKind::Broker
+        || (is_only_controller && name.parse() == Ok(ctx.node.node_id.0))
 }
 
 /// Kafka's controller checks this permission, after the broker has checked the changes.

@@ -13,7 +13,8 @@ macro_rules! log_keys {
     "default.replication.factor" default_replication_factor: i32 = "1", Any, ReadOnly;
     /// The number of replicas that must be in sync for a write with `acks=all`.
     "min.insync.replicas" min_insync_replicas: i32 = "1", AtLeast(1), ClusterWide;
-    /// Whether a replica that is not in sync may become leader. Records can be lost.
+    /// Whether a replica that is not in sync may become leader. Records can be lost. The active
+    /// controller decides, so a value for a single broker has no effect.
     "unclean.leader.election.enable"
         unclean_leader_election_enable: bool = "false", Any, ClusterWide;
     /// The interval at which partitions without a leader are checked for an unclean election.

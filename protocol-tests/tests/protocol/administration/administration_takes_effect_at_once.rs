@@ -3,15 +3,17 @@
 use kafka_protocol::messages::{
     ApiVersionsRequest, DeleteTopicsRequest, DescribeClusterRequest, MetadataRequest,
 };
-use protocol_tests::log_dirs::names_in;
+use protocol_tests::cluster::{Cluster, Roles};
+use protocol_tests::log_dirs::{checkpoint_offset, names_in};
 use protocol_tests::topics::{
     BROKER, TOPIC, alter_option, create_topic, delete_records, set_option,
 };
-use protocol_tests::wire::{Connection, frame, topic_name};
-use protocol_tests::{Broker, skip_unless_barnabas};
+use protocol_tests::wire::{Connection, encode_batch, frame, record, topic_name};
+use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 
 const OFFSET_OUT_OF_RANGE: i16 = 1;
 const MESSAGE_TOO_LARGE: i16 = 10;
+const INVALID_REQUEST: i16 = 42;
 const MISMATCHED_ENDPOINT_TYPE: i16 = 114;
 
 #[test]
@@ -45,6 +47,73 @@ fn changed_topic_and_broker_options_apply_to_the_next_request() {
             "{what}"
         );
         assert_eq!(client.try_produce("t", &large), error_code, "{what}");
+    }
+}
+
+#[test]
+fn a_lower_flush_ms_reaches_the_records_that_wait() {
+    skip_unless_barnabas!();
+    let broker = Broker::start_with(&[("log.flush.offset.checkpoint.interval.ms", "50")]);
+    let mut client = Connection::open(&broker);
+    create_topic(&mut client, "t", &[("flush.ms", "3600000")]);
+    client.produce("t", 1, &[b"a", b"b"]);
+    set_option(&mut client, "t", "flush.ms", "10");
+    let flushed = || checkpoint_offset(&broker, "recovery-point-offset-checkpoint", "t");
+    broker.wait_until("the waiting records are flushed", || flushed() == 2);
+    client.produce("t", 1, &[b"c"]);
+    broker.wait_until("the next record is flushed", || flushed() == 3);
+}
+
+#[test]
+fn a_shorter_pause_of_the_cleaner_replaces_the_running_one() {
+    skip_unless_barnabas!();
+    let broker = Broker::start_with(&[("log.cleaner.backoff.ms", "3600000")]);
+    let mut client = Connection::open(&broker);
+    let options = [
+        ("cleanup.policy", "compact"),
+        ("segment.ms", "1"),
+        ("min.cleanable.dirty.ratio", "0"),
+    ];
+    create_topic(&mut client, "t", &options);
+    let append = |client: &mut Connection| {
+        let mut keyed = record(0, b"v");
+        keyed.key = Some("k".into());
+        assert_eq!(client.try_produce_batch("t", encode_batch(&[keyed])).0, 0);
+    };
+    append(&mut client);
+    let backoff = "log.cleaner.backoff.ms";
+    assert_eq!(
+        alter_option(&mut client, (BROKER, ""), backoff, Some("10")),
+        0
+    );
+    broker.wait_until("the first record is compacted", || {
+        append(&mut client);
+        client.fetch("t", 0)[0].0 > 0
+    });
+}
+
+#[test]
+fn options_that_could_not_take_effect_are_refused_by_a_controller_too() {
+    skip_unless_barnabas!();
+    let nodes = [Roles::Broker, Roles::Controller].map(|it| (BrokerKind::Barnabas, it));
+    let mut cluster = Cluster::prepare(&nodes, &[]);
+    cluster.start_all();
+    let mut controller = Connection::open_to_port(cluster.node(2).controller_port());
+    let mut broker = cluster.connect(1);
+    for (name, value) in [
+        ("super.users", "User:ann"),
+        ("allow.everyone.if.no.acl.found", "false"),
+    ] {
+        let code = alter_option(&mut broker, (BROKER, ""), name, Some(value));
+        assert_eq!(code, INVALID_REQUEST, "{name}");
+    }
+    for (name, code) in [
+        ("max.connections", 0),
+        ("connections.max.idle.ms", INVALID_REQUEST),
+    ] {
+        let name = format!("listener.name.controller.{name}");
+        let changed = alter_option(&mut controller, (BROKER, "2"), &name, Some("5000"));
+        assert_eq!(changed, code, "{name}");
     }
 }
 
