@@ -154,9 +154,9 @@ impl NodeContext {
         Ok(response.response_data.unwrap_or_default())
     }
 
-    fn not_forwarded(&self, reason: &dyn std::fmt::Display) -> Refusal {
+    fn not_forwarded(&self, cause: &dyn std::fmt::Display) -> Refusal {
         let (listener, peer) = (&self.session.listener, self.session.peer);
-        warn!(%listener, %peer, %reason, "a request cannot be forwarded to the controller");
+        warn!(%listener, %peer, %cause, "a request cannot be forwarded to the controller");
         ErrorCode::UnknownServerError.into()
     }
 }

@@ -1,4 +1,4 @@
-//! Replaces a flood of lines about single partitions, topics, groups or files with a summary.
+//! Replaces a flood of lines about single partitions, topics, groups, files or causes with a summary.
 //!
 //! A line is about such a subject if it has one of the fields in [`SUBJECTS`]. Of the lines with one
 //! message, the first ones of a period are written. The others are counted, and one line at the end of
@@ -17,7 +17,7 @@ const PERIOD: Duration = Duration::from_secs(5);
 
 /// The fields that name a subject, and how many lines of a period are written. Each group has a reason
 /// of its own to rebalance, whereas many partitions change for one reason.
-const SUBJECTS: [(&str, usize); 6] = [
+const SUBJECTS: [(&str, usize); 7] = [
     ("partition", 10),
     ("topic", 10),
     ("transactional_id", 10),
@@ -25,6 +25,8 @@ const SUBJECTS: [(&str, usize); 6] = [
     ("file", 10),
     // The text of a fault has the path of its file.
     ("fault", 10),
+    // A client can have one connection after the other closed.
+    ("cause", 100),
 ];
 
 /// The current period of each kind of line.
