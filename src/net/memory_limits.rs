@@ -2,11 +2,14 @@
 
 use barnabas_config::BrokerConfig;
 use barnabas_os::memory;
+use barnabas_protocol::layout::DEFAULT_BYTES_MAX;
 
 const REQUEST_BYTES_MIN: usize = 1 << 20;
 /// A commit of 600,000 partitions fits.
-const DEFAULT_REQUEST_BYTES_MAX: usize = 192 << 20;
+const DEFAULT_REQUEST_BYTES_MAX: usize = DEFAULT_BYTES_MAX / 2;
 const LOGINS_BYTES: usize = 8 << 20;
+/// So many of the largest messages of logins fit.
+const LOGIN_MESSAGES: usize = 16;
 
 /// The limits in bytes, for each role of a node.
 #[derive(Clone, Copy, Debug)]
@@ -29,6 +32,9 @@ impl MemoryLimits {
         limits.one_frame = limits
             .one_frame
             .min(config.socket_request_max_bytes.try_into().unwrap_or(0));
+        let login_message = usize::try_from(config.sasl_server_max_receive_size).unwrap_or(0);
+        let logins = login_message.saturating_mul(LOGIN_MESSAGES);
+        limits.logins = limits.logins.max(logins.min(limits.frames));
         if let Ok(bytes) = usize::try_from(config.request_memory_max_bytes) {
             limits.one_request = bytes.max(REQUEST_BYTES_MIN);
             limits.one_request_of_node = limits.one_request_of_node.max(bytes);
@@ -42,7 +48,7 @@ impl MemoryLimits {
             one_frame: node / 8,
             frames: node / 8,
             one_request: DEFAULT_REQUEST_BYTES_MAX.min(node / 4),
-            one_request_of_node: (2 * DEFAULT_REQUEST_BYTES_MAX).min(node / 4),
+            one_request_of_node: DEFAULT_BYTES_MAX.min(node / 4),
             requests: node / 4,
             one_response: frame_size(node / 8),
             responses: node / 8,
@@ -54,4 +60,23 @@ impl MemoryLimits {
 
 fn frame_size(bytes: usize) -> u32 {
     i32::try_from(bytes).unwrap_or(i32::MAX).unsigned_abs()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use barnabas_config::properties::parse_pairs;
+
+    #[test]
+    fn larger_messages_of_logins_get_more_memory_within_that_for_frames() {
+        let logins_mib = |message_mib: usize| {
+            let options = format!(
+                "node.memory.bytes=1073741824\nsasl.server.max.receive.size={}",
+                message_mib << 20
+            );
+            let (config, _) = BrokerConfig::from_properties(&parse_pairs(&options)).unwrap();
+            MemoryLimits::of(&config).logins >> 20
+        };
+        assert_eq!([0, 2, 100].map(logins_mib), [8, 32, 128]);
+    }
 }

@@ -21,6 +21,10 @@ const COPIES: usize = 4;
 /// The decoder keeps unknown tagged fields in a B-tree, whose first node has this size.
 const TAGGED_FIELD_BYTES: usize = 512;
 
+/// The highest limit of a node whose operator has not raised it. A multiple of it admits as many times
+/// the repeats.
+pub const DEFAULT_BYTES_MAX: usize = 384 << 20;
+
 /// What the check has found out about a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Estimate {
@@ -52,7 +56,7 @@ pub fn check(key: i16, version: i16, body: &mut Bytes, bytes_max: usize) -> Chec
             layout,
             body,
             Repeats {
-                most,
+                most: usize::from(most) * bytes_max.div_ceil(DEFAULT_BYTES_MAX),
                 counts: HashMap::new(),
                 has_counted_element: false,
             },
@@ -128,8 +132,8 @@ impl Visitor for Costs {
 
 /// Counts the innermost elements by a hash of their names, which is its scope.
 struct Repeats {
-    most: u8,
-    counts: HashMap<Scope, u8>,
+    most: usize,
+    counts: HashMap<Scope, usize>,
     /// Whether the current element has elements of its own, which count in its place.
     has_counted_element: bool,
 }

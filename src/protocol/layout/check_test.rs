@@ -14,6 +14,10 @@ fn topic(name: &str, partitions: impl IntoIterator<Item = i32>) -> OffsetFetchRe
 
 /// Checks an OffsetFetch that names one group for each list of topics.
 fn offset_fetch(lists: Vec<Option<Vec<OffsetFetchRequestTopic>>>) -> Checked {
+    offset_fetch_within(64 << 20, lists)
+}
+
+fn offset_fetch_within(bytes: usize, lists: Vec<Option<Vec<OffsetFetchRequestTopic>>>) -> Checked {
     let group = |topics| OffsetFetchRequestGroup {
         topics,
         ..Default::default()
@@ -24,7 +28,7 @@ fn offset_fetch(lists: Vec<Option<Vec<OffsetFetchRequestTopic>>>) -> Checked {
     };
     let mut body = Vec::new();
     codec::encode(&request, 9, true, &mut body);
-    check(9, 9, &mut body.into(), 64 << 20).map(drop)
+    check(9, 9, &mut body.into(), bytes).map(drop)
 }
 
 #[test]
@@ -53,6 +57,14 @@ fn only_the_same_innermost_entry_counts_as_repeated() {
         )]),
         Ok(())
     );
+}
+
+#[test]
+fn more_memory_for_a_request_admits_more_repeats() {
+    let of = |times, repeats| offset_fetch_within(times * DEFAULT_BYTES_MAX, vec![None; repeats]);
+    assert_eq!(of(1, 11), Err(BadRequest::Repeats));
+    assert_eq!(of(30, 300), Ok(()));
+    assert_eq!(of(30, 301), Err(BadRequest::Repeats));
 }
 
 #[test]

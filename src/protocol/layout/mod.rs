@@ -14,6 +14,6 @@ mod table;
 pub mod testkit;
 mod walk;
 
-pub use self::check::{Estimate, check};
+pub use self::check::{DEFAULT_BYTES_MAX, Estimate, check};
 pub use self::walk::BadRequest;
 pub(crate) use self::walk::{ARRAY_ELEMENTS_MAX, TAGGED_FIELDS_MAX};

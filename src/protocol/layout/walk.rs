@@ -23,7 +23,7 @@ pub enum BadRequest {
     TooManyTags,
     #[error("it would need more memory than request.memory.max.bytes")]
     TooCostly,
-    #[error("it repeats an entry too often")]
+    #[error("it repeats an entry too often for request.memory.max.bytes")]
     Repeats,
 }
 
