@@ -10,6 +10,7 @@ use tokio::sync::Notify;
 use barnabas_base::logging::warn;
 use barnabas_os::clock;
 use barnabas_os::log_limit::LogLimit;
+use barnabas_security::principal::Principal;
 use barnabas_security::session::Session;
 
 const LOGGER: &str = "barnabas::net::connection";
@@ -36,6 +37,24 @@ struct State {
     used: usize,
     next_number: u64,
     holders: BTreeMap<Key, (Instant, Arc<Session>)>,
+}
+
+impl State {
+    /// Whether the user of a session holds at most `most` with `bytes` more. Users without a login
+    /// differ by their addresses.
+    fn stays_within(&self, session: &Session, mut bytes: usize, most: usize) -> bool {
+        let is_own = |other: &Session| {
+            other.principal == session.principal
+                && (session.principal != Principal::ANONYMOUS
+                    || other.peer.ip() == session.peer.ip())
+        };
+        let mut own = self.holders.iter().rev().filter(|(_, it)| is_own(&it.1));
+        bytes <= most
+            && own.all(|((held, _), _)| {
+                bytes += held;
+                bytes <= most
+            })
+    }
 }
 
 /// A part of a pool, until it is dropped. It is boxed, since most connections and requests have none.
@@ -66,14 +85,17 @@ impl MemoryPool {
     }
 
     /// A reservation leaves a quarter of its size free, so that large ones cannot keep out small ones.
+    /// A user who holds little may exceed the capacity by an eighth, and so waits for no other user.
     pub fn try_reserve(
         self: &Arc<Self>,
         bytes: usize,
         session: &Arc<Session>,
     ) -> Option<Reservation> {
         let (bytes, mut state) = (self.counted(bytes), self.state.lock());
-        (state.used + bytes + bytes / 4 <= self.capacity)
-            .then(|| self.add(&mut state, bytes, session))
+        let fits = state.used + bytes + bytes / 4 <= self.capacity
+            || (state.used + bytes <= self.capacity + self.capacity / 8
+                && state.stays_within(session, bytes, self.capacity / 16));
+        fits.then(|| self.add(&mut state, bytes, session))
     }
 
     /// Waits for the memory. Closes connections that keep theirs for too long, at first only those
@@ -196,7 +218,6 @@ mod tests {
     use futures_util::future::AbortHandle;
 
     use super::*;
-    use barnabas_security::principal::Principal;
     use barnabas_security::session::{ListenerKind, SessionEnd};
 
     fn connect() -> (Arc<Session>, AbortHandle) {
@@ -218,6 +239,25 @@ mod tests {
         assert!(large.1.is_aborted() && !small.1.is_aborted());
         tokio::join!(biased; pool.reserve(500, &next.0), async { drop(held) });
         assert_eq!(pool.state.lock().used, 50);
+    }
+
+    #[tokio::test]
+    async fn a_user_who_fills_the_pool_delays_no_light_request_of_another() {
+        let pool = MemoryPool::new("tests", 1600);
+        let fill = |name: &str, bytes| {
+            let user = Principal::user(name.into());
+            let session = Arc::new(Session::without_connection("L", ListenerKind::Broker, user));
+            Vec::from_iter(std::iter::from_fn(|| pool.try_reserve(bytes, &session)))
+        };
+        let held = [
+            ("ann", 1),
+            ("bob", 50),
+            ("eve", 101),
+            ("joe", 50),
+            ("sue", 1),
+        ]
+        .map(|(name, bytes)| fill(name, bytes));
+        assert_eq!(held.each_ref().map(Vec::len), [1600, 2, 0, 2, 0]);
     }
 
     #[tokio::test(start_paused = true)]
