@@ -70,10 +70,12 @@ pub async fn describe(
     // A topic has to exist, but a request can invent any number of other resources.
     let mut topics = HashSet::new();
     let mut entries_left = ctx.node.budgets.limits.one_request / ENTRY_BYTES;
+    let limits = &ctx.node.budgets.limits;
+    let mut bytes_left = limits.one_request.max(limits.requests);
     let results = distinct.map(|resource| {
         let is_counted =
             known(resource) != Some(ResourceType::Topic) || !topics.insert(&resource.resource_name);
-        if is_counted && entries_left == 0 {
+        if (is_counted && entries_left == 0) || bytes_left == 0 {
             return refused_resource(
                 resource,
                 &invalid_request("The response exceeds request.memory.max.bytes."),
@@ -87,7 +89,9 @@ pub async fn describe(
                 let keys = resource.configuration_keys.iter().flatten();
                 let keys: Vec<String> = keys.map(|key| key.to_string()).collect();
                 let entries = describe::retain_named(entries, &keys);
-                described_resource(&request, ctx.version, resource, entries)
+                let result = described_resource(&request, ctx.version, resource, entries);
+                bytes_left = bytes_left.saturating_sub(memory_of(&result));
+                result
             }
             Err(refusal) => refused_resource(resource, &refusal),
         }
@@ -95,6 +99,21 @@ pub async fn describe(
     Ok(DescribeConfigsResponse::default()
         .with_results(results.collect())
         .into())
+}
+
+/// Stored values can be long. Each text is in the result, and once more in its encoding.
+fn memory_of(result: &DescribeConfigsResult) -> usize {
+    let texts = |name: &StrBytes, value: &Option<StrBytes>| {
+        2 * (name.len() + value.as_ref().map_or(0, |it| it.len()))
+    };
+    let of_option = |option: &DescribeConfigsResourceResult| {
+        let synonyms = option.synonyms.iter();
+        size_of_val(option)
+            + texts(&option.name, &option.value)
+            + option.documentation.as_ref().map_or(0, |it| it.len())
+            + (synonyms.map(|it| size_of_val(it) + texts(&it.name, &it.value))).sum::<usize>()
+    };
+    result.configs.iter().map(of_option).sum()
 }
 
 /// Returns an error if the client may not describe or change the options of a resource. Those of
