@@ -16,7 +16,7 @@ use kafka_protocol::messages::{
     DeleteShareGroupOffsetsResponse, TopicName,
 };
 
-use super::share::check_enabled;
+use super::share::{check_enabled, check_id_length};
 use crate::context::RequestContext;
 use crate::serve::{Refuse, Reply};
 use crate::text::{error_message, to_arc_str};
@@ -201,6 +201,8 @@ pub async fn alter(
     request: Arc<AlterShareGroupOffsetsRequest>,
 ) -> Result<Reply<AlterShareGroupOffsetsResponse>, Refusal> {
     check_group(&ctx, Operation::Read, &request.group_id)?;
+    let partitions = || request.topics.iter().map(|it| it.partitions.len()).sum();
+    check_id_length(&request.group_id, partitions)?;
     ctx.admit_to_coordinator(true)?;
     let group = to_arc_str(&request.group_id);
     let topics = request.topics.iter();
