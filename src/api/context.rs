@@ -53,6 +53,7 @@ use super::throttle::ClientThrottle;
 use barnabas_os::clock;
 use barnabas_os::per_worker::WorkerRef;
 use barnabas_os::tasks::{self, Tasks};
+use barnabas_os::two_queues::TimeMeter;
 
 /// The longest time that a response waits until this broker has applied the controller's change.
 const METADATA_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -182,11 +183,16 @@ impl NodeContext {
             let (_thread, began) = (thread, clock::now());
             let output = work(&ctx);
             if let Some(throttle) = &ctx.throttle {
-                throttle.count_other_thread(clock::now() - began);
+                throttle.count(clock::now() - began);
             }
             output
         });
         done.await.map_err(|_| ErrorCode::UnknownServerError)
+    }
+
+    /// Counts work on other threads for the client's quota.
+    pub(crate) fn time_meter(&self) -> Option<Arc<dyn TimeMeter>> {
+        Some(self.throttle.clone()?)
     }
 
     pub fn image(&self) -> &MetadataImage {

@@ -34,6 +34,7 @@ use parking_lot::Mutex;
 use super::summary::RequestSummary;
 use barnabas_base::logging::debug;
 use barnabas_os::clock;
+use barnabas_os::two_queues::TimeMeter;
 use barnabas_protocol::fetch::FetchResponseFrame;
 use barnabas_protocol::newer::add_voter::AddRaftVoterResponse;
 use barnabas_protocol::newer::api_versions::ApiVersionsResponse;
@@ -249,13 +250,6 @@ impl ClientThrottle {
         millis.max(0).unsigned_abs()
     }
 
-    /// Counts the time that the request has taken on another thread.
-    pub(crate) fn count_other_thread(&self, time: Duration) {
-        if self.is_timed() {
-            self.quotas.record_time(clock::now(), time);
-        }
-    }
-
     /// Counts what the response has cost.
     pub(crate) fn request_ended(&self, summary: &RequestSummary) {
         let mut progress = self.progress.lock();
@@ -277,6 +271,15 @@ impl ClientThrottle {
     fn pause(&self, millis: i32) {
         let millis = millis.min(throttle_time_ms(THROTTLING_MAX));
         self.session.read_pause.set_ms(millis.unsigned_abs());
+    }
+}
+
+/// Counts the time that the request has taken on another thread.
+impl TimeMeter for ClientThrottle {
+    fn count(&self, time: Duration) {
+        if self.is_timed() && !self.progress.lock().is_exempt {
+            self.quotas.record_time(clock::now(), time);
+        }
     }
 }
 

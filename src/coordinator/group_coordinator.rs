@@ -312,7 +312,7 @@ async fn resolve_in_background(
     queues: TwoQueues,
 ) {
     let version = view.version;
-    let resolved = queues.run(move |attempt| {
+    let resolved = queues.run(None, move |attempt| {
         let deadline = clock::now()
             + match attempt {
                 Attempt::Short => Duration::from_millis(50),

@@ -4,15 +4,21 @@
 //! gives up is repeated in a second queue. Costly ones thus wait only for each other.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::Semaphore;
 
-use super::{per_worker, tasks};
+use super::{clock, per_worker, tasks};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Attempt {
     Short,
     Long,
+}
+
+/// Gets the time of each attempt, without its wait for a thread.
+pub trait TimeMeter: Send + Sync {
+    fn count(&self, time: Duration);
 }
 
 #[derive(Clone, Debug)]
@@ -39,13 +45,19 @@ impl TwoQueues {
     /// Returns `None` if `work` has given up twice, or has panicked.
     pub async fn run<T: Send + 'static>(
         &self,
+        meter: Option<Arc<dyn TimeMeter>>,
         mut work: impl Fn(Attempt) -> Option<T> + Send + 'static,
     ) -> Option<T> {
         for (attempt, threads) in [(Attempt::Short, &self.short), (Attempt::Long, &self.long)] {
             let permit = threads.clone().acquire_owned().await;
+            let meter = meter.clone();
             let done = tasks::spawn_blocking(move || {
-                let _permit = permit;
-                work(attempt).ok_or(work)
+                let (_permit, began) = (permit, clock::now());
+                let output = work(attempt);
+                if let Some(meter) = meter {
+                    meter.count(clock::now() - began);
+                }
+                output.ok_or(work)
             });
             match done.await.ok()? {
                 Ok(output) => return Some(output),
@@ -64,11 +76,11 @@ mod tests {
     async fn a_cheap_computation_passes_a_costly_one_that_waits() {
         let queues = TwoQueues::default();
         let running = queues.long.acquire().await;
-        let mut costly = std::pin::pin!(queues.run(|it| (it == Attempt::Long).then_some(it)));
+        let mut costly = std::pin::pin!(queues.run(None, |it| (it == Attempt::Long).then_some(it)));
         let first = tokio::select! {
             biased;
             it = &mut costly => it,
-            it = queues.run(Some) => it,
+            it = queues.run(None, Some) => it,
         };
         drop(running);
         assert_eq!(

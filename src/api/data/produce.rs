@@ -303,7 +303,8 @@ async fn append_batch(
             .clone()?,
         false => TransactionVerification::NotRequired,
     };
-    let append = partition.append(records, verification, request.acks == -1);
+    let append =
+        partition.append_metered(records, verification, request.acks == -1, ctx.time_meter());
     let appended = append.await?;
     Ok(AppendedBatch {
         partition,

@@ -40,7 +40,7 @@ use barnabas_log::rejection::Rejection;
 use barnabas_log::validator::{self, ValidatedBatch, ValidationContext};
 use barnabas_metadata::image::brokers::{Brokers, LOST};
 use barnabas_os::disk_watch::JobError;
-use barnabas_os::two_queues::{Attempt, short_attempts_max};
+use barnabas_os::two_queues::{Attempt, TimeMeter, short_attempts_max};
 use barnabas_os::{clock, disk};
 use barnabas_protocol::records::batch;
 
@@ -532,15 +532,22 @@ impl Partition {
         verification: TransactionVerification,
         requires_min_isr: bool,
     ) -> Result<LogAppendInfo, LeaderAppendError> {
+        self.append_metered(records, verification, requires_min_isr, None)
+            .await
+    }
+
+    /// The same for a producer whose quota counts the time of decompression on other threads.
+    pub async fn append_metered(
+        self: &Arc<Self>,
+        records: Bytes,
+        verification: TransactionVerification,
+        requires_min_isr: bool,
+        meter: Option<Arc<dyn TimeMeter>>,
+    ) -> Result<LogAppendInfo, LeaderAppendError> {
         let role = self.check_leader(-1)?;
-        self.append_as_leader(
-            role,
-            records,
-            AppendOrigin::Client,
-            verification,
-            requires_min_isr,
-        )
-        .await
+        let origin = AppendOrigin::Client;
+        self.append_as_leader(role, records, origin, verification, requires_min_isr, meter)
+            .await
     }
 
     /// Appends a batch of a coordinator, if this node is still the leader in `epoch` and enough
@@ -552,7 +559,8 @@ impl Partition {
         verification: TransactionVerification,
     ) -> Result<i64, LeaderAppendError> {
         let role = self.check_leader(epoch.0)?;
-        self.append_as_leader(role, records, AppendOrigin::Coordinator, verification, true)
+        let origin = AppendOrigin::Coordinator;
+        self.append_as_leader(role, records, origin, verification, true, None)
             .await
             .map(|appended| appended.last_offset + 1)
     }
@@ -590,6 +598,7 @@ impl Partition {
         origin: AppendOrigin,
         verification: TransactionVerification,
         requires_min_isr: bool,
+        meter: Option<Arc<dyn TimeMeter>>,
     ) -> Result<LogAppendInfo, LeaderAppendError> {
         if requires_min_isr && !role.has_min_isr() {
             return Err(PartitionFault::NotEnoughReplicas.into());
@@ -601,7 +610,9 @@ impl Partition {
             );
             Some(match valid {
                 Some(batch) => batch.shared_with(&records),
-                None => Box::pin(self.validate_on_other_thread(records.clone(), origin)).await?,
+                None => {
+                    Box::pin(self.validate_on_other_thread(records.clone(), origin, meter)).await?
+                }
             })
         } else if records.len() <= INLINE_BYTES {
             Some(self.validate_batch(&records, origin)?)
@@ -633,9 +644,10 @@ impl Partition {
         self: &Arc<Self>,
         records: Bytes,
         origin: AppendOrigin,
+        meter: Option<Arc<dyn TimeMeter>>,
     ) -> Result<ValidatedBatch, LeaderAppendError> {
         let this = self.clone();
-        let validated = self.background.validations.run(move |attempt| {
+        let validated = self.background.validations.run(meter, move |attempt| {
             let config = this.reader.config();
             let context = this.validation_context(&config, origin);
             let share = config.node_bytes / 16 / short_attempts_max() as u64;

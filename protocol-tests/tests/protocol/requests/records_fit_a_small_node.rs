@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nix::sys::signal::Signal;
+use protocol_tests::quotas::set_quota;
 use protocol_tests::wait::pause;
 use protocol_tests::wire::{Connection, encode_batch, frame, list_offsets, produce, record};
 use protocol_tests::{Broker, skip_unless_barnabas};
@@ -69,6 +70,20 @@ fn batches_that_expand_take_turns_or_are_refused() {
             });
         }
     }
+}
+
+#[test]
+fn the_time_of_decompression_counts_for_the_quota() {
+    skip_unless_barnabas!();
+    let node = start();
+    // The quota allows 5 ms in its ten windows, which only the work on another thread exceeds.
+    let slow = [("client-id", Some("slow"))];
+    set_quota(&node, &slow, "request_percentage", Some(0.05));
+    let mut request = produce("t", 1, &[]);
+    request.topic_data[0].partition_data[0].records = Some(batch_with_long_window(60 * MIB, 0));
+    let response = Connection::open(&node).call_as_client("slow", 9, &request);
+    assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
+    assert!(response.throttle_time_ms > 0);
 }
 
 #[test]
