@@ -4,7 +4,7 @@
 use std::sync::LazyLock;
 
 use super::context::NodeContext;
-use super::state::growth::{self, Growth};
+use super::state::growth::Growth;
 use barnabas_base::logging::warn;
 use barnabas_os::log_limit::LogLimit;
 use barnabas_os::memory;
@@ -22,7 +22,7 @@ const MESSAGE: &str =
 impl NodeContext {
     /// Frequent requests find out whether they store something new only if this is true.
     pub(crate) fn is_memory_scarce(&self) -> bool {
-        growth::is_scarce(memory::used(), self.node.budgets.node_bytes)
+        memory::is_scarce(memory::used(), self.node.budgets.node_bytes)
     }
 
     /// The most that a coordinator keeps of this request.

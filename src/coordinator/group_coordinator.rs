@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::entry::StoredRecord;
 use super::group::consumer::subscription::resolve_regexes;
 use super::group::records::{GroupRecord, KEY_STRING_BYTES_MAX};
 use super::group::requests::{
@@ -32,6 +33,7 @@ use barnabas_machine::request::Request;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::changes::Changes;
 use barnabas_metadata::names::GROUP_METADATA_TOPIC;
+use barnabas_os::memory;
 use barnabas_os::tasks::Tasks;
 use barnabas_os::two_queues::{Attempt, TwoQueues};
 use barnabas_os::{clock, random};
@@ -227,12 +229,39 @@ fn group_settings(
     compression: Compression,
 ) -> Arc<Settings> {
     let partition = partition.clone();
+    let node_bytes = memory::of_node(options.startup_config().node_memory_bytes);
     Arc::new(Settings {
         options,
         view: Box::new(move || view()),
         uuid: Box::new(random::random_uuid),
         record_fits: Box::new(move |record| record_fits(&partition, record, compression)),
+        has_memory_for: Box::new(move |records| has_memory_for(records, node_bytes)),
     })
+}
+
+/// An assignment can be far larger than any request, and may be computed long after the one that has
+/// caused it. So a node that is short of memory refuses the largest ones first.
+fn has_memory_for(records: &[GroupRecord], node_bytes: usize) -> bool {
+    /// The admission of a member covers so much.
+    const SMALL_BYTES: usize = 512;
+    /// An assignment takes several times its encoding, and must leave room for smaller ones.
+    const FACTOR: usize = 64;
+    memory::expect_growth(512 << 10);
+    if !memory::is_scarce(memory::used(), node_bytes) {
+        return true;
+    }
+    let values = records.iter().filter_map(GroupRecord::value);
+    let (bytes, used) = (values.map(|it| it.len()).sum::<usize>(), memory::measure());
+    let fits = bytes <= SMALL_BYTES || FACTOR * bytes <= memory::free_for_clients(used, node_bytes);
+    if let Some(record) = records.first().filter(|_| !fits) {
+        warn!(
+            group = &**record.group(),
+            bytes,
+            used,
+            "refused to store more for a group, since memory is short (node.memory.bytes)"
+        );
+    }
+    fits
 }
 
 /// Whether a record fits into a batch of its own after compression, given the current limits of its

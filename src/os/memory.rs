@@ -32,6 +32,17 @@ pub fn used() -> usize {
     USED_BYTES.load(Ordering::Relaxed)
 }
 
+/// Whether a node has to choose who may store more.
+#[inline]
+pub fn is_scarce(used: usize, node_bytes: usize) -> bool {
+    used > node_bytes / 2
+}
+
+/// What clients may still store. An eighth remains for requests.
+pub fn free_for_clients(used: usize, node_bytes: usize) -> usize {
+    (node_bytes / 8 * 7).saturating_sub(used)
+}
+
 /// Keeps [`used`] current. Code calls this when it may keep memory for a client.
 #[inline]
 pub fn expect_growth(bytes: usize) {

@@ -7,6 +7,8 @@
 
 use std::hash::{BuildHasher, Hash, RandomState};
 
+use barnabas_os::memory::{free_for_clients, is_scarce};
+
 /// Users and clients share these counters by their hashes, so that invented names take no memory.
 const COUNTERS: usize = 4096;
 
@@ -34,11 +36,6 @@ impl Growth {
         let (Self::New(bytes) | Self::OfRunning(bytes)) = self;
         bytes
     }
-}
-
-/// Whether a node has to choose who may store more.
-pub(crate) fn is_scarce(used: usize, node_bytes: usize) -> bool {
-    used > node_bytes / 2
 }
 
 impl GrowthLedger {
@@ -74,8 +71,8 @@ impl GrowthLedger {
                 used.saturating_sub(expected).min(self.node_bytes / 128),
             );
         }
-        // An eighth remains for requests. Even then, a client that has stored little is served.
-        let free = (self.node_bytes / 8 * 7).saturating_sub(used);
+        // Even without free memory, a client that has stored little is served.
+        let free = free_for_clients(used, self.node_bytes);
         let share = free.max(self.node_bytes / 128);
         let (own, bytes) = (
             [self.index(user), self.index((user, client))],

@@ -40,7 +40,11 @@ pub(crate) struct Settings {
     pub(crate) uuid: Box<dyn Fn() -> Uuid + Send + Sync>,
     /// Whether the topic currently accepts a record of this size.
     pub(crate) record_fits: Box<dyn Fn(&GroupRecord) -> bool + Send + Sync>,
+    /// Whether the node has the memory for the content of these records.
+    pub(crate) has_memory_for: Box<RecordsCheck>,
 }
+
+type RecordsCheck = dyn Fn(&[GroupRecord]) -> bool + Send + Sync;
 
 /// The groups of one partition of `__consumer_offsets`.
 pub struct GroupMachine {
@@ -242,9 +246,12 @@ impl GroupMachine {
         self.timers.set(deadline, ctx.now.instant + timeout);
     }
 
-    /// Fails if one of the records is too large for `__consumer_offsets`. The caller must not have
-    /// applied any of them.
+    /// Fails if one of the records is too large for `__consumer_offsets`, or all of them for the free
+    /// memory. The caller must not have applied any of them.
     pub(super) fn check_size(&self, records: &[GroupRecord]) -> Result<(), Refusal> {
+        if !records.is_empty() && !(self.settings.has_memory_for)(records) {
+            return Err(ErrorCode::CoordinatorNotAvailable.into());
+        }
         match records.iter().all(|record| self.fits(record)) {
             true => Ok(()),
             false => Err(ErrorCode::UnknownServerError.into()),

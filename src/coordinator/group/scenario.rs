@@ -96,6 +96,7 @@ fn test_settings(options: &[(&str, &str)], cluster: Arc<Mutex<MetadataView>>) ->
         view: Box::new(move || cluster.lock().clone()),
         uuid: Box::new(move || Uuid([next.fetch_add(1, Ordering::Relaxed); 16])),
         record_fits: Box::new(|record| record.value().map_or(0, |value| value.len()) <= 10_000),
+        has_memory_for: Box::new(|_| true),
     })
 }
 
