@@ -14,15 +14,28 @@ const END: u8 = 0;
 /// Joins a group with a topology that only reads one topic, and returns the error code.
 #[track_caller]
 pub fn join(coordinator: &mut Connection, group: &str, topic: &str) -> i16 {
+    join_with_readers(coordinator, group, topic, 1)
+}
+
+/// The same with up to 126 subtopologies, which all read the topic.
+#[track_caller]
+pub fn join_with_readers(coordinator: &mut Connection, group: &str, topic: &str, count: u8) -> i16 {
     let (is_present, is_absent, one_element) = (1, 0xff, 2);
+    let subtopology = |id: u8| {
+        [
+            &short_string(&id.to_string())[..],
+            &[one_element],
+            &short_string(topic),
+            // Patterns, changelogs, both kinds of repartition topics, and copartitioned topics.
+            &[EMPTY; 5],
+            &[END],
+        ]
+        .concat()
+    };
     let topology = [
-        &[is_present, 0, 0, 0, 0, one_element][..],
-        &short_string("0"),
-        &[one_element],
-        &short_string(topic),
-        // Patterns, changelogs, both kinds of repartition topics, and copartitioned topics.
-        &[EMPTY; 5],
-        &[END; 2],
+        &[is_present, 0, 0, 0, 0, count + 1][..],
+        &Vec::from_iter((0..count).flat_map(subtopology)),
+        &[END],
     ];
     let request = [
         &short_string(group)[..],

@@ -1,11 +1,12 @@
 //! Handlers ask here before a request leaves something new in memory: a member, an offset, a
-//! producer or a partition. `state/growth.rs` has the rule.
+//! producer, a partition or a setting. `state/growth.rs` has the rule.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use super::context::NodeContext;
 use super::state::growth::Growth;
 use barnabas_base::logging::warn;
+use barnabas_controller::storage::StorageCheck;
 use barnabas_os::log_limit::LogLimit;
 use barnabas_os::memory;
 use barnabas_protocol::error::{ErrorCode, Refusal};
@@ -44,6 +45,14 @@ impl NodeContext {
             growth(self.storable_bytes()),
             ErrorCode::CoordinatorNotAvailable,
         )
+    }
+
+    /// The check for a request of which only the controller knows what it stores.
+    pub(crate) fn storage_check(&self) -> StorageCheck {
+        let ctx = self.clone();
+        StorageCheck(Arc::new(move |bytes| {
+            ctx.admit(Growth::Settings(bytes), ErrorCode::PolicyViolation)
+        }))
     }
 
     /// Refuses with `code` if the client may not store `bytes` more.

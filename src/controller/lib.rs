@@ -26,6 +26,7 @@
 //! - `producer_ids`: blocks of producer ids.
 //! - `scram`: the SCRAM credentials of users.
 //! - `tokens`: delegation tokens.
+//! - `storage`: asks whether a client may store what it requests.
 //! - `audit`: describes the changes that clients request, for the log.
 
 mod acls;
@@ -61,6 +62,7 @@ mod scram;
 mod scram_test;
 mod sessions;
 pub mod state;
+pub mod storage;
 #[cfg(any(test, feature = "sim"))]
 pub mod testkit;
 mod tokens;
@@ -167,7 +169,10 @@ impl Controller {
             Event::WriteRecords(e) => answer(Decision::new(e.records, ()), Answer::WriteRecords),
             Event::Audited(e) => {
                 let (records, answer) = self.decide(now, *e.request);
-                (records, Answer::Audited(Ok(Box::new(answer))))
+                match e.storage.admit(&records) {
+                    Ok(()) => (records, Answer::Audited(Ok(Box::new(answer)))),
+                    Err(refusal) => (Vec::new(), Answer::Audited(Err(refusal))),
+                }
             }
         }
     }

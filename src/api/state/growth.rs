@@ -17,7 +17,8 @@ pub(crate) struct GrowthLedger {
     hasher: RandomState,
     /// The least use since memory became scarce.
     lowest: usize,
-    /// Those of a user and of a client at each index; empty while memory is not scarce.
+    /// Those of a user and of a client at each index, with those for settings in the second half.
+    /// It is empty while memory is not scarce.
     counters: Vec<[usize; 2]>,
     /// The counters of the last admitted request, and the use that it was expected to leave.
     last: Option<([usize; 2], usize)>,
@@ -29,11 +30,14 @@ pub(crate) enum Growth {
     New(usize),
     /// A member or a producer that exists already has to go on, as long as the node can bear that.
     OfRunning(usize),
+    /// Options, ACLs, quotas and users count apart from the rest, since an operator needs them to stop
+    /// a heavy client. Without logins, both are the same user.
+    Settings(usize),
 }
 
 impl Growth {
     pub(crate) fn bytes(self) -> usize {
-        let (Self::New(bytes) | Self::OfRunning(bytes)) = self;
+        let (Self::New(bytes) | Self::OfRunning(bytes) | Self::Settings(bytes)) = self;
         bytes
     }
 }
@@ -62,7 +66,7 @@ impl GrowthLedger {
             return true;
         }
         self.lowest = self.lowest.min(used);
-        self.counters.resize(COUNTERS, [0; 2]);
+        self.counters.resize(2 * COUNTERS, [0; 2]);
         // A small request can cause much, such as the assignment of a large topic. The growth may also
         // have another cause, such as new connections, so one request is charged only a part of the node.
         if let Some((last, expected)) = self.last.take() {
@@ -74,8 +78,9 @@ impl GrowthLedger {
         // Even without free memory, a client that has stored little is served.
         let free = free_for_clients(used, self.node_bytes);
         let share = free.max(self.node_bytes / 128);
+        let first = COUNTERS * usize::from(matches!(growth, Growth::Settings(_)));
         let (own, bytes) = (
-            [self.index(user), self.index((user, client))],
+            [self.index(user), self.index((user, client))].map(|it| first + it),
             growth.bytes(),
         );
         let [of_user, of_client] = [0, 1].map(|kind| {
@@ -123,6 +128,7 @@ mod tests {
         ledger.counters[heavy][1] = 0;
         assert_eq!(fill(&mut ledger, |used| used, 641), 705);
         assert!(ledger.admit("ann", 0, Growth::OfRunning(1), 705));
+        assert!(ledger.admit("ann", 0, Growth::Settings(1), 705));
         assert!(!ledger.admit("ann", 0, Growth::OfRunning(1), NODE));
         let mut others = (0..).map(|it| format!("user {it}"));
         let other = others

@@ -78,6 +78,7 @@ pub(crate) async fn add_partitions(
     }
     let id = &request.v3_and_below_transactional_id;
     ctx.authorize(Operation::Write, Resource::TransactionalId(id))?;
+    ctx.admit_to_coordinator(false)?;
     let transaction = AddPartitionsToTxnTransaction::default()
         .with_transactional_id(id.clone())
         .with_producer_id(request.v3_and_below_producer_id)

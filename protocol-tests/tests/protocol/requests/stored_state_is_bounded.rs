@@ -1,10 +1,22 @@
 //! A client stores more and more on a small node. It is refused in time, and others go on.
 
+use std::cell::RefCell;
+
+use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
+use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
+use kafka_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::{
-    ConsumerGroupHeartbeatRequest, DeleteGroupsRequest, JoinGroupRequest,
+    AddPartitionsToTxnRequest, AlterClientQuotasRequest, AlterUserScramCredentialsRequest,
+    ConsumerGroupHeartbeatRequest, CreateAclsRequest, DeleteGroupsRequest,
+    IncrementalAlterConfigsRequest, JoinGroupRequest,
 };
+use protocol_tests::acls::{ALLOW_EVERYONE, AUTHORIZER, acl};
 use protocol_tests::metrics::commit;
+use protocol_tests::quotas::alteration;
+use protocol_tests::streams::join_with_readers;
 use protocol_tests::transactions::{TRANSACTION, find_coordinator, init_request};
 use protocol_tests::wire::{
     Connection, commit_request, create_topics, group_id, produce_in_sequence, str_bytes, topic_name,
@@ -25,6 +37,8 @@ fn fill(refusal: i16, store: impl Fn(&mut Connection, i64) -> i16) -> (Broker, i
         ("offsets.topic.num.partitions", "1"),
         ("transaction.state.log.num.partitions", "1"),
         ("group.initial.rebalance.delay.ms", "0"),
+        AUTHORIZER,
+        ALLOW_EVERYONE,
     ]);
     let mut client = Connection::open(&node);
     client.create_topic("t", 1);
@@ -82,6 +96,7 @@ fn new_offsets_and_topics_are_refused_until_groups_are_deleted() {
         client.call(7, &create_topics("large", 9_000)).topics[0].error_code,
         POLICY_VIOLATION
     );
+    assert_eq!(set_group_option(&mut client, "g", Some("50000")), 0);
     let validation = create_topics("large", 9_000).with_validate_only(true);
     assert_eq!(client.call(7, &validation).topics[0].error_code, 0);
     let groups = (1..last).map(|it| group_id(&it.to_string()));
@@ -169,4 +184,120 @@ fn invented_producers_are_refused() {
     fill(NOT_ENOUGH_REPLICAS, |client, number| {
         produce(client, HEAVY, (number, 0))
     });
+}
+
+/// `None` deletes the option.
+fn set_group_option(client: &mut Connection, group: &str, value: Option<&str>) -> i16 {
+    let option = AlterableConfig::default()
+        .with_name(str_bytes("consumer.session.timeout.ms"))
+        .with_config_operation(value.is_none().into())
+        .with_value(value.map(str_bytes));
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(32)
+        .with_resource_name(str_bytes(group))
+        .with_configs(vec![option]);
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    client.call_as_client(HEAVY, 1, &request).responses[0].error_code
+}
+
+#[test]
+fn options_of_invented_groups_are_refused_but_can_be_deleted() {
+    skip_unless_barnabas!();
+    let (node, _) = fill(POLICY_VIOLATION, |client, number| {
+        set_group_option(client, &long_text(number), Some("50000"))
+    });
+    let mut client = Connection::open(&node);
+    assert_eq!(set_group_option(&mut client, &long_text(1), None), 0);
+}
+
+#[test]
+fn new_acls_are_refused() {
+    skip_unless_barnabas!();
+    fill(POLICY_VIOLATION, |client, number| {
+        let new = (0..8).map(|it| acl(&format!("Allow Read Group {}", long_text(8 * number + it))));
+        let request = CreateAclsRequest::default().with_creations(new.collect());
+        client.call_as_client(HEAVY, 3, &request).results[0].error_code
+    });
+}
+
+#[test]
+fn new_quotas_are_refused() {
+    skip_unless_barnabas!();
+    fill(POLICY_VIOLATION, |client, number| {
+        let entry = |it| {
+            let user = long_text(8 * number + it);
+            alteration(
+                &[("user", Some(&user))],
+                &[("producer_byte_rate", Some(9.0))],
+            )
+        };
+        let request = AlterClientQuotasRequest::default().with_entries((0..8).map(entry).collect());
+        client.call_as_client(HEAVY, 1, &request).entries[0].error_code
+    });
+}
+
+#[test]
+fn new_users_are_refused() {
+    skip_unless_barnabas!();
+    fill(POLICY_VIOLATION, |client, number| {
+        let user = |it| {
+            ScramCredentialUpsertion::default()
+                .with_name(str_bytes(&long_text(8 * number + it)))
+                .with_mechanism(1)
+                .with_iterations(4096)
+                .with_salt(vec![1; 32].into())
+                .with_salted_password(vec![2; 32].into())
+        };
+        let request =
+            AlterUserScramCredentialsRequest::default().with_upsertions((0..8).map(user).collect());
+        client.call_as_client(HEAVY, 0, &request).results[0].error_code
+    });
+}
+
+#[test]
+fn the_partitions_of_open_transactions_are_refused() {
+    skip_unless_barnabas!();
+    const PARTITIONS: i32 = 2_000;
+    let (topic, producers) = ("w".repeat(200), RefCell::new(Vec::new()));
+    fill(COORDINATOR_NOT_AVAILABLE, |client, number| {
+        // All ids exist before memory is scarce.
+        if number == 1 {
+            client.create_topic(&topic, PARTITIONS);
+            let init = |id: i32| client.call(4, &init_request(&id.to_string(), 900_000));
+            producers.replace((0..3_000).map(init).collect());
+        }
+        let producer = &producers.borrow()[usize::try_from(number).unwrap()];
+        let added = AddPartitionsToTxnTopic::default()
+            .with_name(topic_name(&topic))
+            .with_partitions((0..PARTITIONS).collect());
+        let request = AddPartitionsToTxnRequest::default()
+            .with_v3_and_below_transactional_id(str_bytes(&number.to_string()).into())
+            .with_v3_and_below_producer_id(producer.producer_id)
+            .with_v3_and_below_producer_epoch(producer.producer_epoch)
+            .with_v3_and_below_topics(vec![added]);
+        let response = client.call_as_client(HEAVY, 3, &request);
+        response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
+    });
+}
+
+#[test]
+fn assignments_that_a_timer_computes_are_refused() {
+    skip_unless_barnabas!();
+    let node = Broker::start_with(&[
+        ("node.memory.bytes", &NODE_BYTES.to_string()),
+        ("offsets.topic.num.partitions", "1"),
+        ("group.streams.initial.rebalance.delay.ms", "3000"),
+    ]);
+    let mut client = Connection::open(&node);
+    client.create_topic("t", 1_000);
+    commit(&mut client, "running", "t", 0);
+    for group in 0..60 {
+        assert_eq!(
+            join_with_readers(&mut client, &group.to_string(), "t", 120),
+            0
+        );
+    }
+    node.wait_for_log("refused to store more for a group");
+    assert_eq!(commit_as(&mut client, HEAVY, "running", ""), 0);
+    assert!(node.anonymous_bytes() < NODE_BYTES);
 }
