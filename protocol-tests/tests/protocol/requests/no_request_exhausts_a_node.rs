@@ -1,7 +1,7 @@
 //! Requests that would take far more memory or time than their bytes, and what they leave behind.
 
-use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
@@ -11,7 +11,7 @@ use kafka_protocol::messages::offset_fetch_request::{
 };
 use kafka_protocol::messages::{
     DescribeConfigsRequest, DescribeProducersRequest, ElectLeadersRequest, ListTransactionsRequest,
-    MetadataRequest, OffsetFetchRequest,
+    MetadataRequest, OffsetFetchRequest, ShareGroupHeartbeatRequest,
 };
 use kafka_protocol::protocol::Request;
 use protocol_tests::acls::{self, acl};
@@ -22,6 +22,7 @@ use protocol_tests::metrics::commit;
 use protocol_tests::quotas::set_quota;
 use protocol_tests::swollen::{self, NAME, Shape};
 use protocol_tests::tools::start_stock_tool;
+use protocol_tests::topics::create_topic;
 use protocol_tests::transactions::{TRANSACTION, find_coordinator, init_request};
 use protocol_tests::wait::LIMIT;
 use protocol_tests::wire::{
@@ -158,6 +159,7 @@ fn cost_of(node: &mut Broker, port: u16, frame: &[u8]) -> Cost {
 fn costs_grow_with_a_request_and_stay_near_its_estimate() {
     skip_unless_barnabas!();
     let (limit, mut too_costly) = (32 * MIB, Vec::new());
+    let mut factors = Vec::new();
     let mut node = start_with_group(limit);
     for (key, port) in all_apis(&node) {
         let [tenths, wholes] = [limit / 10, limit].map(|it| swollen::requests(key, it));
@@ -169,8 +171,15 @@ fn costs_grow_with_a_request_and_stay_near_its_estimate() {
             let [small, large] = [tenth, whole].map(|it| cost_of(&mut node, port, &it.frame));
             let row = format!("{}: {small:?}, {large:?}", whole.description);
             println!("{row}");
+            factors.push(
+                large
+                    .cpu
+                    .div_duration_f64(small.cpu.max(Duration::from_micros(1))),
+            );
             // Caches and noise need the margin. Quadratic work would take a hundred times as long.
+            // Memory is measured in whole MiB, above what the node has freed before.
             if large.cpu > 20 * small.cpu + Duration::from_millis(50)
+                || large.memory_mib > 10 * (small.memory_mib + 2)
                 || large.memory_mib * MIB > limit * 3 / 2
                 || large.stored_bytes > limit as u64
                 || large.lines > 200
@@ -180,15 +189,20 @@ fn costs_grow_with_a_request_and_stay_near_its_estimate() {
         }
     }
     assert!(too_costly.is_empty(), "{too_costly:#?}");
+    factors.sort_by(f64::total_cmp);
+    let [median, high] = [5, 9].map(|tenths| factors[factors.len() * tenths / 10]);
+    println!(
+        "note: tenfold requests take {median:.1} times the CPU, a tenth of them over {high:.1}"
+    );
+    assert!(median <= 10.0);
 }
 
-#[test]
-fn three_small_nodes_serve_clients_beside_fifty_heavy_ones() {
-    skip_unless_barnabas!();
-    let control_groups = ["1", "2", "3"].map(|name| MemoryLimit::new(name, 256 << 20));
-    let mut cluster =
-        acls::prepare_cluster(&[(BrokerKind::Barnabas, Roles::Both); 3], &[NO_NEW_TOPICS]);
-    for (id, group) in (1..).zip(&control_groups) {
+fn small_control_groups() -> [io::Result<MemoryLimit>; 3] {
+    ["1", "2", "3"].map(|name| MemoryLimit::new(name, 256 << 20))
+}
+
+fn start_within(control_groups: &[io::Result<MemoryLimit>], cluster: &mut Cluster) {
+    for (id, group) in (1..).zip(control_groups) {
         let node = cluster.node_mut(id);
         match group {
             Ok(group) => {
@@ -206,6 +220,49 @@ fn three_small_nodes_serve_clients_beside_fifty_heavy_ones() {
         }
     }
     cluster.start_all();
+}
+
+/// Sends each API of a port over 50 connections, while `ordinary` writes and reads the topic `orders`.
+fn swell_beside(ordinary: &mut Connection, cluster: &Cluster, port: u16) {
+    for key in api_keys(port) {
+        let [largest, many] = [64, 8].map(|limit| swollen::requests(key, limit * MIB));
+        thread::scope(|scope| {
+            let heavy = largest.iter().chain(many.iter().cycle().take(50));
+            let heavy: Vec<_> = heavy
+                .map(|it| scope.spawn(|| send(port, &it.frame)))
+                .collect();
+            while !heavy.iter().all(|it| it.is_finished()) {
+                let offset = ordinary.produce("orders", -1, &[b"one"]);
+                assert_eq!(ordinary.fetch("orders", offset).len(), 1);
+                assert!(ordinary.is_silent(Duration::from_millis(20)));
+            }
+        });
+        let peaks = [1, 2, 3].map(|id| cluster.node(id).peak_mib());
+        println!("API {key}: {peaks:?} MiB");
+        assert!(peaks.iter().all(|it| *it < 240), "API {key}: {peaks:?} MiB");
+    }
+}
+
+#[test]
+fn a_small_controller_keeps_leading_beside_fifty_heavy_clients() {
+    skip_unless_barnabas!();
+    let limits = small_control_groups();
+    let mut cluster = Cluster::prepare(&[(BrokerKind::Barnabas, Roles::Both); 3], &[NO_NEW_TOPICS]);
+    start_within(&limits, &mut cluster);
+    let active = cluster.active_controller();
+    cluster.create_topic_on("orders", &[&[active, active % 3 + 1]], &[]);
+    let port = cluster.node(active).controller_port();
+    swell_beside(&mut cluster.connect(active), &cluster, port);
+    assert_eq!(cluster.active_controller(), active);
+}
+
+#[test]
+fn three_small_nodes_serve_clients_beside_fifty_heavy_ones() {
+    skip_unless_barnabas!();
+    let limits = small_control_groups();
+    let mut cluster =
+        acls::prepare_cluster(&[(BrokerKind::Barnabas, Roles::Both); 3], &[NO_NEW_TOPICS]);
+    start_within(&limits, &mut cluster);
     let target = cluster.active_controller() % 3 + 1;
     cluster.create_topic_on("orders", &[&[target, target % 3 + 1]], &[]);
     let (mut ordinary, port) = (cluster.connect(target), cluster.node(target).port());
@@ -246,23 +303,7 @@ fn three_small_nodes_serve_clients_beside_fifty_heavy_ones() {
             ];
             acls::create(&mut ordinary, denials.map(acl));
         }
-        for key in api_keys(port) {
-            let [largest, many] = [64, 8].map(|limit| swollen::requests(key, limit * MIB));
-            thread::scope(|scope| {
-                let heavy = largest.iter().chain(many.iter().cycle().take(50));
-                let heavy: Vec<_> = heavy
-                    .map(|it| scope.spawn(|| send(port, &it.frame)))
-                    .collect();
-                while !heavy.iter().all(|it| it.is_finished()) {
-                    let offset = ordinary.produce("orders", -1, &[b"one"]);
-                    assert_eq!(ordinary.fetch("orders", offset).len(), 1);
-                    assert!(ordinary.is_silent(Duration::from_millis(20)));
-                }
-            });
-            let peaks = [1, 2, 3].map(|id| cluster.node(id).peak_mib());
-            println!("API {key}: {peaks:?} MiB");
-            assert!(peaks.iter().all(|it| *it < 240), "API {key}: {peaks:?} MiB");
-        }
+        swell_beside(&mut ordinary, &cluster, port);
     }
     commits_again();
     for line in [producer.lines(), consumer.lines()].concat() {
@@ -409,6 +450,46 @@ fn invented_resources_are_described_up_to_the_limit() {
 }
 
 #[test]
+fn long_options_do_not_multiply_in_a_description() {
+    skip_unless_barnabas!();
+    let node = Broker::start_with(&[SMALL_NODE]);
+    let mut client = Connection::open(&node);
+    let names = ["leader", "follower"].map(|it| format!("{it}.replication.throttled.replicas"));
+    let replicas = ["1000:1"; 4_500].join(",");
+    create_topic(
+        &mut client,
+        "t",
+        &names.each_ref().map(|it| (&**it, &*replicas)),
+    );
+    let resource = |other: i32| {
+        let keys = [&names[0], &names[1], &other.to_string()].map(|it| str_bytes(it));
+        DescribeConfigsResource::default()
+            .with_resource_type(2)
+            .with_resource_name(str_bytes("t"))
+            .with_configuration_keys(Some(keys.into()))
+    };
+    let request = DescribeConfigsRequest::default()
+        .with_include_synonyms(true)
+        .with_resources((0..2_000).map(resource).collect());
+    let before = node.peak_mib();
+    send(node.port(), &frame(4, 1, &request));
+    assert!(node.peak_mib() < before + 100, "{} MiB", node.peak_mib());
+}
+
+#[test]
+fn a_long_id_is_not_stored_for_many_share_partitions() {
+    skip_unless_barnabas!();
+    let node = Broker::start();
+    let mut client = Connection::open(&node);
+    client.create_topic("t", 40);
+    let request = ShareGroupHeartbeatRequest::default()
+        .with_group_id(group_id(&"g".repeat(30_000)))
+        .with_member_id(str_bytes("m"))
+        .with_subscribed_topic_names(Some(vec![topic_name("t")]));
+    assert_eq!(client.call(1, &request).error_code, INVALID_REQUEST);
+}
+
+#[test]
 fn unread_responses_are_bounded() {
     skip_unless_barnabas!();
     let node = Broker::start_with(&[SMALL_NODE]);
@@ -482,24 +563,68 @@ fn a_request_that_no_envelope_can_carry_is_refused() {
     let mut client = cluster.connect(cluster.active_controller() % 3 + 1);
     let response = client.call(4, &create_topics(&"n".repeat(length), 1));
     assert_eq!(response.topics[0].error_code, INVALID_REQUEST);
+    let controller = cluster.node(cluster.active_controller());
+    controller.wait_for_log("connection closed");
+    let attempts = controller.output().matches("connection closed").count();
+    assert!(attempts <= 10, "{attempts} attempts");
+}
+
+#[test]
+fn a_flood_of_closed_connections_has_a_summary() {
+    skip_unless_barnabas!();
+    let mut node = Broker::start();
+    let (began, mut sent) = (Instant::now(), 0);
+    // A slow machine needs more than one period for the lines that it admits.
+    let admitted = || 100 * (1 + began.elapsed().as_secs() / 5);
+    while sent < 2 * admitted() {
+        assert!(!send(node.port(), &[0, 0, 0, 1, 0]));
+        sent += 1;
+    }
+    node.stop();
+    let output = node.output();
+    let lines = output.matches("WARN connection closed").count() as u64;
+    assert!((100..=admitted()).contains(&lines), "{lines} of {sent}");
+    assert!(output.contains("summary: connection closed"), "{output}");
 }
 
 #[test]
 fn the_time_of_a_pattern_counts_for_the_quota() {
     skip_unless_barnabas!();
     let node = Broker::start();
-    let (mut client, id) = (Connection::open(&node), "a".repeat(30_000));
-    find_coordinator(&mut client, TRANSACTION, &id);
-    node.wait_until("the id exists", || {
-        client.call(4, &init_request(&id, 60_000)).error_code == 0
-    });
+    let (mut client, request) = costly_listing(&node);
     set_quota(
         &node,
         &[("client-id", Some("slow"))],
         "request_percentage",
         Some(0.1),
     );
-    let request = ListTransactionsRequest::default()
-        .with_transactional_id_pattern(Some(str_bytes("(.*a){60}b")));
     assert!(client.call_as_client("slow", 2, &request).throttle_time_ms > 0);
+}
+
+#[test]
+fn a_pattern_is_not_matched_against_hidden_ids() {
+    skip_unless_barnabas!();
+    let node = Broker::start_with(&[acls::AUTHORIZER, acls::ALLOW_EVERYONE]);
+    let (mut client, request) = costly_listing(&node);
+    let cpu_of_listing = |client: &mut Connection| {
+        let before = cpu_time(node.process().pid()).unwrap();
+        assert_eq!(client.call(2, &request).error_code, 0);
+        cpu_time(node.process().pid()).unwrap() - before
+    };
+    let visible = cpu_of_listing(&mut client);
+    acls::create(&mut client, [acl("Deny All TransactionalId *")]);
+    let hidden = cpu_of_listing(&mut client);
+    assert!(hidden < visible / 3, "{hidden:?} against {visible:?}");
+}
+
+/// Stores one transactional id, and returns a request whose pattern takes long to match it.
+fn costly_listing(node: &Broker) -> (Connection, ListTransactionsRequest) {
+    let (mut client, id) = (Connection::open(node), "a".repeat(30_000));
+    find_coordinator(&mut client, TRANSACTION, &id);
+    node.wait_until("the id exists", || {
+        client.call(4, &init_request(&id, 60_000)).error_code == 0
+    });
+    let pattern = Some(str_bytes("(.*a){60}b"));
+    let request = ListTransactionsRequest::default().with_transactional_id_pattern(pattern);
+    (client, request)
 }
