@@ -86,7 +86,7 @@ pub(crate) async fn produce(
         Some(id) => Box::pin(verify_batches(&ctx, id, &request)).await?,
         None => Verifications::new(),
     };
-    let mut outcomes = Outcomes::new(request.acks);
+    let mut outcomes = Outcomes::new(request.acks, request.topic_data.len());
     let last = last_positions(&request, ctx.version);
     for (at, topic) in request.topic_data.iter().enumerate() {
         let writable = find_writable_topic(&ctx, topic);

@@ -127,17 +127,17 @@ pub(super) struct Outcomes {
 }
 
 impl Outcomes {
-    pub(super) fn new(acks: i16) -> Self {
+    pub(super) fn new(acks: i16, topics: usize) -> Self {
         Self {
             acks,
-            response: ProduceResponse::default(),
+            response: ProduceResponse::default().with_responses(Vec::with_capacity(topics)),
             pending: Vec::new(),
             record_errors_left: RECORD_ERRORS_MAX,
         }
     }
 
     pub(super) fn begin_topic(&mut self, mut topic: TopicProduceResponse, partitions: usize) {
-        topic.partition_responses.reserve_exact(partitions);
+        topic.partition_responses = Vec::with_capacity(partitions);
         self.response.responses.push(topic);
     }
 
@@ -333,9 +333,14 @@ pub(super) fn failure_response(
 
 /// Adds the current leaders of partitions that this node does not lead (KIP-951).
 fn add_current_leaders(ctx: &RequestContext, response: &mut ProduceResponse) {
-    if !carries_current_leader(ctx.version) {
-        return;
+    let mut outcomes = (response.responses.iter()).flat_map(|it| &it.partition_responses);
+    if carries_current_leader(ctx.version) && outcomes.any(|it| it.error_code != 0) {
+        refer_to_leaders(ctx, response);
     }
+}
+
+#[cold]
+fn refer_to_leaders(ctx: &RequestContext, response: &mut ProduceResponse) {
     let mut nodes = Vec::new();
     for topic in &mut response.responses {
         let topic_id = || match carries_topic_ids(ctx.version) {

@@ -75,7 +75,7 @@ pub(crate) fn produce_immediately<'a>(
         if let Some(code) = own_result(&outcome).filter(|_| outcome.is_err()) {
             produce_order::record(ctx, Ok(topic), target.partition, request.records, code);
         }
-        let mut outcomes = Outcomes::new(target.acks);
+        let mut outcomes = Outcomes::new(target.acks, 1);
         outcomes.begin_topic(topic_response(target.topic), 1);
         outcomes.add(ctx, Ok(topic), target.partition, outcome);
         let reply = outcomes.into_reply(ctx, clock::now, target.timeout_ms);
