@@ -8,7 +8,7 @@ use super::client_metrics::CLIENT_METRICS_KEYS;
 use super::error::ConfigError;
 use super::group::GROUP_KEYS;
 use super::key::{self, ConfigKey, Flag, convert_unit};
-use super::listener_changes::LISTS;
+use super::listener_changes::{LISTS, PROTOCOL_MAP, check_protection};
 use super::quota::DYNAMIC_ONLY_KEYS;
 use super::raw_options::RawOptions;
 use super::release::{ChangedDefault, Release};
@@ -93,7 +93,11 @@ impl ConfigLayers {
 
     /// The configuration that results from all layers.
     pub(crate) fn to_config(&self) -> Result<BrokerConfig, ConfigError> {
-        BrokerConfig::from_values(self.merged())
+        let config = BrokerConfig::from_values(self.merged())?;
+        if self.node.contains_key(PROTOCOL_MAP) {
+            check_protection(&BrokerConfig::from_values(self.file.0.clone())?, &config)?;
+        }
+        Ok(config)
     }
 
     /// The configuration that results from all layers, and the names of the options that were left

@@ -11,7 +11,16 @@ use super::raw_options::RawOptions;
 use super::system_properties::ALLOWED_URLS;
 
 /// The options that list the listeners.
-pub const LISTS: [&str; 2] = ["listeners", "listener.security.protocol.map"];
+pub const LISTS: [&str; 2] = ["listeners", PROTOCOL_MAP];
+pub(super) const PROTOCOL_MAP: &str = "listener.security.protocol.map";
+
+/// A misspelling of these options lets more clients in.
+const PROTECTING: [&str; 4] = [
+    "ssl.client.auth",
+    "sasl.oauthbearer.jwks.endpoint.url",
+    "sasl.oauthbearer.expected.issuer",
+    "sasl.oauthbearer.expected.audience",
+];
 
 /// Options with a listener prefix that can be set for all brokers at once.
 pub(super) const FOR_ALL_LISTENERS: &[&str] = &[
@@ -126,6 +135,29 @@ pub fn wanted<'a>(
         .collect()
 }
 
+/// Refuses a stored map that takes the login or the encryption from a listener of the file. The file
+/// itself defines the registered ones.
+pub(super) fn check_protection(
+    file: &BrokerConfig,
+    stored: &BrokerConfig,
+) -> Result<(), ConfigError> {
+    let is_weaker = |listener: &&String| {
+        let [wanted, actual] = [file, stored].map(|it| it.endpoints.protocol(listener));
+        let lacks = |has: fn(SecurityProtocol) -> bool| {
+            wanted.is_some_and(has) && actual.is_some_and(|it| !has(it))
+        };
+        lacks(SecurityProtocol::uses_sasl) || lacks(SecurityProtocol::uses_tls)
+    };
+    let own = file.endpoints.listeners.iter().map(|it| &it.listener);
+    match own.filter(|it| !is_registered(file, it)).find(is_weaker) {
+        Some(listener) => Err(ConfigError::invalid_config(format!(
+            "{PROTOCOL_MAP} gives {listener} less protection than the broker's file: correct or \
+             delete the stored option"
+        ))),
+        None => Ok(()),
+    }
+}
+
 /// Refuses a change from `current` to `next` that a running node cannot follow.
 pub fn check(
     file: &BrokerConfig,
@@ -167,7 +199,7 @@ pub fn check(
         };
         return Err(ConfigError::invalid_config(why));
     }
-    let misspelling = |config: &BrokerConfig| config.find_misspelling(&["ssl.client.auth"]);
+    let misspelling = |config: &BrokerConfig| config.find_misspelling(&PROTECTING);
     if let Some(new) = misspelling(next).filter(|it| misspelling(current).as_ref() != Some(it)) {
         return Err(ConfigError::invalid_config(new.to_string()));
     }

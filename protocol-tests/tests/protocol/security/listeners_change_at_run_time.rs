@@ -152,6 +152,7 @@ fn a_change_that_cannot_take_effect_is_refused() {
         &[added, oauth, (&keys("url"), &url)],
         &[added, oauth, UNSECURED_TOKENS],
         &[("listener.name.old.connections.max.idle.ms", "1000")],
+        &[("listener.name.old.sasl.oauthbearer.expected.isuer", "x")],
         &[
             added,
             (MECHANISMS, "PLAIN"),
@@ -162,6 +163,31 @@ fn a_change_that_cannot_take_effect_is_refused() {
         assert_eq!(change(&broker, options), INVALID_REQUEST, "{options:?}");
     }
     assert_eq!(change(&broker, &[added, (MECHANISMS, "PLAIN"), USERS]), 0);
+}
+
+#[test]
+fn a_stored_map_does_not_open_a_listener_that_the_file_secures() {
+    skip_unless_barnabas!();
+    let open = PROTOCOLS.replace("NEW:SASL_", "NEW:");
+    let (mut broker, port) = (Broker::prepare(&[(MAP, &open)]), free_port());
+    broker.set_option("listeners", &with(&broker, "NEW", port));
+    broker.set_option(
+        "advertised.listeners",
+        &format!("PLAINTEXT://{}", broker.bootstrap()),
+    );
+    broker.restart();
+    assert_eq!(change(&broker, &[(MAP, &format!("{open},MORE:SSL"))]), 0);
+    broker.stop();
+    for (name, value) in [(MAP, PROTOCOLS), (MECHANISMS, "PLAIN"), USERS] {
+        broker.set_option(name, value);
+    }
+    broker.restart();
+    broker.wait_for_log("ignoring an option");
+    assert!(!is_open(port));
+    let deleted = alter_option(&mut Connection::open(&broker), (BROKER, "1"), MAP, None);
+    assert_eq!(deleted, 0);
+    broker.wait_until("the listener opens", || is_open(port));
+    log_in(port);
 }
 
 #[test]
