@@ -303,18 +303,22 @@ pub fn check_broker(
     Ok(next)
 }
 
-/// Refuses new values for the options of the authorizer, which reads only the file. Kafka stores
-/// them without effect, so that a node stays open although its operator has closed it.
-pub fn refuse_authorizer_options(
+/// Refuses new values that nothing would read: those of the authorizer, which reads only the file, and
+/// those with a prefix in upper case. Kafka stores them, so a node stays open that seems closed.
+pub fn refuse_unread_options(
     new_values: &OptionValues,
     stored: &OptionValues,
 ) -> Result<(), ConfigError> {
-    let is_refused = |name: &str| {
-        ["super.users", "allow.everyone.if.no.acl.found"].contains(&name)
-            && new_values.get(name) != stored.get(name)
+    let refuse = |why, is_unread: fn(&str) -> bool| {
+        let is_refused = |name: &str| is_unread(name) && new_values.get(name) != stored.get(name);
+        refuse_names(new_values, "Set", why, &is_refused).map_err(ConfigError::into_invalid_request)
     };
-    refuse_names(new_values, "Set", NOT_DYNAMIC, &is_refused)
-        .map_err(ConfigError::into_invalid_request)
+    refuse(NOT_DYNAMIC, |name| {
+        ["super.users", "allow.everyone.if.no.acl.found"].contains(&name)
+    })?;
+    refuse("These configs have an effect only in lower case", |name| {
+        name.starts_with("listener.name.") && name.contains(char::is_uppercase)
+    })
 }
 
 const NOT_DYNAMIC: &str = "Cannot update these configs dynamically";

@@ -52,7 +52,7 @@ impl ConfigRules for OptionRules {
                 } else {
                     BrokerTarget::Node
                 };
-                alter::refuse_authorizer_options(all, existing).map_err(config_refusal)?;
+                alter::refuse_unread_options(all, existing).map_err(config_refusal)?;
                 let mut plain = alter::without_placeholders(all);
                 if target == BrokerTarget::Node {
                     // The listeners of a broker need not fit the file of this node.

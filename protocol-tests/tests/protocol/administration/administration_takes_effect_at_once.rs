@@ -101,6 +101,7 @@ fn options_that_could_not_take_effect_are_refused_by_a_controller_too() {
     let mut controller = Connection::open_to_port(cluster.node(2).controller_port());
     let mut broker = cluster.connect(1);
     for (name, value) in [
+        ("listener.name.PLAINTEXT.max.connections", "0"),
         ("super.users", "User:ann"),
         ("allow.everyone.if.no.acl.found", "false"),
     ] {
