@@ -42,6 +42,18 @@ impl BrokerConfig {
         )))
     }
 
+    /// Refuses a node without an authorizer whose file has one under another name, such as `export`.
+    pub fn refuse_lost_authorizer(&self) -> Result<(), ConfigError> {
+        let names_class = |value: &str| value.rsplit('=').next().is_some_and(is_built_in);
+        match self.given.iter().find(|(_, value)| names_class(value)) {
+            Some((name, _)) => Err(ConfigError::invalid_config(format!(
+                "{name:.200} names an authorizer, but without authorizer.class.name every client may \
+                 do everything: correct or remove it"
+            ))),
+            None => Ok(()),
+        }
+    }
+
     /// Whether a listener of this node asks for a login or a certificate.
     pub fn identifies_clients(&self, listener: &str) -> bool {
         match self.endpoints.protocol(listener) {

@@ -39,6 +39,7 @@ pub(super) fn new_authorizer(config: &BrokerConfig) -> Result<Option<Authorizer>
     }
     config
         .check_authorizer_class()
+        .and_then(|()| config.refuse_lost_authorizer())
         .map_err(|why| Fault::Option(why.message))?;
     Ok(None)
 }
@@ -175,6 +176,21 @@ mod tests {
         let message = start("com.example.Opa", &[("super.users", "User:a")]).unwrap_err();
         let advice = format!("cannot run: use {STANDARD_AUTHORIZER}");
         assert!(message.contains(&advice), "{message}");
+    }
+
+    #[test]
+    fn an_authorizer_under_another_name_opens_no_node() {
+        let exported = format!("authorizer.class.name={STANDARD_AUTHORIZER}");
+        for mistake in [
+            ("authorizer.class", STANDARD_AUTHORIZER),
+            ("listener.name.a.authorizer.class.name", STANDARD_AUTHORIZER),
+            ("export", &exported),
+        ] {
+            assert!(start("", &[mistake]).is_err(), "{mistake:?}");
+            assert_eq!(start(STANDARD_AUTHORIZER, &[mistake]), Ok(true));
+        }
+        let logger = format!("{STANDARD_AUTHORIZER}=DEBUG");
+        assert_eq!(start("", &[("log4j.loggers", &logger)]), Ok(false));
     }
 
     #[test]
