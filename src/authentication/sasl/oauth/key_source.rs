@@ -201,7 +201,9 @@ impl KeySource {
     /// Returns the number of usable keys.
     fn replace_keys(&self, document: &[u8]) -> Result<usize, HttpError> {
         let keys = KeySet::parse(document, self.endpoint.is_file());
-        let keys = keys.ok_or(HttpError::Content("a JSON Web Key Set"))?;
+        let keys = keys.ok_or(HttpError::Content(
+            "a JSON Web Key Set, whose URL is the jwks_uri of the issuer",
+        ))?;
         let count = keys.len();
         self.status.lock().usable_keys = count;
         self.state.send_modify(|it| it.keys = Some(Arc::new(keys)));
