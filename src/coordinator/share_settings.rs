@@ -10,6 +10,7 @@ use barnabas_config::{BrokerConfig, OptionValues};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::configs::{Resource, ResourceType};
 use barnabas_metadata::image::features::{DEAD_LETTERS_LEVEL, SHARE_VERSION};
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// Whether the level of the cluster or the option of this broker enables share groups.
 pub fn serves_share_groups(image: &MetadataImage, config: &BrokerConfig) -> bool {
@@ -98,6 +99,20 @@ impl OffsetReset {
             }
         }
     }
+}
+
+/// The state of each partition is stored under the id of its group, so a long id must not multiply.
+pub fn check_id_length(id: &str, partitions: usize) -> Result<(), Refusal> {
+    const USUAL_ID_BYTES_MAX: usize = 255;
+    /// What the copies of a longer id may have together: one batch of the default size.
+    const STORED_ID_BYTES_MAX: usize = 1 << 20;
+    if id.len() <= USUAL_ID_BYTES_MAX || id.len() * partitions <= STORED_ID_BYTES_MAX {
+        return Ok(());
+    }
+    let message = format!(
+        "A share group with so many partitions needs an id of at most {USUAL_ID_BYTES_MAX} bytes."
+    );
+    Err(Refusal::new(ErrorCode::InvalidRequest, message))
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use kafka_protocol::messages::share_group_describe_response::{
 use kafka_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
 use kafka_protocol::messages::{
     GroupId, ShareGroupDescribeRequest, ShareGroupDescribeResponse, ShareGroupHeartbeatRequest,
-    ShareGroupHeartbeatResponse, TopicName,
+    ShareGroupHeartbeatResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -31,27 +31,12 @@ use barnabas_security::acl::{Operation, Resource};
 /// The length of a UUID with hyphens.
 const MEMBER_ID_LENGTH_MAX: usize = 36;
 
-const USUAL_ID_BYTES_MAX: usize = 255;
-/// What the copies of a longer id may have together: one batch of the default size.
-const STORED_ID_BYTES_MAX: usize = 1 << 20;
-
 /// Refuses a request while share groups are disabled.
 pub(super) fn check_enabled(ctx: &RequestContext) -> Result<(), ErrorCode> {
     match serves_share_groups(ctx.image(), ctx.node.options.startup_config()) {
         true => Ok(()),
         false => Err(ErrorCode::UnsupportedVersion),
     }
-}
-
-/// The state of each partition is stored under the id of its group, so a long id must not multiply.
-pub(super) fn check_id_length(id: &str, partitions: impl FnOnce() -> usize) -> Result<(), Refusal> {
-    if id.len() <= USUAL_ID_BYTES_MAX || id.len() * partitions() <= STORED_ID_BYTES_MAX {
-        return Ok(());
-    }
-    let message = format!(
-        "A share group with so many partitions needs an id of at most {USUAL_ID_BYTES_MAX} bytes."
-    );
-    Err(Refusal::new(ErrorCode::InvalidRequest, message))
 }
 
 /// Handles the heartbeat of a member, which also joins and leaves the group this way.
@@ -69,11 +54,6 @@ pub(crate) async fn heartbeat(
         ctx.authorize(Operation::Describe, Resource::Topic(topic))?;
     }
     if request.member_epoch >= 0 && (topics.is_some() || request.rack_id.is_some()) {
-        check_id_length(&request.group_id, || {
-            let find = |name: &TopicName| ctx.image().topics.topic_by_name(name);
-            let found = topics.into_iter().flatten().filter_map(find);
-            found.map(|it| it.partitions.len()).sum()
-        })?;
         ctx.admit_to_coordinator(request.member_epoch == 0)?;
     }
     let group_request = ShareHeartbeat {

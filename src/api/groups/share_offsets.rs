@@ -16,7 +16,7 @@ use kafka_protocol::messages::{
     DeleteShareGroupOffsetsResponse, TopicName,
 };
 
-use super::share::{check_enabled, check_id_length};
+use super::share::check_enabled;
 use crate::context::RequestContext;
 use crate::serve::{Refuse, Reply};
 use crate::text::{error_message, to_arc_str};
@@ -26,6 +26,7 @@ use barnabas_coordinator::group::requests::{
     AlterShareOffsets, DeleteShareOffsets, ListSharePartitions,
 };
 use barnabas_coordinator::share_progress::{self, Progress};
+use barnabas_coordinator::share_settings::check_id_length;
 use barnabas_coordinator::share_state::requests::NO_START_OFFSET;
 use barnabas_metadata::image::topics::Topic;
 use barnabas_protocol::error::{ErrorCode, Refusal};
@@ -201,8 +202,8 @@ pub async fn alter(
     request: Arc<AlterShareGroupOffsetsRequest>,
 ) -> Result<Reply<AlterShareGroupOffsetsResponse>, Refusal> {
     check_group(&ctx, Operation::Read, &request.group_id)?;
-    let partitions = || request.topics.iter().map(|it| it.partitions.len()).sum();
-    check_id_length(&request.group_id, partitions)?;
+    let partitions = request.topics.iter().map(|it| it.partitions.len());
+    check_id_length(&request.group_id, partitions.sum())?;
     ctx.admit_to_coordinator(true)?;
     let group = to_arc_str(&request.group_id);
     let topics = request.topics.iter();

@@ -479,9 +479,10 @@ fn long_options_do_not_multiply_in_a_description() {
 #[test]
 fn a_long_id_is_not_stored_for_many_share_partitions() {
     skip_unless_barnabas!();
-    let node = Broker::start();
+    let node = Broker::start_with(&[("offsets.topic.num.partitions", "1")]);
     let mut client = Connection::open(&node);
     client.create_topic("t", 40);
+    commit(&mut client, "g", "t", 0);
     let request = ShareGroupHeartbeatRequest::default()
         .with_group_id(group_id(&"g".repeat(30_000)))
         .with_member_id(str_bytes("m"))

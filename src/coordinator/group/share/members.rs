@@ -18,7 +18,7 @@ use crate::group::state::group::Group;
 use crate::group::state::rebalance::{Cause, Reason};
 use crate::group::state::share::{NEVER_ASSIGNED, ShareGroup, ShareMember};
 use crate::group::state::share_partitions::Purpose;
-use crate::share_settings::ShareSettings;
+use crate::share_settings::{ShareSettings, check_id_length};
 use barnabas_machine::RequestId;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_protocol::error::{ErrorCode, Refusal};
@@ -92,6 +92,7 @@ impl GroupMachine {
             return Err(Refusal::new(ErrorCode::GroupIdNotFound, words));
         };
         let step = heartbeat::heartbeat(draft, req, &inputs)?;
+        check_id_length(&req.group, step.new_states.len())?;
         self.check_size(&step.records)?;
         let cause = self.cause_of_heartbeat(req, &step.records);
         ctx.write_all(step.records);
