@@ -15,6 +15,7 @@ use barnabas_machine::request::Request;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_quorum::PublishedImage;
 use barnabas_security::acl::Operation;
+use barnabas_security::audit::Requester;
 
 /// The services of a controller, whether it is active or not.
 pub struct ControllerServices {
@@ -80,7 +81,7 @@ impl ControllerContext {
             RequestOrigin::ThisNode => self.controller.active.send(request).await,
             RequestOrigin::Connection | RequestOrigin::Forwarded { .. } => {
                 let active = &self.controller.active;
-                active.send_audited(self, request).await
+                active.send_audited(self.requester(), request).await
             }
         };
         let reply = match reply {
@@ -145,16 +146,12 @@ impl ActiveController {
 
     /// The same for the request of a client. The controller logs the changes once they are
     /// committed, even if the client no longer waits.
-    async fn send_audited<T, A>(&self, ctx: &NodeContext, request: A) -> Result<T, Refusal>
+    async fn send_audited<T, A>(&self, requester: Requester, request: A) -> Result<T, Refusal>
     where
         A: Request<Controller, Response = Result<T, Refusal>>,
     {
-        let audited = Audited {
-            requester: ctx.requester(),
-            storage: ctx.storage_check(),
-            request: Box::new(request.into_event()),
-        };
-        let response = self.send(audited).await?;
+        let request = Box::new(request.into_event());
+        let response = self.send(Audited { requester, request }).await?;
         A::extract_response(*response)
             .unwrap_or(Err(Refusal::from_code(ErrorCode::UnknownServerError)))
     }

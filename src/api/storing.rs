@@ -1,12 +1,11 @@
 //! Handlers ask here before a request leaves something new in memory: a member, an offset, a
-//! producer, a partition or a setting. `state/growth.rs` has the rule.
+//! producer or a partition. `state/growth.rs` has the rule.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 
 use super::context::NodeContext;
 use super::state::growth::Growth;
 use barnabas_base::logging::warn;
-use barnabas_controller::storage::StorageCheck;
 use barnabas_os::log_limit::LogLimit;
 use barnabas_os::memory;
 use barnabas_protocol::error::{ErrorCode, Refusal};
@@ -17,8 +16,7 @@ const LOGGER: &str = "barnabas::api::serve";
 pub(crate) const ENTRY_BYTES: usize = 4 << 10;
 /// What the partitions of a new member may take, which only a measurement shows.
 const ASSIGNMENT_BYTES: usize = 128 << 10;
-const MESSAGE: &str =
-    "The node is short of memory (node.memory.bytes), and this client has stored too much.";
+const MESSAGE: &str = "The node is short of memory (node.memory.bytes), and this client or its user has stored too much.";
 
 impl NodeContext {
     /// Frequent requests find out whether they store something new only if this is true.
@@ -45,14 +43,6 @@ impl NodeContext {
             growth(self.storable_bytes()),
             ErrorCode::CoordinatorNotAvailable,
         )
-    }
-
-    /// The check for a request of which only the controller knows what it stores.
-    pub(crate) fn storage_check(&self) -> StorageCheck {
-        let ctx = self.clone();
-        StorageCheck(Arc::new(move |bytes| {
-            ctx.admit(Growth::Settings(bytes), ErrorCode::PolicyViolation)
-        }))
     }
 
     /// Refuses with `code` if the client may not store `bytes` more.

@@ -26,7 +26,7 @@
 //! - `producer_ids`: blocks of producer ids.
 //! - `scram`: the SCRAM credentials of users.
 //! - `tokens`: delegation tokens.
-//! - `storage`: asks whether a client may store what it requests.
+//! - `storage`: limits the memory of options, ACLs, quotas and users.
 //! - `audit`: describes the changes that clients request, for the log.
 
 mod acls;
@@ -62,7 +62,7 @@ mod scram;
 mod scram_test;
 mod sessions;
 pub mod state;
-pub mod storage;
+mod storage;
 #[cfg(any(test, feature = "sim"))]
 pub mod testkit;
 mod tokens;
@@ -169,7 +169,9 @@ impl Controller {
             Event::WriteRecords(e) => answer(Decision::new(e.records, ()), Answer::WriteRecords),
             Event::Audited(e) => {
                 let (records, answer) = self.decide(now, *e.request);
-                match e.storage.admit(&records) {
+                let state = &mut self.state;
+                let node = (&state.image, state.settings.node_bytes);
+                match (state.stored_settings).admit(node, e.requester.principal(), &records) {
                     Ok(()) => (records, Answer::Audited(Ok(Box::new(answer)))),
                     Err(refusal) => (Vec::new(), Answer::Audited(Err(refusal))),
                 }
@@ -233,6 +235,7 @@ impl Machine for Controller {
             debug_assert!(false, "{contradiction}");
         }
         self.state.track_tokens(record);
+        self.state.stored_settings.is_outdated = true;
     }
 
     fn next_deadline(&self) -> Option<Instant> {

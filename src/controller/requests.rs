@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::storage::StorageCheck;
 use barnabas_base::{
     DirectoryId, LeaderEpoch, LockId, NodeId, PartitionEpoch, ProducerId, TopicId, Uuid,
 };
@@ -54,7 +53,6 @@ define_requests! {
 #[derive(Clone, Debug)]
 pub struct Audited {
     pub requester: Requester,
-    pub storage: StorageCheck,
     pub request: Box<Event>,
 }
 

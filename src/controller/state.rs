@@ -8,6 +8,7 @@ use super::config_rules::ConfigRules;
 use super::last_replicas::LastReplicas;
 use super::requests::Election;
 use super::sessions::{BrokerSessions, Deadline};
+use super::storage::StoredSettings;
 use barnabas_base::{DirectoryId, NodeId, Uuid};
 use barnabas_machine::Now;
 use barnabas_metadata::image::MetadataImage;
@@ -39,6 +40,8 @@ pub struct ControllerSettings {
     pub balance_interval: Option<Duration>,
     pub unclean_election_interval: Duration,
     pub tokens: TokenSettings,
+    /// The memory of this node.
+    pub node_bytes: usize,
     pub config_rules: Box<dyn ConfigRules>,
     /// Returns a random UUID that is valid as a topic id in Kafka. It must be unpredictable, because
     /// delegation tokens get such ids.
@@ -74,6 +77,7 @@ pub(super) struct ControllerState {
     /// The finalized level of kraft.version, which the image does not contain.
     pub(super) kraft_version: i16,
     pub(super) deferred_registrations: DeferredRegistrations,
+    pub(super) stored_settings: StoredSettings,
 }
 
 /// Registration data that is written once metadata.version is raised to a level that can store it.
@@ -141,6 +145,7 @@ impl ControllerState {
             sessions,
             kraft_version,
             deferred_registrations: DeferredRegistrations::default(),
+            stored_settings: Default::default(),
         }
     }
 

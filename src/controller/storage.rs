@@ -1,47 +1,195 @@
-//! What the records of a client's request add to the memory of every node.
+//! Limits the memory of options, ACLs, quotas and users, which every node keeps.
+//!
+//! The limits are small parts of the memory, since a node holds a snapshot up to three times while it
+//! writes or loads it. Records do not say who has stored them, so users are counted only once a kind is
+//! half full. From then on, a user may add as much as it leaves free.
 
-use std::fmt;
-use std::sync::Arc;
+use std::collections::BTreeMap;
 
-use barnabas_metadata::record::Record;
-use barnabas_protocol::error::Refusal;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_metadata::names;
+use barnabas_metadata::record::{ConfigRecord, Record};
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
-/// The memory of an entry of the metadata image, apart from its texts.
-const ENTRY_BYTES: usize = 512;
+/// The memory of an entry, apart from its texts.
+const ENTRY_BYTES: usize = 192;
 
-/// Decides whether a client may store so many bytes.
-#[derive(Clone)]
-pub struct StorageCheck(pub Arc<dyn Fn(usize) -> Result<(), Refusal> + Send + Sync>);
+/// Each kind has a limit of its own, so that tenants cannot keep an operator from setting an ACL.
+#[derive(Clone, Copy, PartialEq)]
+enum Kind {
+    GroupOptions,
+    TopicOptions,
+    OfCluster,
+}
 
-impl fmt::Debug for StorageCheck {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("StorageCheck")
+impl Kind {
+    const ALL: [Self; 3] = [Self::GroupOptions, Self::TopicOptions, Self::OfCluster];
+
+    fn bytes_max(self, node_bytes: usize) -> usize {
+        match self {
+            Self::GroupOptions => node_bytes / 32,
+            Self::TopicOptions | Self::OfCluster => node_bytes / 16,
+        }
+    }
+
+    fn refusal(self) -> Refusal {
+        let what = match self {
+            Self::GroupOptions => "The options of groups",
+            Self::TopicOptions => "The options of topics",
+            Self::OfCluster => "ACLs, quotas, users and the options of brokers",
+        };
+        let way_out = "Delete some, or raise node.memory.bytes.";
+        let message = format!("{what} take too much of the controller's memory. {way_out}");
+        Refusal::new(ErrorCode::PolicyViolation, message)
     }
 }
 
-impl StorageCheck {
-    /// Records that only remove something always pass, since they end a shortage.
-    pub(super) fn admit(&self, records: &[Record]) -> Result<(), Refusal> {
-        let sizes = records.iter().filter_map(stored_text_bytes);
-        match sizes.map(|it| ENTRY_BYTES + it).sum() {
-            0 => Ok(()),
-            bytes => self.0(bytes),
+#[derive(Default)]
+pub(super) struct StoredSettings {
+    /// At least the bytes of each kind; `None` until a request has added something.
+    bytes: Option<[usize; 3]>,
+    /// Whether `bytes` may be too high. They are counted again only before a refusal.
+    pub(super) is_outdated: bool,
+    /// What each user has added to each kind since that was half full.
+    added: [BTreeMap<String, usize>; 3],
+}
+
+impl StoredSettings {
+    /// Counts the records of a request, unless they are too much. Removals always pass.
+    pub(super) fn admit(
+        &mut self,
+        (image, node_bytes): (&MetadataImage, usize),
+        user: &str,
+        records: &[Record],
+    ) -> Result<(), Refusal> {
+        let growth = sum_by_kind(records, image);
+        if growth == [0; 3] {
+            return Ok(());
         }
+        let find_full = |this: &Self, bytes: [usize; 3]| {
+            Kind::ALL.into_iter().find(|kind| {
+                let (at, most) = (*kind as usize, kind.bytes_max(node_bytes));
+                let after = bytes[at] + growth[at];
+                let own = this.added[at].get(user).unwrap_or(&0) + growth[at];
+                growth[at] > 0 && after + own.min(after.saturating_sub(most / 2)) > most
+            })
+        };
+        let known = (self.bytes).filter(|it| !self.is_outdated || find_full(self, *it).is_none());
+        let bytes = known.unwrap_or_else(|| {
+            self.is_outdated = false;
+            sum_by_kind(&image.setting_records(), &MetadataImage::default())
+        });
+        self.bytes = Some(bytes);
+        if let Some(full) = find_full(self, bytes) {
+            return Err(full.refusal());
+        }
+        for kind in Kind::ALL {
+            let at = kind as usize;
+            if bytes[at] <= kind.bytes_max(node_bytes) / 2 {
+                self.added[at].clear();
+            } else if growth[at] > 0 {
+                *self.added[at].entry(user.to_owned()).or_default() += growth[at];
+            }
+        }
+        self.bytes = Some(std::array::from_fn(|at| bytes[at] + growth[at]));
+        self.is_outdated = true;
+        Ok(())
     }
+}
+
+/// What the records add to an image.
+fn sum_by_kind(records: &[Record], image: &MetadataImage) -> [usize; 3] {
+    let mut sums = [0; 3];
+    for (kind, bytes) in records.iter().filter_map(|it| growth_of(it, image)) {
+        sums[kind as usize] += bytes;
+    }
+    sums
 }
 
 /// Partitions are admitted before their records are built, and tokens have a limit of their own.
-fn stored_text_bytes(record: &Record) -> Option<usize> {
-    if let Record::Config(it) = record {
-        Some(it.value.as_ref()?.len() + it.name.len() + it.resource_name.len())
+fn growth_of(record: &Record, image: &MetadataImage) -> Option<(Kind, usize)> {
+    let texts = if let Record::Config(it) = record {
+        return growth_of_option(it, image);
     } else if let Record::AccessControlEntry(it) = record {
-        Some(it.resource_name.len() + it.principal.len() + it.host.len())
+        it.resource_name.len() + it.principal.len() + it.host.len()
     } else if let Record::ClientQuota(it) = record {
         let names = it.entity.iter().flat_map(|part| &part.entity_name);
-        (!it.remove).then(|| names.map(String::len).sum())
+        (!it.remove).then(|| names.map(String::len).sum())?
     } else if let Record::UserScramCredential(it) = record {
-        Some(it.name.len() + it.salt.len())
+        it.name.len() + it.salt.len()
     } else {
-        None
+        return None;
+    };
+    Some((Kind::OfCluster, ENTRY_BYTES + texts))
+}
+
+fn growth_of_option(record: &ConfigRecord, image: &MetadataImage) -> Option<(Kind, usize)> {
+    let (name, value) = (&record.resource_name, record.value.as_ref()?);
+    let resource = Resource::new(ResourceType::from_code(record.resource_type)?, name);
+    let kind = match resource.kind {
+        ResourceType::Group => Kind::GroupOptions,
+        ResourceType::Topic if names::is_internal_topic(name) => return None,
+        ResourceType::Topic => Kind::TopicOptions,
+        ResourceType::Broker | ResourceType::BrokerLogger | ResourceType::ClientMetrics => {
+            Kind::OfCluster
+        }
+    };
+    let bytes = match image.configs.option_value(&resource, &record.name) {
+        Some(former) => value.len().saturating_sub(former.len()),
+        None => ENTRY_BYTES + name.len() + record.name.len() + value.len(),
+    };
+    Some((kind, bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Its groups may have 40 options of 200 bytes each.
+    const NODE_BYTES: usize = 32 * 40 * 200;
+
+    #[derive(Default)]
+    struct Cluster(StoredSettings, MetadataImage);
+
+    impl Cluster {
+        fn set(&mut self, user: &str, kind: ResourceType, id: usize, value: Option<&str>) -> bool {
+            let records = [Record::Config(ConfigRecord {
+                resource_type: kind.code(),
+                resource_name: format!("{id:04}"),
+                name: "ms".to_owned(),
+                value: value.map(str::to_owned),
+            })];
+            let admitted = self.0.admit((&self.1, NODE_BYTES), user, &records);
+            if admitted.is_ok() {
+                self.1.replay(&records[0]).unwrap();
+                self.0.is_outdated = true;
+            }
+            admitted.is_ok()
+        }
+
+        fn fill_groups(&mut self, user: &str, from: usize) -> usize {
+            let stored = |id: &usize| self.set(user, ResourceType::Group, *id, Some("10"));
+            (from..100).take_while(stored).count()
+        }
+    }
+
+    #[test]
+    fn a_user_leaves_room_for_others_and_for_other_kinds() {
+        let mut cluster = Cluster::default();
+        assert_eq!(cluster.fill_groups("ann", 0), 30);
+        assert_eq!(cluster.fill_groups("bob", 30), 5);
+        assert!(cluster.set("ann", ResourceType::Topic, 0, Some("10")));
+        assert!(cluster.set("ann", ResourceType::Group, 0, Some("20")));
+    }
+
+    #[test]
+    fn deletions_make_room_and_a_new_controller_counts_what_exists() {
+        let mut cluster = Cluster::default();
+        cluster.fill_groups("ann", 0);
+        assert!((0..30).all(|id| cluster.set("ann", ResourceType::Group, id, None)));
+        assert_eq!(cluster.fill_groups("ann", 0), 30);
+        cluster.0 = StoredSettings::default();
+        assert_eq!(cluster.fill_groups("ann", 30), 5);
     }
 }

@@ -80,6 +80,7 @@ pub fn test_settings() -> Arc<ControllerSettings> {
         unclean_leader_election: false,
         balance_interval: Some(secs(300)),
         unclean_election_interval: secs(300),
+        node_bytes: 4 << 30,
         tokens: TokenSettings {
             memory_bytes_max: 32 << 20,
             secret: Some("the secret".to_owned()),

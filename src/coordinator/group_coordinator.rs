@@ -242,8 +242,6 @@ fn group_settings(
 /// An assignment can be far larger than any request, and may be computed long after the one that has
 /// caused it. So a node that is short of memory refuses the largest ones first.
 fn has_memory_for(records: &[GroupRecord], node_bytes: usize) -> bool {
-    /// The admission of a member covers so much.
-    const SMALL_BYTES: usize = 512;
     /// An assignment takes several times its encoding, and must leave room for smaller ones.
     const FACTOR: usize = 64;
     memory::expect_growth(512 << 10);
@@ -252,7 +250,7 @@ fn has_memory_for(records: &[GroupRecord], node_bytes: usize) -> bool {
     }
     let values = records.iter().filter_map(GroupRecord::value);
     let (bytes, used) = (values.map(|it| it.len()).sum::<usize>(), memory::measure());
-    let fits = bytes <= SMALL_BYTES || FACTOR * bytes <= memory::free_for_clients(used, node_bytes);
+    let fits = FACTOR * bytes <= memory::share_of_user(used, node_bytes);
     if let Some(record) = records.first().filter(|_| !fits) {
         warn!(
             group = &**record.group(),

@@ -43,6 +43,11 @@ pub fn free_for_clients(used: usize, node_bytes: usize) -> usize {
     (node_bytes / 8 * 7).saturating_sub(used)
 }
 
+/// The same for one user. Even without free memory, one who has stored little is served.
+pub fn share_of_user(used: usize, node_bytes: usize) -> usize {
+    free_for_clients(used, node_bytes).max(node_bytes / 128)
+}
+
 /// Keeps [`used`] current. Code calls this when it may keep memory for a client.
 #[inline]
 pub fn expect_growth(bytes: usize) {

@@ -52,6 +52,10 @@ impl Requester {
         }
     }
 
+    pub fn principal(&self) -> &str {
+        &self.principal
+    }
+
     /// Logs the changes of one request, after they have taken effect.
     pub fn log(&self, changes: impl IntoIterator<Item = Change>) {
         let (principal, client_id) = (self.principal.as_str(), self.client_id.as_deref());

@@ -15,7 +15,7 @@ use barnabas_base::NodeId;
 use barnabas_client::{HostAndPort, NodeConnector, TlsSource};
 use barnabas_config::options::Options;
 use barnabas_config::{BrokerConfig, SecurityProtocol};
-use barnabas_os::random;
+use barnabas_os::{memory, random};
 use barnabas_security::token;
 
 /// The settings of the quorum.
@@ -154,6 +154,7 @@ pub(super) fn controller_settings(
                 config.delegation_token_expiry_check_interval_ms,
             ),
         },
+        node_bytes: memory::of_node(config.node_memory_bytes),
         config_rules: Box::new(OptionRules {
             options: node.options.clone(),
         }),

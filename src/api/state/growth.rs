@@ -7,7 +7,7 @@
 
 use std::hash::{BuildHasher, Hash, RandomState};
 
-use barnabas_os::memory::{free_for_clients, is_scarce};
+use barnabas_os::memory::{free_for_clients, is_scarce, share_of_user};
 
 /// Users and clients share these counters by their hashes, so that invented names take no memory.
 const COUNTERS: usize = 4096;
@@ -17,8 +17,7 @@ pub(crate) struct GrowthLedger {
     hasher: RandomState,
     /// The least use since memory became scarce.
     lowest: usize,
-    /// Those of a user and of a client at each index, with those for settings in the second half.
-    /// It is empty while memory is not scarce.
+    /// Those of a user and of a client at each index; empty while memory is not scarce.
     counters: Vec<[usize; 2]>,
     /// The counters of the last admitted request, and the use that it was expected to leave.
     last: Option<([usize; 2], usize)>,
@@ -30,14 +29,11 @@ pub(crate) enum Growth {
     New(usize),
     /// A member or a producer that exists already has to go on, as long as the node can bear that.
     OfRunning(usize),
-    /// Options, ACLs, quotas and users count apart from the rest, since an operator needs them to stop
-    /// a heavy client. Without logins, both are the same user.
-    Settings(usize),
 }
 
 impl Growth {
     pub(crate) fn bytes(self) -> usize {
-        let (Self::New(bytes) | Self::OfRunning(bytes) | Self::Settings(bytes)) = self;
+        let (Self::New(bytes) | Self::OfRunning(bytes)) = self;
         bytes
     }
 }
@@ -66,7 +62,7 @@ impl GrowthLedger {
             return true;
         }
         self.lowest = self.lowest.min(used);
-        self.counters.resize(2 * COUNTERS, [0; 2]);
+        self.counters.resize(COUNTERS, [0; 2]);
         // A small request can cause much, such as the assignment of a large topic. The growth may also
         // have another cause, such as new connections, so one request is charged only a part of the node.
         if let Some((last, expected)) = self.last.take() {
@@ -75,12 +71,10 @@ impl GrowthLedger {
                 used.saturating_sub(expected).min(self.node_bytes / 128),
             );
         }
-        // Even without free memory, a client that has stored little is served.
         let free = free_for_clients(used, self.node_bytes);
-        let share = free.max(self.node_bytes / 128);
-        let first = COUNTERS * usize::from(matches!(growth, Growth::Settings(_)));
+        let share = share_of_user(used, self.node_bytes);
         let (own, bytes) = (
-            [self.index(user), self.index((user, client))].map(|it| first + it),
+            [self.index(user), self.index((user, client))],
             growth.bytes(),
         );
         let [of_user, of_client] = [0, 1].map(|kind| {
@@ -91,8 +85,13 @@ impl GrowthLedger {
         let fits = (of_user <= share && of_client <= share / 2)
             || (matches!(growth, Growth::OfRunning(_)) && 16 * bytes <= free);
         if fits {
-            self.add(own, bytes);
-            self.last = Some((own, used + bytes));
+            // A running client mostly replaces what it has, so only a measurement counts against it.
+            let counted = match growth {
+                Growth::New(bytes) => bytes,
+                Growth::OfRunning(_) => 0,
+            };
+            self.add(own, counted);
+            self.last = Some((own, used + counted));
         }
         fits
     }
@@ -128,7 +127,6 @@ mod tests {
         ledger.counters[heavy][1] = 0;
         assert_eq!(fill(&mut ledger, |used| used, 641), 705);
         assert!(ledger.admit("ann", 0, Growth::OfRunning(1), 705));
-        assert!(ledger.admit("ann", 0, Growth::Settings(1), 705));
         assert!(!ledger.admit("ann", 0, Growth::OfRunning(1), NODE));
         let mut others = (0..).map(|it| format!("user {it}"));
         let other = others
@@ -142,6 +140,18 @@ mod tests {
     fn a_client_that_causes_no_growth_is_not_refused() {
         let mut ledger = GrowthLedger::new(NODE);
         assert!((0..NODE).all(|_| ledger.admit("ann", 0, Growth::New(10), 800)));
+    }
+
+    #[test]
+    fn a_running_client_is_not_charged_for_the_growth_of_others() {
+        let mut ledger = GrowthLedger::new(NODE);
+        assert!(
+            [520, 680]
+                .iter()
+                .all(|used| ledger.admit("bob", 0, Growth::New(1), *used))
+        );
+        assert!((0..NODE).all(|_| ledger.admit("ann", 0, Growth::OfRunning(4), 680)));
+        assert!(ledger.admit("ann", 0, Growth::New(4), 680));
     }
 
     #[test]

@@ -132,6 +132,16 @@ impl MetadataImage {
         out
     }
 
+    /// Returns the records of all options, quotas, ACLs and users.
+    pub fn setting_records(&self) -> Vec<Record> {
+        let mut out = Vec::new();
+        self.configs.append_records(&mut out);
+        self.quotas.append_records(&mut out);
+        acls::append_records(&self.acls, &mut out);
+        self.scram.append_records(&mut out);
+        out
+    }
+
     fn apply(&mut self, record: &Record, changes: &mut Changes) -> Result<(), ReplayError> {
         match record {
             Record::RegisterBroker(body) => self.brokers.register(body),

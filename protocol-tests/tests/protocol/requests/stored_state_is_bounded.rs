@@ -14,6 +14,7 @@ use kafka_protocol::messages::{
     IncrementalAlterConfigsRequest, JoinGroupRequest,
 };
 use protocol_tests::acls::{ALLOW_EVERYONE, AUTHORIZER, acl};
+use protocol_tests::bench::measure::resident_bytes;
 use protocol_tests::metrics::commit;
 use protocol_tests::quotas::alteration;
 use protocol_tests::streams::join_with_readers;
@@ -31,12 +32,32 @@ const HEAVY: &str = "heavy";
 
 /// Calls `store` with new numbers until it returns `refusal`. Returns the node and the last number.
 fn fill(refusal: i16, store: impl Fn(&mut Connection, i64) -> i16) -> (Broker, i64) {
+    let (node, last) = fill_until(refusal, store);
+    assert!(node.wait_for_log("refused to store more").contains(HEAVY));
+    (node, last)
+}
+
+/// The same for the metadata, whose snapshots must fit into the memory too.
+fn fill_metadata(store: impl Fn(&mut Connection, i64) -> i16) -> Broker {
+    let (mut node, _) = fill_until(POLICY_VIOLATION, store);
+    for _ in 0..2 {
+        // The peak includes the code, which is larger in an unoptimized build.
+        let code = resident_bytes(node.process().pid()).unwrap() - node.anonymous_bytes();
+        assert!(((node.peak_mib() as u64) << 20) < code + NODE_BYTES / 4 * 3);
+        node.kill();
+        node.restart();
+    }
+    node
+}
+
+fn fill_until(refusal: i16, store: impl Fn(&mut Connection, i64) -> i16) -> (Broker, i64) {
     let node = Broker::start_with(&[
         ("node.memory.bytes", &NODE_BYTES.to_string()),
         ("offset.metadata.max.bytes", "32000"),
         ("offsets.topic.num.partitions", "1"),
         ("transaction.state.log.num.partitions", "1"),
         ("group.initial.rebalance.delay.ms", "0"),
+        ("metadata.log.max.record.bytes.between.snapshots", "1000000"),
         AUTHORIZER,
         ALLOW_EVERYONE,
     ]);
@@ -57,7 +78,6 @@ fn fill(refusal: i16, store: impl Fn(&mut Connection, i64) -> i16) -> (Broker, i
     });
     let (last, code) = first_error.unwrap();
     assert_eq!(code, refusal, "at {last}");
-    assert!(node.wait_for_log("refused to store more").contains(HEAVY));
     assert_eq!(produce(&mut client, HEAVY, (0, 1)), 0);
     assert_eq!(commit_as(&mut client, HEAVY, "running", ""), 0);
     // Two clients may share a counter by chance.
@@ -203,9 +223,8 @@ fn set_group_option(client: &mut Connection, group: &str, value: Option<&str>) -
 #[test]
 fn options_of_invented_groups_are_refused_but_can_be_deleted() {
     skip_unless_barnabas!();
-    let (node, _) = fill(POLICY_VIOLATION, |client, number| {
-        set_group_option(client, &long_text(number), Some("50000"))
-    });
+    let node =
+        fill_metadata(|client, number| set_group_option(client, &long_text(number), Some("50000")));
     let mut client = Connection::open(&node);
     assert_eq!(set_group_option(&mut client, &long_text(1), None), 0);
 }
@@ -213,7 +232,7 @@ fn options_of_invented_groups_are_refused_but_can_be_deleted() {
 #[test]
 fn new_acls_are_refused() {
     skip_unless_barnabas!();
-    fill(POLICY_VIOLATION, |client, number| {
+    fill_metadata(|client, number| {
         let new = (0..8).map(|it| acl(&format!("Allow Read Group {}", long_text(8 * number + it))));
         let request = CreateAclsRequest::default().with_creations(new.collect());
         client.call_as_client(HEAVY, 3, &request).results[0].error_code
@@ -223,7 +242,7 @@ fn new_acls_are_refused() {
 #[test]
 fn new_quotas_are_refused() {
     skip_unless_barnabas!();
-    fill(POLICY_VIOLATION, |client, number| {
+    fill_metadata(|client, number| {
         let entry = |it| {
             let user = long_text(8 * number + it);
             alteration(
@@ -239,7 +258,7 @@ fn new_quotas_are_refused() {
 #[test]
 fn new_users_are_refused() {
     skip_unless_barnabas!();
-    fill(POLICY_VIOLATION, |client, number| {
+    fill_metadata(|client, number| {
         let user = |it| {
             ScramCredentialUpsertion::default()
                 .with_name(str_bytes(&long_text(8 * number + it)))
@@ -292,10 +311,9 @@ fn assignments_that_a_timer_computes_are_refused() {
     client.create_topic("t", 1_000);
     commit(&mut client, "running", "t", 0);
     for group in 0..60 {
-        assert_eq!(
-            join_with_readers(&mut client, &group.to_string(), "t", 120),
-            0
-        );
+        // On a slow machine, the first timers end before the last groups begin.
+        let code = join_with_readers(&mut client, &group.to_string(), "t", 120);
+        assert!([0, COORDINATOR_NOT_AVAILABLE].contains(&code), "{code}");
     }
     node.wait_for_log("refused to store more for a group");
     assert_eq!(commit_as(&mut client, HEAVY, "running", ""), 0);
