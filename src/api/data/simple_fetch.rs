@@ -4,6 +4,8 @@
 //! such as a wait, the disk, aborted transactions or an error, is left to `fetch`. Until that is
 //! decided, nothing is changed, counted or logged.
 
+use super::fetch::client::consumer_isolation;
+use super::fetch::rack::may_be_redirected;
 use super::simple_requests::find_permitted_partition;
 use super::traffic;
 use crate::context::RequestContext;
@@ -14,7 +16,7 @@ use barnabas_os::clock;
 use barnabas_protocol::chunk::FileSlice;
 use barnabas_protocol::frame::SIZE_LEN;
 use barnabas_protocol::simple_fetch::{FETCH_KEY, SimpleFetch, SimpleFetchResponse};
-use barnabas_replica::partition::{FetchIsolation, LogOffsetSnapshot, Partition};
+use barnabas_replica::partition::{LogOffsetSnapshot, Partition};
 use barnabas_security::acl::{Operation, Resource};
 
 /// Executes the request if it can be answered at once, and returns the bytes of its frame.
@@ -64,7 +66,7 @@ fn find_records(
     partition: &Partition,
 ) -> Option<(LogOffsetSnapshot, LogSlice)> {
     let options = ctx.node.options.startup_config();
-    if options.selects_replicas_by_rack() && !request.rack.is_empty() {
+    if may_be_redirected(ctx, request.rack) {
         return None;
     }
     partition.check_leader(request.current_leader_epoch).ok()?;
@@ -76,10 +78,7 @@ fn find_records(
     let max_bytes = request.max_bytes.min(options.fetch_max_bytes);
     let range = ReadRange {
         offset: request.fetch_offset,
-        end_offset: offsets.end_offset(match request.reads_committed {
-            true => FetchIsolation::TxnCommitted,
-            false => FetchIsolation::HighWatermark,
-        }),
+        end_offset: offsets.end_offset(consumer_isolation(request.reads_committed)),
         max_bytes: max_bytes.try_into().ok()?,
         min_one_batch: true,
     };

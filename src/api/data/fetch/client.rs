@@ -15,6 +15,14 @@ const CONSUMER_REPLICA_ID: i32 = -1;
 /// The replica id of a consumer that may read from any replica (ReplicaVerificationTool).
 const DEBUGGING_REPLICA_ID: i32 = -2;
 
+/// The offset up to which a consumer may read.
+pub(in crate::data) fn consumer_isolation(reads_committed: bool) -> FetchIsolation {
+    match reads_committed {
+        true => FetchIsolation::TxnCommitted,
+        false => FetchIsolation::HighWatermark,
+    }
+}
+
 /// The kind of client that sent a fetch request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FetchClient {
@@ -37,8 +45,7 @@ impl FetchClient {
         };
         // As in Kafka, an invalid isolation level fails even for clients that do not use it.
         let isolation = match request.isolation_level {
-            0 => FetchIsolation::HighWatermark,
-            1 => FetchIsolation::TxnCommitted,
+            level @ (0 | 1) => consumer_isolation(level == 1),
             _ => return Err(ErrorCode::UnknownServerError.into()),
         };
         Ok(match id {

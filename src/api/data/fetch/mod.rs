@@ -22,9 +22,9 @@
 //! - `throttle`: limits the records of throttled replicas.
 //! - `response`: builds the response.
 
-mod client;
+pub(super) mod client;
 mod partitions;
-mod rack;
+pub(super) mod rack;
 mod read;
 mod response;
 mod throttle;
@@ -121,7 +121,7 @@ pub(crate) async fn fetch(
     let now = clock::now();
     let options = ctx.node.options.startup_config();
     let selects = options.selects_replicas_by_rack();
-    let rack = ClientRack::new(&ctx, &request.rack_id, selects && !request.is_replication());
+    let rack = ClientRack::new(&ctx, &request.rack_id, !request.is_replication());
     let conditions = read_conditions(&ctx, &request, &rack);
     let opened = sessions.new_context(&request, by_id, requested, conditions, ctx.image(), now);
     let FetchContext {

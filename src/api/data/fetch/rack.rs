@@ -13,11 +13,10 @@ pub(super) struct ClientRack {
 }
 
 impl ClientRack {
-    /// `selects` is whether the selector applies to the request.
-    pub(super) fn new(ctx: &RequestContext, rack: &str, selects: bool) -> Self {
+    pub(super) fn new(ctx: &RequestContext, rack: &str, is_consumer: bool) -> Self {
         let is_named = !rack.is_empty();
-        let nearby = match selects && is_named {
-            true => brokers_in_other_rack(ctx, rack),
+        let nearby = match is_consumer && may_be_redirected(ctx, rack) {
+            true => brokers_in_rack(ctx, rack),
             false => Vec::new(),
         };
         Self { is_named, nearby }
@@ -36,10 +35,15 @@ impl ClientRack {
     }
 }
 
-fn brokers_in_other_rack(ctx: &RequestContext, rack: &str) -> Vec<NodeId> {
-    if ctx.node.options.startup_config().broker_rack.as_deref() == Some(rack) {
-        return Vec::new();
-    }
+/// Whether the selector may direct a consumer of this rack to another replica.
+pub(in crate::data) fn may_be_redirected(ctx: &RequestContext, rack: &str) -> bool {
+    let options = ctx.node.options.startup_config();
+    !rack.is_empty()
+        && options.selects_replicas_by_rack()
+        && options.broker_rack.as_deref() != Some(rack)
+}
+
+fn brokers_in_rack(ctx: &RequestContext, rack: &str) -> Vec<NodeId> {
     let listener = &*ctx.session.listener;
     let alive = ctx.image().alive_brokers();
     let nearby =
