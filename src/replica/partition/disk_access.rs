@@ -33,8 +33,13 @@ impl Partition {
         Some(append(log))
     }
 
+    /// Whether [`Self::write_inline`] would run an append now.
+    pub(super) fn may_write_inline(&self) -> bool {
+        self.try_lock_log().is_some() && self.dir.read_recursive().watch.allows_inline_write()
+    }
+
     /// Locks the log if an append need not wait for the lock or a sync.
-    pub(super) fn try_lock_log(&self) -> Option<MutexGuard<'_, Log>> {
+    fn try_lock_log(&self) -> Option<MutexGuard<'_, Log>> {
         let mut log = self.log.try_lock()?;
         log.appends_without_sync(clock::wall_ms).then_some(log)
     }

@@ -36,8 +36,10 @@ impl Partition {
         if acks == -1 && !role.has_min_isr() {
             return None;
         }
-        // Validating for a busy log would be in vain, but other appends must not wait for it.
-        drop(self.try_lock_log()?);
+        // Validating for a busy log or a slow disk would be in vain, but other appends must not wait for it.
+        if !self.may_write_inline() {
+            return None;
+        }
         let config = self.reader().config();
         let rules = self.validation_context(&config, AppendOrigin::Client);
         let mut valid = Vec::new();
