@@ -276,14 +276,14 @@ fn new_users_are_refused() {
 #[test]
 fn the_partitions_of_open_transactions_are_refused() {
     skip_unless_barnabas!();
-    const PARTITIONS: i32 = 2_000;
+    const PARTITIONS: i32 = 5_000;
     let (topic, producers) = ("w".repeat(200), RefCell::new(Vec::new()));
     fill(COORDINATOR_NOT_AVAILABLE, |client, number| {
         // All ids exist before memory is scarce.
         if number == 1 {
             client.create_topic(&topic, PARTITIONS);
             let init = |id: i32| client.call(4, &init_request(&id.to_string(), 900_000));
-            producers.replace((0..3_000).map(init).collect());
+            producers.replace((0..5_000).map(init).collect());
         }
         let producer = &producers.borrow()[usize::try_from(number).unwrap()];
         let added = AddPartitionsToTxnTopic::default()
