@@ -219,7 +219,7 @@ pub struct Contestant {
     uses_tls: bool,
     process: Option<RunningProgram>,
     is_shared: bool,
-    topics: HashMap<String, TopicIdPartition>,
+    topics: HashMap<String, Vec<TopicIdPartition>>,
     made: usize,
 }
 
@@ -256,10 +256,33 @@ impl Contestant {
         );
         for id in cluster.ids() {
             let node = cluster.node_mut(id);
-            node.java_options = Some(self.kind.java_options());
+            // With a heap that is touched at the start, the memory of a node would show nothing.
+            node.java_options = Some(ContestantKind::Kafka.java_options());
             node.binary = self.programs.build_of(self.kind).map(Path::to_owned);
         }
         cluster
+    }
+
+    /// Starts control brokers that have the topic of `orders`, and returns them with the first address.
+    pub fn start_control_cluster(
+        &self,
+        nodes: usize,
+        partitions: i32,
+    ) -> (Vec<RunningProgram>, String) {
+        let ports = Vec::from_iter((0..nodes).map(|_| free_port().to_string()));
+        let start = |port: &String| {
+            let mut command = Command::new(&self.programs.bench);
+            command
+                .args(["control", port])
+                .arg(self.directory.join(port));
+            command.args([ports.join(","), partitions.to_string()]);
+            RunningProgram::start("control", &mut command)
+        };
+        let processes = Vec::from_iter(ports.iter().map(start));
+        for process in &processes {
+            process.wait_for_line(0, |line| line.contains("Kafka Server started"), LIMIT);
+        }
+        (processes, format!("127.0.0.1:{}", ports[0]))
     }
 
     pub fn suspended_between_samples(mut self) -> Self {
@@ -478,20 +501,31 @@ impl Contestant {
         batch: &Batch,
         batches: u64,
     ) -> io::Result<(String, TopicIdPartition)> {
-        let name = format!("full-{}-{batches}", batch.bytes.len());
-        if let Some(&target) = self.topics.get(&name) {
-            return Ok((name, target));
+        let (name, targets) = self.filled_partitions(batch, 1, batches)?;
+        Ok((name, targets[0]))
+    }
+
+    /// The same with several partitions, each of which has `batches` batches.
+    pub fn filled_partitions(
+        &mut self,
+        batch: &Batch,
+        partitions: i32,
+        batches: u64,
+    ) -> io::Result<(String, Vec<TopicIdPartition>)> {
+        let name = format!("full-{}-{partitions}-{batches}", batch.bytes.len());
+        if let Some(targets) = self.topics.get(&name) {
+            return Ok((name, targets.clone()));
         }
-        let topic = Connection::open_to_port(self.port).create_topic(&name, 1);
-        let target = TopicIdPartition {
-            topic,
-            partition: 0,
-        };
-        let load = ProduceLoad::new(self.port, vec![target], batch.clone());
-        self.wait_for_leader(&load)?;
-        produce::run(&load.with_requests(batches - 1, 4))?;
-        self.topics.insert(name.clone(), target);
-        Ok((name, target))
+        let topic = Connection::open_to_port(self.port).create_topic(&name, partitions);
+        let targets =
+            Vec::from_iter((0..partitions).map(|partition| TopicIdPartition { topic, partition }));
+        for target in &targets {
+            let load = ProduceLoad::new(self.port, vec![*target], batch.clone());
+            self.wait_for_leader(&load)?;
+            produce::run(&load.with_requests(batches - 1, 4))?;
+        }
+        self.topics.insert(name.clone(), targets.clone());
+        Ok((name, targets))
     }
 
     /// Also waits for the removal of the files, whose CPU time would count for the next sample.

@@ -19,8 +19,8 @@ bench report DIR [PAGE]
     writes README.md with the table, and the chart, to DIR; with PAGE, also replaces the results of that page
 bench cells
     lists all cells
-bench control PORT DIR
-    runs the control broker
+bench control PORT DIR [PORT,PORT... PARTITIONS]
+    runs the control broker; with the ports of all nodes, in a cluster that has the topic of the cell orders
 ";
 
 fn main() -> ExitCode {
@@ -40,6 +40,9 @@ fn main() -> ExitCode {
             .parse()
             .map_err(io::Error::other)
             .and_then(|port| control::serve(port, Path::new(dir))),
+        ["control", port, dir, ports, partitions] => {
+            serve_orders(port, Path::new(dir), ports, partitions)
+        }
         _ => {
             eprint!("{HELP}");
             return ExitCode::from(2);
@@ -52,6 +55,15 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn serve_orders(port: &str, directory: &Path, ports: &str, partitions: &str) -> io::Result<()> {
+    let number = |text: &str| text.parse::<u16>().map_err(io::Error::other);
+    let ports = ports
+        .split(',')
+        .map(number)
+        .collect::<io::Result<Vec<_>>>()?;
+    control::serve_orders(number(port)?, directory, &ports, number(partitions)?.into())
 }
 
 fn parse_options(options: &[&str]) -> io::Result<BenchmarkPlan> {

@@ -3,8 +3,8 @@
 //!
 //! `produce` keeps a constant number of requests in flight, `paced` sends at fixed times, `consume`
 //! discards what it fetches, and `control` is a minimal broker for comparison.
-//! `partitions` writes to many partitions in each request, `share` consumes in a share group, and
-//! `stream` is a connection with or without TLS.
+//! `partitions` writes to many partitions in each request, `sessions` reads several,
+//! `share` consumes in a share group, `orders` runs stock clients, and `stream` is a connection with or without TLS.
 
 pub mod batch;
 pub mod commits;
@@ -16,6 +16,7 @@ pub mod orders;
 pub mod paced;
 pub mod partitions;
 pub mod produce;
+pub mod sessions;
 pub mod share;
 pub mod stream;
 pub mod tail;

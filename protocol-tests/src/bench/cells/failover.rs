@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::cluster::{TOPIC_OPTIONS, total_cpu_time};
 use super::{Cell, Figure, Measurement, orders};
-use crate::bench::contestant::Contestant;
+use crate::bench::contestant::{Contestant, ContestantKind};
 use crate::cluster::Cluster;
 use crate::load::orders::{Library, Orders, TOPIC};
 use crate::wait::pause;
@@ -17,6 +17,7 @@ pub(super) const KILLED: Cell = Cell {
         Figure::new("java_ms", "Java", "ms"),
         Figure::new("librdkafka_ms", "librdkafka", "ms"),
     ],
+    excluded: &[ContestantKind::Control, ContestantKind::Kafka],
     run: |it| measure(it, Cluster::kill),
     ..orders::JAVA
 };

@@ -1,4 +1,5 @@
-//! Measures the broker's CPU time for each byte fetched from the page cache.
+//! Measures the broker's CPU time for each byte fetched from the page cache, by a consumer with
+//! a session.
 
 use std::io;
 use std::sync::Arc;
@@ -9,11 +10,12 @@ use super::produce::{CPU_PER_GB, THROUGHPUT};
 use super::{Cell, Goal, Measurement, measure_cpu_time, throughput};
 use crate::bench::contestant::Contestant;
 use crate::load::batch::Batch;
-use crate::load::consume::{self, FetchLoad};
+use crate::load::consume::FetchLoad;
+use crate::load::sessions;
 
 pub(super) const LARGE: Cell = Cell {
     name: "fetch-1m",
-    title: "fetch, responses of 1 MiB",
+    title: "fetch of four partitions in a session, responses of 1 MiB",
     figures: &[CPU_PER_GB, THROUGHPUT],
     compares_release: true,
     run: |contestant| measure_large(contestant, None, 3_000_000_000),
@@ -30,13 +32,15 @@ pub(super) const SMALL: Cell = Cell {
 
 pub(super) const BEHIND: Cell = Cell {
     name: "fetch-behind",
-    title: "the same from a log of 65,536 batches",
+    title: "the same from logs of 65,536 batches",
     figures: &[CPU_PER_GB.goal(Goal::TimesControl(1.25))],
     run: |contestant| measure_fetch(contestant, FAR, 64 << 10, 1_000_000_000),
     ..LARGE
 };
 
-/// The batches that fill a topic of 256 MiB.
+const PARTITIONS: i32 = 4;
+
+/// The batches that fill each partition.
 #[derive(Clone, Copy)]
 struct TopicContents {
     batch_bytes: usize,
@@ -48,7 +52,7 @@ struct TopicContents {
 const NEAR: TopicContents = TopicContents {
     batch_bytes: 16 << 10,
     records: 16,
-    batches: 16 << 10,
+    batches: 4 << 10,
 };
 
 const FAR: TopicContents = TopicContents {
@@ -86,12 +90,14 @@ fn measure_fetch_with(
     let load = FetchLoad {
         port: contestant.port_for(tls.as_ref()),
         tls,
-        targets: vec![contestant.filled_topic(&batch, contents.batches)?.1],
+        targets: contestant
+            .filled_partitions(&batch, PARTITIONS, contents.batches)?
+            .1,
         batch,
         fetch_bytes,
         bytes,
     };
-    let (cpu, done) = measure_cpu_time(contestant, || consume::run(&load))?;
+    let (cpu, done) = measure_cpu_time(contestant, || sessions::run(&load, contents.batches))?;
     Ok(throughput(cpu, &done))
 }
 

@@ -211,6 +211,7 @@ pub const ALL: &[Cell] = &[
     orders::SECURED,
     orders::FLUSHED,
     orders::WIDE,
+    orders::MANY_GROUPS,
     failover::KILLED,
     failover::FROZEN,
     produce::LARGE,

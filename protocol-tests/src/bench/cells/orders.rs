@@ -1,17 +1,19 @@
 //! Measures what the load of an ordinary application costs at two fixed rates.
 
+use std::any::Any;
 use std::io;
 use std::time::Duration;
 
-use super::cluster::{pids, total_cpu_time};
-use super::{Cell, Figure, Goal, Measurement, NOT_BARNABAS, ProcessLifetime};
+use super::cluster::pids;
+use super::{Cell, Figure, Goal, KAFKA, Measurement, NOT_BARNABAS, ProcessLifetime};
 use crate::bench::contestant::{Contestant, ContestantKind};
-use crate::bench::measure::{prefault, resident_bytes};
+use crate::bench::measure::{prefault, proc_number, resident_bytes, working_cpu_time};
 use crate::bench::warm_up::{COMPILER_PERCENT, measure_compiler_share, repeat_until_settled};
 use crate::broker::free_port;
 use crate::cluster::Cluster;
 use crate::load::orders::{Library, Orders, TOPIC};
 use crate::metrics::MetricsEndpoint;
+use crate::process::RunningProgram;
 use crate::wire::{Connection, str_bytes};
 use crate::{acls, certificates, quotas, users};
 
@@ -30,7 +32,7 @@ pub(super) const JAVA: Cell = Cell {
     ],
     life: ProcessLifetime::PerSample,
     uses_other_processes: true,
-    excluded: &[ContestantKind::Control, ContestantKind::Kafka],
+    excluded: &[ContestantKind::Kafka],
     once: &[ContestantKind::KafkaTuned],
     run: |it| measure(it, USUAL),
     ..Cell::COMMON
@@ -107,6 +109,7 @@ pub(super) const SECURED: Cell = Cell {
             it,
             Shape {
                 protection: Protection::Logins,
+                rates: &RATES[..1],
                 ..USUAL
             },
         )
@@ -143,8 +146,28 @@ pub(super) const WIDE: Cell = Cell {
             },
         )
     },
+    excluded: KAFKA,
     once: &ContestantKind::ALL,
     ..GUARDED
+};
+
+pub(super) const MANY_GROUPS: Cell = Cell {
+    name: "orders-30-groups",
+    title: "`orders` with 30 groups",
+    // Two cores cannot run so many consumers at the higher rate.
+    figures: SECURED.figures,
+    run: |it| {
+        let rates = &RATES[..1];
+        measure(
+            it,
+            Shape {
+                groups: 30,
+                rates,
+                ..USUAL
+            },
+        )
+    },
+    ..WIDE
 };
 
 #[derive(Clone, Copy)]
@@ -152,6 +175,8 @@ struct Shape {
     library: Library,
     nodes: u8,
     partitions: i32,
+    groups: u32,
+    rates: &'static [Rate],
     protection: Protection,
     topic_options: &'static [(&'static str, &'static str)],
 }
@@ -168,10 +193,18 @@ const USUAL: Shape = Shape {
     library: Library::Java,
     nodes: 3,
     partitions: 12,
+    groups: 3,
+    rates: &RATES,
     protection: Protection::None,
     topic_options: &[],
 };
-const GROUPS: u32 = 3;
+
+/// Records a second, and the keys of the CPU time and the delays.
+type Rate = (u32, [&'static str; 3]);
+const RATES: [Rate; 2] = [
+    (2000, ["cores", "p50", "p99"]),
+    (20_000, ["busy_cores", "busy_p50", "busy_p99"]),
+];
 const PHASE: Duration = Duration::from_secs(6);
 /// This rate leaves two cores room for the compilers of three virtual machines.
 const WARM_UP_RATE: u32 = 500;
@@ -179,23 +212,35 @@ const WARM_UP_LIMIT: Duration = Duration::from_secs(600);
 const MIB: f64 = (1 << 20) as f64;
 
 fn measure(contestant: &Contestant, shape: Shape) -> io::Result<Measurement> {
-    let (cluster, mut orders) = start(contestant, shape);
-    let pids = pids(&cluster);
+    let (_nodes, pids, mut orders): (Box<dyn Any>, _, _) = match contestant.kind {
+        ContestantKind::Control => {
+            let (nodes, address) =
+                contestant.start_control_cluster(shape.nodes.into(), shape.partitions);
+            let pids = nodes.iter().map(RunningProgram::pid).collect();
+            (
+                Box::new(nodes),
+                pids,
+                Orders::start(shape.library, &address, shape.groups, &[]),
+            )
+        }
+        _ => {
+            let (cluster, orders) = start(contestant, shape);
+            let pids = pids(&cluster);
+            (Box::new(cluster), pids, orders)
+        }
+    };
     repeat_until_settled(&pids, WARM_UP_LIMIT, || {
         orders.run(WARM_UP_RATE, PHASE);
         Ok(())
     })?;
     let mut figures = Vec::new();
     let (compiler_percent, ()) = measure_compiler_share(&pids, || {
-        for (rate, keys) in [
-            (2000, ["cores", "p50", "p99"]),
-            (20_000, ["busy_cores", "busy_p50", "busy_p99"]),
-        ] {
+        for &(rate, keys) in shape.rates {
             orders.run(rate, PHASE / 3);
             prefault(1000 * u64::from(rate) * PHASE.as_secs() * u64::from(shape.nodes))?;
-            let before = total_cpu_time(&cluster)?;
+            let before = working_cpu_time(&pids)?;
             let delays = orders.run(rate, PHASE);
-            let cores = total_cpu_time(&cluster)?
+            let cores = working_cpu_time(&pids)?
                 .saturating_sub(before)
                 .div_duration_f64(PHASE);
             figures.extend(keys.into_iter().zip([cores, delays.p50_ms, delays.p99_ms]));
@@ -206,12 +251,10 @@ fn measure(contestant: &Contestant, shape: Shape) -> io::Result<Measurement> {
         figures.push((COMPILER_PERCENT, compiler_percent));
     }
     figures.push(("resident_mib", resident_bytes(pids[0])? as f64 / MIB));
-    figures.push((
-        "anonymous_mib",
-        cluster.node(1).anonymous_bytes() as f64 / MIB,
-    ));
+    let anonymous_kib = proc_number(&format!("/proc/{}/status", pids[0]), "RssAnon:")?;
+    figures.push(("anonymous_mib", anonymous_kib as f64 / 1024.0));
     Ok(Measurement {
-        cpu: total_cpu_time(&cluster)?,
+        cpu: working_cpu_time(&pids)?,
         figures,
     })
 }
@@ -256,7 +299,7 @@ fn start(contestant: &Contestant, shape: Shape) -> (Cluster, Orders) {
     let (bootstrap, options) = secure.unwrap_or_else(|| (cluster.bootstrap(), Vec::new()));
     (
         cluster,
-        Orders::start(shape.library, &bootstrap, GROUPS, &options),
+        Orders::start(shape.library, &bootstrap, shape.groups, &options),
     )
 }
 

@@ -29,6 +29,15 @@ pub(super) enum ResponsePart {
     },
 }
 
+impl ResponsePart {
+    pub(super) fn len(&self) -> usize {
+        match self {
+            Self::Bytes(bytes) => bytes.len(),
+            Self::File { len, .. } => *len,
+        }
+    }
+}
+
 /// The parts of responses that are still to be sent.
 pub(super) type Responses = VecDeque<ResponsePart>;
 

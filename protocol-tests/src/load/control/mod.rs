@@ -1,22 +1,31 @@
 //! The control broker: a minimal broker that only reads frames, verifies checksums, appends to
-//! files and sends them with `sendfile`. Its cost is what the kernel needs for this work, so it
-//! makes results of different machines comparable.
+//! files, and sends them to followers and consumers. It has one thread and decompresses nothing. Its
+//! cost is what the kernel needs for this work, so it makes results of different machines comparable.
 
+mod client;
 mod connection;
+mod cursor;
+mod fetch;
+mod follower;
 mod partition;
-mod requests;
+mod produce;
+mod setup;
+mod topics;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::io;
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout};
 
+use self::client::Client;
 use self::connection::Connection;
-use self::requests::{Partitions, WaitingFetch};
+use self::topics::Topics;
+use super::{invalid, orders};
+use crate::wait::wait_until;
 
 /// The epoll token of the listening socket; connections have tokens from 1 on.
 const LISTENER: u64 = 0;
@@ -26,36 +35,71 @@ const READ: usize = 128 << 10;
 
 /// Serves requests on this port until the process is killed.
 pub fn serve(port: u16, directory: &Path) -> io::Result<()> {
-    let listener = TcpListener::bind(("127.0.0.1", port))?;
-    listener.set_nonblocking(true)?;
-    let epoll = Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?;
-    epoll.add(&listener, EpollEvent::new(EpollFlags::EPOLLIN, LISTENER))?;
-    let mut server = Server {
-        topics: Partitions::open(directory)?,
-        listener,
-        epoll,
-        connections: HashMap::new(),
-        next: LISTENER + 1,
-        polls: Vec::new(),
-        scratch: vec![0; READ],
-    };
-    println!("Kafka Server started");
-    loop {
-        server.handle_events()?;
+    Server::bind(Topics::open(directory, &[port], 0)?)?.run()
+}
+
+/// The same as one of the nodes with these `ports`, which all have the topic of [`orders`].
+pub fn serve_orders(port: u16, directory: &Path, ports: &[u16], partitions: i32) -> io::Result<()> {
+    let own = ports.iter().position(|it| *it == port);
+    let own = own.ok_or_else(|| invalid("the ports of the cluster lack that of this node"))?;
+    let mut topics = Topics::open(directory, ports, own)?;
+    topics.create(orders::TOPIC, partitions)?;
+    let mut server = Server::bind(topics)?;
+    for leader in (0..ports.len()).filter(|it| *it != own) {
+        server.follow(leader)?;
     }
+    server.run()
 }
 
 struct Server {
-    topics: Partitions,
+    topics: Topics,
     listener: TcpListener,
     epoll: Epoll,
-    connections: HashMap<u64, Connection>,
+    /// A connection without a client leads to a leader.
+    connections: HashMap<u64, (Connection, Option<Client>)>,
     next: u64,
-    polls: Vec<(u64, WaitingFetch)>,
+    /// The tokens of the clients whose responses wait.
+    waiting: BTreeSet<u64>,
     scratch: Vec<u8>,
 }
 
 impl Server {
+    fn bind(topics: Topics) -> io::Result<Self> {
+        let listener = TcpListener::bind(("127.0.0.1", topics.ports[topics.own]))?;
+        listener.set_nonblocking(true)?;
+        let epoll = Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?;
+        epoll.add(&listener, EpollEvent::new(EpollFlags::EPOLLIN, LISTENER))?;
+        Ok(Self {
+            topics,
+            listener,
+            epoll,
+            connections: HashMap::new(),
+            next: LISTENER + 1,
+            waiting: BTreeSet::new(),
+            scratch: vec![0; READ],
+        })
+    }
+
+    fn follow(&mut self, leader: usize) -> io::Result<()> {
+        let mut stream = None;
+        wait_until("the leader listens", || {
+            stream = TcpStream::connect(("127.0.0.1", self.topics.ports[leader])).ok();
+            stream.is_some()
+        });
+        let token = self.add(stream.expect("it is connected"), None)?;
+        let (connection, _) = self.connections.get_mut(&token).expect("it was added");
+        let partitions = self.topics.led_by(leader);
+        follower::request(&self.topics, 0, &partitions, connection.pending_responses())?;
+        connection.write()
+    }
+
+    fn run(mut self) -> io::Result<()> {
+        println!("Kafka Server started");
+        loop {
+            self.handle_events()?;
+        }
+    }
+
     fn handle_events(&mut self) -> io::Result<()> {
         let mut events = [EpollEvent::empty(); 64];
         let timeout = self.time_until_first_deadline();
@@ -70,14 +114,15 @@ impl Server {
                 token => self.serve(token, event.events()),
             }
         }
-        if !self.polls.is_empty() {
-            self.respond_to_waiting_fetches();
+        for token in self.waiting.clone() {
+            self.serve(token, EpollFlags::empty());
         }
         Ok(())
     }
 
     fn time_until_first_deadline(&self) -> EpollTimeout {
-        let first = self.polls.iter().map(|(_, poll)| poll.deadline).min();
+        let deadline = |token| self.connections[token].1.as_ref()?.deadline();
+        let first = self.waiting.iter().filter_map(deadline).min();
         first.map_or(EpollTimeout::NONE, |first| {
             let left = first.saturating_duration_since(Instant::now()) + Duration::from_millis(1);
             EpollTimeout::try_from(left).unwrap_or(EpollTimeout::NONE)
@@ -86,67 +131,71 @@ impl Server {
 
     fn accept(&mut self) -> io::Result<()> {
         while let Ok((stream, _)) = self.listener.accept() {
-            stream.set_nodelay(true)?;
-            stream.set_nonblocking(true)?;
-            let token = self.next;
-            self.next += 1;
-            let event = EpollEvent::new(EpollFlags::EPOLLIN, token);
-            self.epoll.add(stream.as_fd(), event)?;
-            self.connections.insert(token, Connection::new(stream));
+            self.add(stream, Some(Client::default()))?;
         }
         Ok(())
     }
 
+    fn add(&mut self, stream: TcpStream, client: Option<Client>) -> io::Result<u64> {
+        stream.set_nodelay(true)?;
+        stream.set_nonblocking(true)?;
+        let token = self.next;
+        self.next += 1;
+        let event = EpollEvent::new(EpollFlags::EPOLLIN, token);
+        self.epoll.add(stream.as_fd(), event)?;
+        self.connections
+            .insert(token, (Connection::new(stream), client));
+        Ok(token)
+    }
+
     /// Handles the events of a connection and closes it after an error.
     fn serve(&mut self, token: u64, ready: EpollFlags) {
-        let Some(connection) = self.connections.get_mut(&token) else {
-            return;
-        };
-        let mut kept = Ok(true);
-        if ready.intersects(EpollFlags::EPOLLIN | EpollFlags::EPOLLHUP | EpollFlags::EPOLLERR) {
-            let (topics, polls) = (&mut self.topics, &mut self.polls);
-            kept = connection.read(&mut self.scratch, |frame, out| {
-                if let Some(poll) = topics.handle(frame, out)? {
-                    polls.push((token, poll));
-                }
-                Ok(())
-            });
+        if !matches!(self.try_serve(token, ready), Ok(true)) {
+            self.connections.remove(&token);
+            self.waiting.remove(&token);
         }
-        self.flush(token, kept);
     }
 
-    /// Sends pending responses and waits for a writable socket if some remain.
-    fn flush(&mut self, token: u64, kept: io::Result<bool>) {
-        let Some(connection) = self.connections.get_mut(&token) else {
-            return;
+    /// Returns whether the connection is still open.
+    fn try_serve(&mut self, token: u64, ready: EpollFlags) -> io::Result<bool> {
+        let Some((connection, client)) = self.connections.get_mut(&token) else {
+            return Ok(false);
         };
-        let kept = kept.and_then(|open| connection.write().map(|()| open));
-        if !matches!(kept, Ok(true)) {
-            self.connections.remove(&token);
-            self.polls.retain(|(of, _)| *of != token);
-            return;
+        let (topics, mut is_open) = (&mut self.topics, true);
+        if ready.intersects(EpollFlags::EPOLLIN | EpollFlags::EPOLLHUP | EpollFlags::EPOLLERR) {
+            is_open = connection.read(&mut self.scratch, |frame, out| match client {
+                Some(client) => client.execute(topics, frame),
+                None => follower::store(topics, frame, out),
+            })?;
         }
+        if let Some(client) = client {
+            client.respond(topics, connection.pending_responses())?;
+            match client.is_waiting() {
+                true => self.waiting.insert(token),
+                false => self.waiting.remove(&token),
+            };
+        }
+        connection.write()?;
         if let Some(wanted) = connection.changed_events() {
             let mut event = EpollEvent::new(wanted, token);
-            // The socket stays registered as long as the connection exists.
-            let _ = self.epoll.modify(connection.stream(), &mut event);
+            self.epoll.modify(connection.stream(), &mut event)?;
         }
+        Ok(is_open)
     }
+}
 
-    fn respond_to_waiting_fetches(&mut self) {
-        let now = Instant::now();
-        let (due, waiting): (Vec<_>, Vec<_>) = std::mem::take(&mut self.polls)
-            .into_iter()
-            .partition(|(_, poll)| poll.deadline <= now || self.topics.has_records_for(poll));
-        self.polls = waiting;
-        for (token, poll) in due {
-            if let Some(connection) = self.connections.get_mut(&token) {
-                self.topics
-                    .respond_to_fetch(&poll, connection.pending_responses());
-                self.flush(token, Ok(true));
-            }
-        }
-    }
+/// The start of the frame of a flexible response, whose size [`set_size`] fills in.
+fn begin_response(correlation: i32) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(128);
+    bytes.extend([0; 4]);
+    bytes.extend(correlation.to_be_bytes());
+    bytes.push(0); // tags
+    bytes
+}
+
+fn set_size(head: &mut [u8], frame_bytes: usize) {
+    let size = u32::try_from(frame_bytes - 4).expect("below 2 GiB");
+    head[..4].copy_from_slice(&size.to_be_bytes());
 }
 
 #[cfg(test)]
@@ -160,15 +209,15 @@ mod tests {
     use crate::load::frames::TopicIdPartition;
     use crate::load::paced::PacedLoad;
     use crate::load::produce::{self, ProduceLoad};
-    use crate::load::{idle, tail};
-    use crate::wire::Connection;
+    use crate::load::{idle, sessions, tail};
+    use crate::wire::{self, Connection};
 
     fn start_control_broker() -> (u16, tempfile::TempDir) {
         let port = free_port();
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().to_owned();
         thread::spawn(move || serve(port, &path).unwrap());
-        while std::net::TcpStream::connect(("127.0.0.1", port)).is_err() {
+        while TcpStream::connect(("127.0.0.1", port)).is_err() {
             thread::yield_now();
         }
         (port, directory)
@@ -198,6 +247,51 @@ mod tests {
         let drained = consume::run(&fetches).unwrap();
         assert_eq!(drained.bytes, 8_000_000);
         assert_eq!(drained.requests, 40);
+    }
+
+    #[test]
+    fn a_session_returns_short_and_long_ranges_of_several_partitions() {
+        let (port, _directory) = start_control_broker();
+        let topic = Connection::open_to_port(port).create_topic("a", 2);
+        let targets = [0, 1].map(|partition| TopicIdPartition { topic, partition });
+        let load = ProduceLoad::new(port, targets.into(), Batch::new(10_000, 9));
+        produce::run(&load.clone().with_requests(8, 4)).unwrap();
+        for (fetch_bytes, requests) in [(20_000, 20), (80_000, 5)] {
+            let fetches = FetchLoad {
+                port,
+                tls: None,
+                targets: load.targets.clone(),
+                batch: load.batch.clone(),
+                fetch_bytes,
+                bytes: 400_000,
+            };
+            assert_eq!(sessions::run(&fetches, 8).unwrap().requests, requests);
+        }
+    }
+
+    #[test]
+    fn an_acknowledged_batch_is_in_the_files_of_all_nodes() {
+        let nodes = [(); 3].map(|()| (free_port(), tempfile::tempdir().unwrap()));
+        let ports = nodes.each_ref().map(|it| it.0);
+        let start = |index: usize| {
+            let path = nodes[index].1.path().to_owned();
+            thread::spawn(move || serve_orders(ports[index], &path, &ports, 1).unwrap());
+        };
+        (0..3).for_each(start);
+        wait_until("it listens", || {
+            TcpStream::connect(("127.0.0.1", ports[0])).is_ok()
+        });
+        let request = wire::produce(orders::TOPIC, -1, &[b"v"]);
+        let batch = request.topic_data[0].partition_data[0].records.clone();
+        let mut client = Connection::open_to_port(ports[0]);
+        for count in 1..=3 {
+            client.call(10, &request);
+            for (_, directory) in &nodes {
+                let file = directory.path().read_dir().unwrap().next().unwrap();
+                let size = file.unwrap().metadata().unwrap().len();
+                assert_eq!(size, count * batch.as_ref().unwrap().len() as u64);
+            }
+        }
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! A partition of the control broker: a file of record batches.
 
+use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -19,8 +20,10 @@ const SCAN: usize = 4 << 20;
 
 pub(super) struct Partition {
     pub(super) file: Arc<File>,
-    pub(super) size: u64,
+    size: u64,
     pub(super) end_offset: i64,
+    /// The offset from which each other node has last fetched.
+    pub(super) follower_offsets: BTreeMap<usize, i64>,
     /// The first offset of each batch and its position in the file.
     index: Vec<(i64, u64)>,
 }
@@ -38,6 +41,7 @@ impl Partition {
             file: Arc::new(file),
             size: 0,
             end_offset: 0,
+            follower_offsets: BTreeMap::new(),
             index: Vec::new(),
         };
         partition.recover()?;
@@ -49,20 +53,23 @@ impl Partition {
         let mut buffer = vec![0; SCAN];
         while self.size < len {
             let read = self.file.read_at(&mut buffer, self.size)?;
-            let before = self.size;
-            let mut at = 0;
-            while let Some(size) = batch_size(&buffer[at..read]) {
-                if read - at < size || !batch::has_valid_checksum(&buffer[at..at + size]) {
-                    break;
-                }
-                self.add_to_index(&buffer[at..at + size]);
-                at += size;
-            }
-            if self.size == before {
+            if self.index_valid_batches(&buffer[..read]) == 0 {
                 break;
             }
         }
         self.file.set_len(self.size)
+    }
+
+    /// Returns the bytes of the whole batches with a valid checksum at the start of `bytes`.
+    fn index_valid_batches(&mut self, bytes: &[u8]) -> usize {
+        let mut at = 0;
+        while let Some(next) = batch_size(&bytes[at..]).and_then(|size| bytes.get(at..at + size))
+            && batch::has_valid_checksum(next)
+        {
+            self.add_to_index(next);
+            at += next.len();
+        }
+        at
     }
 
     fn add_to_index(&mut self, batch: &[u8]) {
@@ -84,14 +91,31 @@ impl Partition {
         Ok(offset)
     }
 
-    /// Returns the position of the batch with this offset, and the size of the log from there on.
-    pub(super) fn position_of(&self, offset: i64) -> (u64, u64) {
+    /// Appends batches of the leader, which have their offsets.
+    pub(super) fn append_copies(&mut self, bytes: &[u8]) -> io::Result<()> {
+        let position = self.size;
+        if self.index_valid_batches(bytes) < bytes.len() {
+            return Err(invalid("a batch with a wrong checksum"));
+        }
+        self.file.write_all_at(bytes, position)
+    }
+
+    pub(super) fn high_watermark(&self) -> i64 {
+        (self.follower_offsets.values()).fold(self.end_offset, |least, it| least.min(*it))
+    }
+
+    /// Returns the position and the size of the batches from that with `offset` up to `end`.
+    pub(super) fn range_between(&self, offset: i64, end: i64) -> (u64, u64) {
+        let position = self.position_of(offset);
+        (position, self.position_of(end).saturating_sub(position))
+    }
+
+    fn position_of(&self, offset: i64) -> u64 {
+        if offset >= self.end_offset {
+            return self.size;
+        }
         let after = self.index.partition_point(|(first, _)| *first <= offset);
-        let position = match after.checked_sub(1) {
-            Some(at) if offset < self.end_offset => self.index[at].1,
-            _ => self.size,
-        };
-        (position, self.size - position)
+        self.index[after.saturating_sub(1)].1
     }
 }
 
@@ -117,8 +141,8 @@ mod tests {
         for expected in [0, 3, 6] {
             assert_eq!(partition.append(&mut batch.bytes).unwrap(), expected);
         }
-        assert_eq!(partition.position_of(4), (1000, 2000));
-        assert_eq!(partition.position_of(9), (3000, 0));
+        assert_eq!(partition.range_between(4, 9), (1000, 2000));
+        assert_eq!(partition.range_between(9, 9), (3000, 0));
         partition.file.write_all_at(b"x", 2500).unwrap();
         let again = Partition::open(&path).unwrap();
         assert_eq!((again.end_offset, again.size), (6, 2000));
