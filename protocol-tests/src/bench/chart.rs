@@ -1,23 +1,17 @@
-//! Draws the results as an SVG chart.
+//! Draws the summary as an SVG chart.
 
 use std::fmt::Write as _;
 
-use super::contestant::ContestantKind;
-use super::report::{CellReport, rounded};
+use super::report::rounded;
+use super::summary::Row;
 
-const LABELS: f64 = 300.0;
+const LABELS: f64 = 320.0;
 const PLOT: f64 = 520.0;
 const ROW: f64 = 20.0;
-const TOP: f64 = 66.0;
+const TOP: f64 = 42.0;
 const FONT: &str = "font-family=\"sans-serif\" font-size=\"12\"";
 
-/// The contestants of the chart with their colours. Later dots cover earlier ones.
-const DOTS: [(ContestantKind, &str); 4] = [
-    (ContestantKind::KafkaTuned, "#c1121f"),
-    (ContestantKind::Control, "#6c757d"),
-    (ContestantKind::Earlier, "#f4a261"),
-    (ContestantKind::Barnabas, "#0b6e4f"),
-];
+const COLOUR: &str = "#0b6e4f";
 
 struct Axis {
     low: f64,
@@ -58,48 +52,28 @@ impl Axis {
     }
 }
 
-/// Draws the first figure of each cell relative to the tuned Apache Kafka, if less is better.
-pub fn cost_chart(reports: &[CellReport<'_>]) -> String {
-    let mut rows = Vec::new();
-    for report in reports {
-        let figure = &report.cell.figures[0];
-        let kafka = report.figure(ContestantKind::KafkaTuned, figure.key);
-        let Some(kafka) = kafka.filter(|kafka| kafka.median > 0.0 && !figure.is_rate()) else {
-            continue;
-        };
-        let dots = DOTS.into_iter().filter_map(|(kind, colour)| {
-            Some((
-                colour,
-                report.figure(kind, figure.key)?.median / kafka.median,
-            ))
-        });
-        let label = format!("{}: {}", report.cell.name, figure.title);
-        rows.push((label, dots.collect::<Vec<_>>()));
-    }
-    let values = rows
-        .iter()
-        .flat_map(|(_, dots)| dots.iter().map(|dot| dot.1));
-    let axis = Axis::for_values(values, PLOT);
+/// Draws each figure of Barnabas relative to that of Apache Kafka.
+pub fn cost_chart(rows: &[Row]) -> String {
+    let ratio = |row: &Row| row.barnabas / row.kafka;
+    let axis = Axis::for_values(rows.iter().map(ratio).chain([1.0]), PLOT);
     let bottom = TOP + ROW * rows.len() as f64;
-    let mut body =
-        title_and_legend("Cost in relation to Apache Kafka (1 = the same, left is cheaper)");
+    let mut body = heading("Barnabas in relation to Apache Kafka (1 is the same, left is less)");
     for tick in axis.ticks() {
         let x = LABELS + axis.position_of(tick);
         draw_vertical_line(&mut body, x, bottom, tick == 1.0);
         draw_text(&mut body, x, bottom + 18.0, "middle", &tick_label(tick));
     }
-    for (at, (label, dots)) in rows.iter().enumerate() {
-        let y = TOP + ROW * (at as f64 + 0.5);
-        draw_text(&mut body, LABELS - 12.0, y + 4.0, "end", label);
-        for (colour, value) in dots {
-            draw_dot(
-                &mut body,
-                LABELS + axis.position_of(*value),
-                y,
-                colour,
-                &rounded(*value),
-            );
-        }
+    for (at, row) in rows.iter().enumerate() {
+        let (x, y) = (
+            LABELS + axis.position_of(ratio(row)),
+            TOP + ROW * (at as f64 + 0.5),
+        );
+        draw_text(&mut body, LABELS - 12.0, y + 4.0, "end", row.title);
+        let _ = writeln!(
+            body,
+            "<circle cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"5\" fill=\"{COLOUR}\"/>"
+        );
+        draw_text(&mut body, x + 9.0, y + 4.0, "start", &rounded(ratio(row)));
     }
     svg_document(&body, bottom + 34.0)
 }
@@ -113,19 +87,10 @@ fn tick_label(tick: f64) -> String {
     }
 }
 
-fn title_and_legend(title: &str) -> String {
-    let mut body = String::new();
-    let _ = writeln!(
-        body,
-        "<text x=\"16\" y=\"24\" font-family=\"sans-serif\" font-size=\"15\" font-weight=\"bold\">{title}</text>"
-    );
-    let mut x = 24.0;
-    for (kind, colour) in DOTS.into_iter().rev() {
-        draw_dot(&mut body, x, 44.0, colour, kind.title());
-        draw_text(&mut body, x + 10.0, 48.0, "start", kind.title());
-        x += 160.0;
-    }
-    body
+fn heading(title: &str) -> String {
+    format!(
+        "<text x=\"16\" y=\"24\" font-family=\"sans-serif\" font-size=\"15\" font-weight=\"bold\">{title}</text>\n"
+    )
 }
 
 fn draw_text(body: &mut String, x: f64, y: f64, anchor: &str, words: &str) {
@@ -140,13 +105,6 @@ fn draw_vertical_line(body: &mut String, x: f64, bottom: f64, strong: bool) {
     let _ = writeln!(
         body,
         "<line x1=\"{x:.1}\" y1=\"{TOP}\" x2=\"{x:.1}\" y2=\"{bottom:.1}\" stroke=\"{stroke}\"/>"
-    );
-}
-
-fn draw_dot(body: &mut String, x: f64, y: f64, colour: &str, title: &str) {
-    let _ = writeln!(
-        body,
-        "<circle cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"5\" fill=\"{colour}\" fill-opacity=\"0.85\"><title>{title}</title></circle>"
     );
 }
 

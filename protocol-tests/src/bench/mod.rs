@@ -11,4 +11,5 @@ pub mod measure;
 pub mod report;
 pub mod rounds;
 pub mod statistics;
+pub mod summary;
 pub mod warm_up;

@@ -193,12 +193,11 @@ fn is_calm(cell: &Cell, round: &Round<'_>, control: Option<f64>) -> bool {
     quiet && steady
 }
 
-/// Returns the results in Markdown: the description of the run, the table and the chart.
-pub fn results(reports: &[CellReport<'_>], description: &str) -> String {
+/// Returns results in Markdown: a table, the chart and the description of the run.
+pub fn results(table: &str, description: &str) -> String {
     format!(
-        "{}\n\n{}\n![Barnabas in relation to Apache Kafka]({CHART_FILE})\n",
-        description.trim(),
-        table(reports)
+        "{table}\n![Barnabas in relation to Apache Kafka]({CHART_FILE})\n\n{}\n",
+        description.trim()
     )
 }
 
@@ -273,7 +272,7 @@ impl Column {
 }
 
 /// Returns the table with a row for each figure, without empty columns.
-fn table(reports: &[CellReport<'_>]) -> String {
+pub fn table(reports: &[CellReport<'_>]) -> String {
     let rows = reports.iter().flat_map(|report| {
         let row = move |figure| COLUMNS.map(|column| column.text(report, figure));
         report.cell.figures.iter().map(row)

@@ -6,17 +6,18 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 use protocol_tests::bench::cells::{self, ALL};
-use protocol_tests::bench::chart;
 use protocol_tests::bench::contestant::{ContestantKind, Programs};
 use protocol_tests::bench::report::{self, CellReport};
 use protocol_tests::bench::rounds::{self, BenchmarkPlan};
+use protocol_tests::bench::{chart, summary};
 use protocol_tests::load::control;
 
 const HELP: &str = "\
 bench run --out DIR [--barnabas FILE] [--release FILE] [--earlier FILE] [--cells A,B] [--contestants A,B] [--rounds N]
     measures, and adds the raw results to DIR; the other binaries are compared in the same rounds
-bench report DIR [PAGE]
-    writes README.md with the table, and the chart, to DIR; with PAGE, also replaces the results of that page
+bench report DIR [PAGE [FRONT_PAGE]]
+    writes README.md with all figures, and the chart, to DIR; puts the summary with the chart into PAGE, and its
+    table into FRONT_PAGE
 bench cells
     lists all cells
 bench control PORT DIR [PORT,PORT... PARTITIONS]
@@ -28,8 +29,7 @@ fn main() -> ExitCode {
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let done = match &words[..] {
         ["run", options @ ..] => parse_options(options).and_then(|plan| run_benchmark(&plan)),
-        ["report", dir] => write_report(Path::new(dir), None),
-        ["report", dir, page] => write_report(Path::new(dir), Some(Path::new(page))),
+        ["report", dir, pages @ ..] if pages.len() <= 2 => write_report(Path::new(dir), pages),
         ["cells"] => {
             for cell in ALL {
                 println!("{:<24} {}", cell.name, cell.title);
@@ -147,6 +147,9 @@ fn parse_list<T>(
 fn run_benchmark(plan: &BenchmarkPlan) -> io::Result<()> {
     fs::create_dir_all(&plan.out)?;
     fs::write(plan.out.join("machine.txt"), describe_run(plan))?;
+    if let Some(earlier) = &plan.programs.earlier {
+        fs::write(plan.out.join("earlier.txt"), version_of(earlier))?;
+    }
     rounds::run(plan)
 }
 
@@ -159,16 +162,8 @@ fn describe_run(plan: &BenchmarkPlan) -> String {
         value.map_or_else(String::new, |(_, value)| value.trim().to_owned())
     };
     let cores = std::thread::available_parallelism().map_or(0, std::num::NonZero::get);
-    let mut text = format!(
-        "- Rounds: {}, and {} in cells with a figure for `--release`\n",
-        plan.rounds,
-        ALL[0].rounds(plan.rounds)
-    );
-    for kind in [ContestantKind::Barnabas, ContestantKind::Earlier] {
-        if let Some(binary) = plan.programs.build_of(kind) {
-            text += &format!("- {}: `{}`\n", kind.title(), version_of(binary));
-        }
-    }
+    let version = version_of(&plan.programs.barnabas);
+    let text = format!("- Rounds: {}\n- Barnabas: `{version}`\n", plan.rounds);
     text + &format!(
         "- Java: `{}`\n- Machine: {cores} cores of {}, {} of memory, Linux {}, TCP with {}\n",
         version_of(Path::new("java")),
@@ -190,23 +185,35 @@ fn with_path(path: &Path) -> impl Fn(io::Error) -> io::Error {
     move |error| io::Error::other(format!("{}: {error}", path.display()))
 }
 
-fn write_report(directory: &Path, page: Option<&Path>) -> io::Result<()> {
+fn write_report(directory: &Path, pages: &[&str]) -> io::Result<()> {
     let samples = rounds::read_samples(directory).map_err(with_path(directory))?;
     if samples.is_empty() {
         return Err(with_path(directory)(io::Error::other("no samples")));
     }
     let reports = CellReport::for_all_cells(&samples);
     let description = fs::read_to_string(directory.join("machine.txt")).unwrap_or_default();
-    let results = report::results(&reports, &description);
-    let chart = chart::cost_chart(&reports);
-    fs::write(directory.join("README.md"), &results)?;
+    let (rows, lacking) = summary::rows(&reports);
+    let (chart, table) = (chart::cost_chart(&rows), summary::table(&rows));
+    let all = report::results(&report::table(&reports), &description);
+    fs::write(directory.join("README.md"), all)?;
     fs::write(directory.join(report::CHART_FILE), &chart)?;
-    if let Some(page) = page {
+    if let Some(page) = pages.first() {
+        if !lacking.is_empty() {
+            let cells = lacking.join(", ");
+            return Err(io::Error::other(format!(
+                "the summary needs Barnabas and Kafka in {cells}"
+            )));
+        }
+        fs::write(Path::new(page).with_file_name(report::CHART_FILE), chart)?;
+    }
+    let results = [report::results(&table, &description), table];
+    for (page, results) in pages.iter().map(Path::new).zip(results) {
         let text = fs::read_to_string(page).map_err(with_path(page))?;
-        let text = report::replace_results(&text, &results);
         let no_place = || io::Error::other(format!("{} has no markers", page.display()));
-        fs::write(page, text.ok_or_else(no_place)?)?;
-        fs::write(page.with_file_name(report::CHART_FILE), chart)?;
+        fs::write(
+            page,
+            report::replace_results(&text, &results).ok_or_else(no_place)?,
+        )?;
     }
     for failed in samples.iter().filter(|sample| sample.figures.is_empty()) {
         eprintln!("failed: {} of {}", failed.cell, failed.contestant);

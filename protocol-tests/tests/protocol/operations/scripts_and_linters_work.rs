@@ -82,6 +82,7 @@ impl ScriptsCopy {
         copy.write_executable("bin/cargo", CARGO);
         let built = copy.directory.path().join("target/dist");
         fs::create_dir_all(&built).unwrap();
+        symlink(&built, built.with_file_name("release")).unwrap();
         for program in [
             env!("CARGO_BIN_EXE_bench"),
             env!("CARGO_BIN_EXE_first-message"),

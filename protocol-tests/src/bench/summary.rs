@@ -1,0 +1,146 @@
+//! The figures that a user will meet, which README and the manual show.
+
+use super::contestant::ContestantKind;
+use super::report::{CellReport, rounded};
+
+/// The cell, the key of its figure, and the title of each row.
+const ROWS: [(&str, &str, &str); 13] = [
+    ("orders", "cores", "CPU at 2,000 records a second, Java"),
+    ("orders", "p50", "from send to poll, median"),
+    ("orders", "p99", "from send to poll, 99th percentile"),
+    (
+        "orders",
+        "busy_cores",
+        "CPU at 20,000 records a second, Java",
+    ),
+    (
+        "orders",
+        "resident_mib",
+        "resident memory of a node after that",
+    ),
+    (
+        "orders",
+        "anonymous_mib",
+        "anonymous memory of a node after that",
+    ),
+    (
+        "orders-librdkafka",
+        "cores",
+        "CPU at 2,000 records a second, librdkafka",
+    ),
+    (
+        "orders-librdkafka",
+        "busy_cores",
+        "CPU at 20,000 records a second, librdkafka",
+    ),
+    (
+        "killed-process",
+        "java_ms",
+        "pause after a killed process, Java",
+    ),
+    (
+        "killed-process",
+        "librdkafka_ms",
+        "pause after a killed process, librdkafka",
+    ),
+    (
+        "dead-machine",
+        "java_ms",
+        "pause after a dead machine, Java",
+    ),
+    (
+        "dead-machine",
+        "librdkafka_ms",
+        "pause after a dead machine, librdkafka",
+    ),
+    (
+        "start",
+        "ms",
+        "first start of one node, until a record is read",
+    ),
+];
+
+pub struct Row {
+    pub title: &'static str,
+    unit: &'static str,
+    pub barnabas: f64,
+    pub kafka: f64,
+}
+
+/// Returns the rows that both brokers have samples for, and the cells of the others.
+pub fn rows(reports: &[CellReport<'_>]) -> (Vec<Row>, Vec<&'static str>) {
+    let (mut found, mut missing) = (Vec::new(), Vec::new());
+    for (cell, key, title) in ROWS {
+        let report = reports.iter().find(|it| it.cell.name == cell);
+        match report.and_then(|it| row(it, key, title)) {
+            Some(row) => found.push(row),
+            None => missing.push(cell),
+        }
+    }
+    missing.dedup();
+    (found, missing)
+}
+
+fn row(report: &CellReport<'_>, key: &str, title: &'static str) -> Option<Row> {
+    Some(Row {
+        title,
+        unit: report.cell.figures.iter().find(|it| it.key == key)?.unit,
+        barnabas: report.figure(ContestantKind::Barnabas, key)?.median,
+        kafka: report.figure(ContestantKind::KafkaTuned, key)?.median,
+    })
+}
+
+pub fn table(rows: &[Row]) -> String {
+    let lines = rows.iter().map(|row| {
+        let [ours, theirs] = [row.barnabas, row.kafka].map(|it| with_unit(it, row.unit));
+        format!("| {} | {ours} | {theirs} |\n", row.title)
+    });
+    "| | Barnabas | Apache Kafka 4.4 |\n|---|---|---|\n".to_owned() + &lines.collect::<String>()
+}
+
+fn with_unit(value: f64, unit: &str) -> String {
+    match unit {
+        "ms" if value >= 1000.0 => format!("{} s", rounded(value / 1000.0)),
+        _ => format!("{} {unit}", rounded(value)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bench::cells::cell_by_name;
+    use crate::bench::measure::MachineNoise;
+    use crate::bench::rounds::StoredSample;
+
+    #[test]
+    fn each_row_is_a_figure_of_a_cell_with_apache_kafka() {
+        for (name, key, _) in ROWS {
+            let cell = cell_by_name(name).unwrap();
+            assert!(cell.figures.iter().any(|it| it.key == key), "{name} {key}");
+            assert!(cell.includes(ContestantKind::KafkaTuned, 1), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_row_needs_samples_of_both_brokers() {
+        let sample = |cell: &str, contestant: &str, key: &str, value| StoredSample {
+            cell: cell.to_owned(),
+            run: 1,
+            round: 1,
+            contestant: contestant.to_owned(),
+            figures: [(key.to_owned(), value)].into(),
+            noise: MachineNoise::default(),
+            real_time: false,
+        };
+        let samples = [
+            sample("start", "barnabas", "ms", 38.0),
+            sample("start", "kafka-tuned", "ms", 10_700.0),
+            sample("orders", "barnabas", "cores", 0.3),
+        ];
+        let (found, missing) = rows(&CellReport::for_all_cells(&samples));
+        assert!(table(&found).ends_with(
+            "|---|\n| first start of one node, until a record is read | 38.0 ms | 10.7 s |\n"
+        ));
+        assert_eq!(missing[..2], ["orders", "orders-librdkafka"]);
+    }
+}
