@@ -40,6 +40,9 @@ pub(super) fn try_send(stream: &TcpStream, chunks: &[Chunk]) -> io::Result<usize
     match chunks {
         [Chunk::File(slice), ..] if slice.len > COPIED_SLICE_MAX => try_send_file(stream, slice),
         [Chunk::Bytes(bytes)] => socket::try_send_bytes(stream, &[IoSlice::new(bytes)], false),
+        [Chunk::Bytes(bytes), Chunk::File(next), ..] if next.len > COPIED_SLICE_MAX => {
+            socket::try_send_bytes(stream, &[IoSlice::new(bytes)], true)
+        }
         _ => COPY_BUFFER.with_borrow_mut(|copy| try_send_copied(stream, chunks, copy)),
     }
 }
