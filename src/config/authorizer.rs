@@ -45,7 +45,9 @@ impl BrokerConfig {
     /// Refuses a node without an authorizer whose file has one under another name, such as `export`.
     pub fn refuse_lost_authorizer(&self) -> Result<(), ConfigError> {
         let names_class = |value: &str| value.rsplit('=').next().is_some_and(is_built_in);
-        match self.given.iter().find(|(_, value)| names_class(value)) {
+        let lost = self.given.iter().find(|(_, value)| names_class(value));
+        // The check of spelling refuses a near miss, and can name the right option.
+        match lost.filter(|_| self.find_misspelling(&["authorizer.class.name"]).is_none()) {
             Some((name, _)) => Err(ConfigError::invalid_config(format!(
                 "{name:.200} names an authorizer, but without authorizer.class.name every client may \
                  do everything: correct or remove it"
