@@ -235,7 +235,7 @@ impl Machine for Controller {
             debug_assert!(false, "{contradiction}");
         }
         self.state.track_tokens(record);
-        self.state.stored_settings.is_outdated = true;
+        self.state.stored_settings.track(record);
     }
 
     fn next_deadline(&self) -> Option<Instant> {

@@ -6,14 +6,18 @@
 
 use std::collections::BTreeMap;
 
+use barnabas_base::order::CollectTree;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_metadata::image::quotas::QuotaEntity;
 use barnabas_metadata::names;
 use barnabas_metadata::record::{ConfigRecord, Record};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// The memory of an entry, apart from its texts.
 const ENTRY_BYTES: usize = 192;
+/// Each image in use has its own copies of the names of users and of the entities of quotas.
+const NAME_COPIES: usize = 8;
 
 /// Each kind has a limit of its own, so that tenants cannot keep an operator from setting an ACL.
 #[derive(Clone, Copy, PartialEq)]
@@ -50,12 +54,25 @@ pub(super) struct StoredSettings {
     /// At least the bytes of each kind; `None` until a request has added something.
     bytes: Option<[usize; 3]>,
     /// Whether `bytes` may be too high. They are counted again only before a refusal.
-    pub(super) is_outdated: bool,
+    is_outdated: bool,
     /// What each user has added to each kind since that was half full.
     added: [BTreeMap<String, usize>; 3],
 }
 
 impl StoredSettings {
+    /// Notes a record that may have freed memory.
+    pub(super) fn track(&mut self, record: &Record) {
+        self.is_outdated |= matches!(
+            record,
+            Record::Config(_)
+                | Record::RemoveTopic(_)
+                | Record::ClientQuota(_)
+                | Record::RemoveAccessControlEntry(_)
+                | Record::UserScramCredential(_)
+                | Record::RemoveUserScramCredential(_)
+        );
+    }
+
     /// Counts the records of a request, unless they are too much. Removals always pass.
     pub(super) fn admit(
         &mut self,
@@ -114,10 +131,17 @@ fn growth_of(record: &Record, image: &MetadataImage) -> Option<(Kind, usize)> {
     } else if let Record::AccessControlEntry(it) = record {
         it.resource_name.len() + it.principal.len() + it.host.len()
     } else if let Record::ClientQuota(it) = record {
-        let names = it.entity.iter().flat_map(|part| &part.entity_name);
-        (!it.remove).then(|| names.map(String::len).sum())?
+        let parts = it.entity.iter();
+        let entity = parts.map(|part| (part.entity_type.clone(), part.entity_name.clone()));
+        let entity: QuotaEntity = entity.collect_tree();
+        let is_new = !it.remove && image.quotas.value(&entity, &it.key).is_none();
+        is_new.then(|| NAME_COPIES * entity.values().flatten().map(String::len).sum::<usize>())?
     } else if let Record::UserScramCredential(it) = record {
-        it.name.len() + it.salt.len()
+        if let Some(former) = image.scram.get(it.mechanism, &it.name) {
+            let growth = it.salt.len().saturating_sub(former.salt.len());
+            return Some((Kind::OfCluster, growth));
+        }
+        NAME_COPIES * it.name.len() + it.salt.len()
     } else {
         return None;
     };
@@ -163,7 +187,7 @@ mod tests {
             let admitted = self.0.admit((&self.1, NODE_BYTES), user, &records);
             if admitted.is_ok() {
                 self.1.replay(&records[0]).unwrap();
-                self.0.is_outdated = true;
+                self.0.track(&records[0]);
             }
             admitted.is_ok()
         }

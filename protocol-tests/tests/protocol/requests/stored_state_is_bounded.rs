@@ -1,6 +1,6 @@
 //! A client stores more and more on a small node. It is refused in time, and others go on.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
@@ -14,7 +14,6 @@ use kafka_protocol::messages::{
     IncrementalAlterConfigsRequest, JoinGroupRequest,
 };
 use protocol_tests::acls::{ALLOW_EVERYONE, AUTHORIZER, acl};
-use protocol_tests::bench::measure::resident_bytes;
 use protocol_tests::metrics::commit;
 use protocol_tests::quotas::alteration;
 use protocol_tests::streams::join_with_readers;
@@ -41,9 +40,9 @@ fn fill(refusal: i16, store: impl Fn(&mut Connection, i64) -> i16) -> (Broker, i
 fn fill_metadata(store: impl Fn(&mut Connection, i64) -> i16) -> Broker {
     let (mut node, _) = fill_until(POLICY_VIOLATION, store);
     for _ in 0..2 {
-        // The peak includes the code, which is larger in an unoptimized build.
-        let code = resident_bytes(node.process().pid()).unwrap() - node.anonymous_bytes();
-        assert!(((node.peak_mib() as u64) << 20) < code + NODE_BYTES / 4 * 3);
+        let peak = (node.peak_mib() as u64) << 20;
+        println!("a peak of {peak} bytes");
+        assert!(peak < NODE_BYTES / 4 * 3);
         node.kill();
         node.restart();
     }
@@ -57,7 +56,7 @@ fn fill_until(refusal: i16, store: impl Fn(&mut Connection, i64) -> i16) -> (Bro
         ("offsets.topic.num.partitions", "1"),
         ("transaction.state.log.num.partitions", "1"),
         ("group.initial.rebalance.delay.ms", "0"),
-        ("metadata.log.max.record.bytes.between.snapshots", "1000000"),
+        ("metadata.log.max.record.bytes.between.snapshots", "2000000"),
         AUTHORIZER,
         ALLOW_EVERYONE,
     ]);
@@ -239,18 +238,22 @@ fn new_acls_are_refused() {
     });
 }
 
+/// Fills the metadata with one entry after the other. The first can still be replaced.
+fn fill_and_replace(store: impl Fn(&mut Connection, i64) -> i16) {
+    let node = fill_metadata(&store);
+    let mut client = Connection::open(&node);
+    (1..).find(|it| store(&mut client, *it) != 0).unwrap();
+    assert_eq!(store(&mut client, 1), 0);
+}
+
 #[test]
 fn new_quotas_are_refused() {
     skip_unless_barnabas!();
-    fill_metadata(|client, number| {
-        let entry = |it| {
-            let user = long_text(8 * number + it);
-            alteration(
-                &[("user", Some(&user))],
-                &[("producer_byte_rate", Some(9.0))],
-            )
-        };
-        let request = AlterClientQuotasRequest::default().with_entries((0..8).map(entry).collect());
+    let rate = Cell::new(1.0);
+    fill_and_replace(|client, number| {
+        let new_rate = ("producer_byte_rate", Some(rate.replace(rate.get() + 1.0)));
+        let entry = alteration(&[("user", Some(&long_text(number)))], &[new_rate]);
+        let request = AlterClientQuotasRequest::default().with_entries(vec![entry]);
         client.call_as_client(HEAVY, 1, &request).entries[0].error_code
     });
 }
@@ -258,17 +261,14 @@ fn new_quotas_are_refused() {
 #[test]
 fn new_users_are_refused() {
     skip_unless_barnabas!();
-    fill_metadata(|client, number| {
-        let user = |it| {
-            ScramCredentialUpsertion::default()
-                .with_name(str_bytes(&long_text(8 * number + it)))
-                .with_mechanism(1)
-                .with_iterations(4096)
-                .with_salt(vec![1; 32].into())
-                .with_salted_password(vec![2; 32].into())
-        };
-        let request =
-            AlterUserScramCredentialsRequest::default().with_upsertions((0..8).map(user).collect());
+    fill_and_replace(|client, number| {
+        let user = ScramCredentialUpsertion::default()
+            .with_name(str_bytes(&long_text(number)))
+            .with_mechanism(1)
+            .with_iterations(4096)
+            .with_salt(vec![1; 32].into())
+            .with_salted_password(vec![2; 32].into());
+        let request = AlterUserScramCredentialsRequest::default().with_upsertions(vec![user]);
         client.call_as_client(HEAVY, 0, &request).results[0].error_code
     });
 }
