@@ -84,6 +84,12 @@ impl<'a> CellReport<'a> {
         Estimate::from_samples(&ratios.collect::<Vec<_>>())
     }
 
+    /// Whether most rounds were calm, and no sample has failed.
+    pub(super) fn is_reliable(&self) -> bool {
+        let mut samples = self.rounds.iter().flat_map(BTreeMap::values);
+        !self.is_noisy && samples.all(|it| !it.figures.is_empty())
+    }
+
     fn samples_of(&self, kind: ContestantKind) -> impl Iterator<Item = &StoredSample> {
         let rounds = self.rounds.iter();
         rounds.filter_map(move |round| round.get(kind.name()).copied())

@@ -3,8 +3,9 @@
 use super::contestant::ContestantKind;
 use super::report::{CellReport, rounded};
 
-/// The cell, the key of its figure, and the title of each row.
-const ROWS: [(&str, &str, &str); 13] = [
+/// The cell, the key of its figure, and the title of each row. On two cores, Apache Kafka does not keep
+/// up with `orders-librdkafka`.
+const ROWS: [(&str, &str, &str); 11] = [
     ("orders", "cores", "CPU at 2,000 records a second, Java"),
     ("orders", "p50", "from send to poll, median"),
     ("orders", "p99", "from send to poll, 99th percentile"),
@@ -22,16 +23,6 @@ const ROWS: [(&str, &str, &str); 13] = [
         "orders",
         "anonymous_mib",
         "anonymous memory of a node after that",
-    ),
-    (
-        "orders-librdkafka",
-        "cores",
-        "CPU at 2,000 records a second, librdkafka",
-    ),
-    (
-        "orders-librdkafka",
-        "busy_cores",
-        "CPU at 20,000 records a second, librdkafka",
     ),
     (
         "killed-process",
@@ -67,11 +58,13 @@ pub struct Row {
     pub kafka: f64,
 }
 
-/// Returns the rows that both brokers have samples for, and the cells of the others.
+/// Returns the rows that both brokers have calm samples for, and the cells of the others.
 pub fn rows(reports: &[CellReport<'_>]) -> (Vec<Row>, Vec<&'static str>) {
     let (mut found, mut missing) = (Vec::new(), Vec::new());
     for (cell, key, title) in ROWS {
-        let report = reports.iter().find(|it| it.cell.name == cell);
+        let report = reports
+            .iter()
+            .find(|it| it.cell.name == cell && it.is_reliable());
         match report.and_then(|it| row(it, key, title)) {
             Some(row) => found.push(row),
             None => missing.push(cell),
@@ -141,6 +134,9 @@ mod tests {
         assert!(table(&found).ends_with(
             "|---|\n| first start of one node, until a record is read | 38.0 ms | 10.7 s |\n"
         ));
-        assert_eq!(missing[..2], ["orders", "orders-librdkafka"]);
+        assert_eq!(missing[..2], ["orders", "killed-process"]);
+        let mut noisy = samples;
+        noisy[0].noise.steal = 0.5;
+        assert!(rows(&CellReport::for_all_cells(&noisy)).0.is_empty());
     }
 }

@@ -201,7 +201,7 @@ fn write_report(directory: &Path, pages: &[&str]) -> io::Result<()> {
         if !lacking.is_empty() {
             let cells = lacking.join(", ");
             return Err(io::Error::other(format!(
-                "the summary needs Barnabas and Kafka in {cells}"
+                "the summary needs calm samples of Barnabas and Kafka in {cells}"
             )));
         }
         fs::write(Path::new(page).with_file_name(report::CHART_FILE), chart)?;
