@@ -90,9 +90,18 @@ pub(super) fn check_stored_acls(config: &BrokerConfig, image: &MetadataImage) ->
         return Ok(());
     }
     Err(Fault::Option(format!(
-        "authorizer.class.name={class} is a Java class that this broker cannot run, so the {acls} \
+        "authorizer.class.name={class} is a Java class that this node cannot run, so the {acls} \
          ACLs of this cluster would not be enforced: use {STANDARD_AUTHORIZER}, or leave the option out"
     )))
+}
+
+/// Like [`check_stored_acls`] for a controller, whose listeners open before it has read its log.
+pub(super) fn check_acls_on_disk(config: &BrokerConfig, plan: &StartPlan) -> Result<(), Fault> {
+    let class = config.authorizer_class_name.trim();
+    if !config.roles.controller || class.is_empty() || is_built_in(class) {
+        return Ok(());
+    }
+    check_stored_acls(config, &MetadataCopy::read(Disk, &plan.metadata_dir)?.image)
 }
 
 /// Warns of an authorizer class or of ACLs that have no effect.

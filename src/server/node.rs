@@ -211,6 +211,7 @@ async fn check(
     }
     let declared = Declarations::read(&config, authorizer.is_some())?;
     let mut plan = preflight::check(&config)?;
+    authorization::check_acls_on_disk(&config, &plan)?;
     let tls = TlsListeners::load(&config).and_then(|tls| {
         tls.check_between_nodes(&config, plan.membership)?;
         Ok(tls)

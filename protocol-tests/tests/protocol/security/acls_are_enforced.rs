@@ -188,6 +188,25 @@ fn acls_in_a_directory_of_apache_kafka_take_effect() {
 }
 
 #[test]
+fn a_separate_controller_with_stored_acls_refuses_an_unknown_authorizer() {
+    skip_unless_barnabas!();
+    let roles = [(Barnabas, Roles::Controller), (Barnabas, Roles::Broker)];
+    let mut cluster = Cluster::start(&roles, &[AUTHORIZER, ALLOW_EVERYONE]);
+    let rule = acl("Allow Read Topic orders");
+    acls::create(&mut Connection::open(cluster.node(2)), [rule]);
+    cluster.stop(2);
+    cluster.stop(1);
+    let controller = cluster.node_mut(1);
+    controller.set_option(AUTHORIZER.0, "com.example.Authorizer");
+    controller.launch();
+    let (status, output) = controller.wait_for_exit();
+    assert!(
+        !status.success() && output.contains("would not be enforced"),
+        "{output}"
+    );
+}
+
+#[test]
 fn a_restarted_controller_serves_only_super_users_until_it_has_caught_up() {
     skip_unless_barnabas!();
     let mut cluster = prepare_cluster(&[(Barnabas, Roles::Controller); 3], &[]);
