@@ -35,6 +35,8 @@ const RESPONSE_BYTES_MAX: usize = 1 << 30;
 const RESERVED_BYTES: usize = 16 << 20;
 /// The usual response to a follower that keeps pace fits. Copying it is cheaper than a second read.
 const READ_BUFFER_BYTES: usize = 32 << 10;
+/// The request of a follower with a dozen changed partitions fits, so its buffer does not grow.
+const USUAL_REQUEST_BYTES: usize = 512;
 
 /// The versions of ApiVersions to try, the newest first. A broker answers an unknown version with
 /// version 0 (KIP-511).
@@ -313,7 +315,7 @@ impl Connection {
 
     async fn write_request(&mut self, call: &dyn AnyCall, version: i16) -> Result<(), ClientError> {
         self.correlation_id = self.correlation_id.wrapping_add(1);
-        let mut frame = BytesMut::new();
+        let mut frame = BytesMut::with_capacity(USUAL_REQUEST_BYTES);
         frame.put_i32(0);
         let client_id = self.client_id.clone();
         let encoded = call.encode(version, self.correlation_id, client_id, &mut frame);

@@ -52,6 +52,9 @@ const FRAME_LIMITS: &str = "socket.request.max.bytes, and 1/8 of node.memory.byt
 /// Consecutive responses up to this size are copied into one buffer and sent together.
 const SMALL_RESPONSE_BYTES: usize = 1 << 10;
 
+/// The places that an empty queue of responses keeps, so that the next request allocates none.
+const IDLE_QUEUE_CAPACITY: usize = 4;
+
 /// Behind a request that watches the end of the input, the connection reads until it has this much.
 const READ_AHEAD_BYTES: usize = 16 << 10;
 
@@ -403,7 +406,7 @@ impl Connection {
             return Err(EndReason::ServerStopped);
         }
         if self.responses.is_empty() {
-            self.responses.shrink_to(0);
+            self.responses.shrink_to(IDLE_QUEUE_CAPACITY);
         }
         if self.session.read_pause.is_set() && !self.owes_responses() {
             return Box::pin(self.pause_reading()).await;
@@ -550,11 +553,14 @@ impl Connection {
                 break;
             };
             self.unsent_bytes = self.unsent_bytes.saturating_sub(bytes_in_memory(&ready));
+            let is_first = chunks.is_empty() && joined.is_empty();
+            let is_last = !matches!(self.responses.front(), Some(EncodedReply::Now(_)));
             match &ready[..] {
+                _ if is_first && is_last => chunks = ready,
                 [Chunk::Bytes(bytes)] if bytes.len() <= SMALL_RESPONSE_BYTES => {
                     joined.extend_from_slice(bytes)
                 }
-                _ if chunks.is_empty() && joined.is_empty() => chunks = ready,
+                _ if is_first => chunks = ready,
                 _ => {
                     push_small_responses(&mut chunks, &mut joined);
                     chunks.extend(ready);
