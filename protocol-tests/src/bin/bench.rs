@@ -146,11 +146,28 @@ fn parse_list<T>(
 
 fn run_benchmark(plan: &BenchmarkPlan) -> io::Result<()> {
     fs::create_dir_all(&plan.out)?;
-    fs::write(plan.out.join("machine.txt"), describe_run(plan))?;
-    if let Some(earlier) = &plan.programs.earlier {
-        fs::write(plan.out.join("earlier.txt"), version_of(earlier))?;
+    for kind in &plan.contestants {
+        if let Some(build) = plan.programs.build_of(*kind) {
+            check_same_build(&plan.out.join(format!("{}.txt", kind.name())), build)?;
+        }
     }
+    fs::write(plan.out.join("machine.txt"), describe_run(plan))?;
     rounds::run(plan)
+}
+
+/// The samples of a directory are pooled, so they must be of one build. `note` describes it.
+fn check_same_build(note: &Path, build: &Path) -> io::Result<()> {
+    let sum = protocol_tests::recording::checksum(&fs::read(build)?);
+    let text = format!("{}\n{sum:016x}\n", version_of(build));
+    match fs::read_to_string(note) {
+        Ok(measured) if measured != text => Err(io::Error::other(format!(
+            "{} describes another build than {}: name a new directory with BENCH_OUT",
+            note.display(),
+            build.display()
+        ))),
+        Ok(_) => Ok(()),
+        Err(_) => fs::write(note, text),
+    }
 }
 
 /// Describes the builds and the machine, which absolute figures depend on.

@@ -28,7 +28,7 @@ pub(super) const JAVA: Cell = Cell {
         Figure::new("busy_p50", "p50", "ms"),
         Figure::new("busy_p99", "p99", "ms"),
         Figure::new("resident_mib", "resident memory of a node", "MiB"),
-        Figure::new("anonymous_mib", "the same without code", "MiB"),
+        Figure::new("anonymous_mib", "anonymous memory of a node", "MiB"),
     ],
     life: ProcessLifetime::PerSample,
     uses_other_processes: true,
