@@ -18,6 +18,7 @@ pub mod memory;
 pub mod net;
 pub mod node_denial;
 pub mod node_threads;
+pub mod other_processes;
 pub mod page_cache;
 pub mod per_worker;
 pub mod process;
