@@ -9,6 +9,7 @@
 //! - `health`: asks a node whether it is live, ready or can be stopped
 //! - `check`: whether this release can take over a node or a cluster of Apache Kafka
 //! - `scripts`: the scripts of Kafka, and the commands that take their place
+//! - `server_stop`: sends a signal to the nodes of this machine
 //! - `storage`: formats and describes log directories
 //! - `quorum`: compares copies of the metadata, and rebuilds a quorum
 
@@ -19,6 +20,7 @@ mod logger_aliases;
 mod logging;
 mod quorum;
 mod scripts;
+mod server_stop;
 mod settings;
 mod setup;
 mod signals;

@@ -3,7 +3,7 @@
 
 use std::process::ExitCode;
 
-use super::{logging, storage};
+use super::{logging, server_stop, storage};
 
 /// The files in `bin` of Kafka 4.1, without `.sh`.
 const SCRIPTS: [&str; 43] = [
@@ -78,12 +78,17 @@ impl Script {
         self.command() == "storage"
     }
 
+    fn is_server_stop(self) -> bool {
+        self.command() == "server-stop"
+    }
+
     /// Runs the command that takes the place of the script. The error says what to use instead.
     pub(super) fn run(self, arguments: &[String]) -> Result<ExitCode, String> {
         logging::initialize_for_tools();
         match self.tool() {
             Some(tool) => Ok(tool.run(arguments)),
             None if self.is_storage() => Ok(storage::run(arguments)),
+            None if self.is_server_stop() => server_stop::run(arguments),
             None => Err(self.why_missing()),
         }
     }
@@ -93,6 +98,7 @@ impl Script {
         match self.tool() {
             Some(tool) => Ok(tool.help()),
             None if self.is_storage() => Ok(storage::help()),
+            None if self.is_server_stop() => Ok(server_stop::help()),
             None => Err(self.why_missing()),
         }
     }
@@ -101,7 +107,6 @@ impl Script {
     fn substitute(self) -> String {
         match self.command() {
             "server-start" => "`barnabas start --config FILE` starts a node".to_owned(),
-            "server-stop" => "the signal SIGTERM stops a node".to_owned(),
             "jmx" => "`barnabas start --metrics` serves metrics over HTTP, not by JMX".to_owned(),
             _ => format!("run bin/{}.sh from a distribution of Apache Kafka", self.0),
         }
@@ -120,7 +125,7 @@ impl Script {
 pub(super) fn list() -> String {
     let lines = SCRIPTS.map(Script).map(|script| {
         let file = format!("{}.sh", script.0);
-        match script.tool().is_some() || script.is_storage() {
+        match script.tool().is_some() || script.is_storage() || script.is_server_stop() {
             true => format!("{file:37}barnabas {}\n", script.command()),
             false => format!("{file:37}not built in: {}\n", script.substitute()),
         }
