@@ -1,7 +1,7 @@
 //! The data of the cluster, and the proof that no normal node has used it.
 //!
 //! ```text
-//! dev.json           the cluster id, the number of nodes, and the number of resets
+//! dev.json           the cluster id, the numbers of nodes and resets, and whether the data is temporary
 //! cluster/node1/     the log directory of a node
 //! new/, deleted-7/   the next and an earlier `cluster`
 //! ```
@@ -31,6 +31,7 @@ const LOGGER: &str = "barnabas::dev::data_dir";
 
 const STATE_FILE: &str = "dev.json";
 const LOCK_FILE: &str = "dev.lock";
+const TEMPORARY_PREFIX: &str = "barnabas-dev-";
 const CLUSTER_DIR: &str = "cluster";
 const NEW_DIR: &str = "new";
 const DELETED_PREFIX: &str = "deleted-";
@@ -82,13 +83,16 @@ struct Stored {
     cluster_id: String,
     brokers: usize,
     resets: u32,
+    /// The name of the directory is no proof of this, since `--data-dir` may have any name.
+    #[serde(default)]
+    is_temporary: bool,
 }
 
 impl DataLocation {
     /// The given directory, or else a new name in the directory for temporary files.
     pub fn new(given: Option<&Path>) -> Result<Self, String> {
         let temporary = || {
-            let name = format!("barnabas-dev-{}", random::random_uuid());
+            let name = format!("{TEMPORARY_PREFIX}{}", random::random_uuid());
             std::env::temp_dir().join(name)
         };
         let root = Disk.absolute(&given.map_or_else(temporary, Path::to_owned));
@@ -112,6 +116,7 @@ impl DataLocation {
             // The crash of a node leaves the page cache intact, and no process reads the data later.
             disk::skip_all_syncs();
             at(root, Disk.create_private_dir(root))?;
+            remove_abandoned_beside(root);
         } else if let Some(log_dir) = log_dir_above(root) {
             // A broker does not start with a directory that is no partition.
             let dir = root.clone();
@@ -143,11 +148,13 @@ impl DataDir {
     ) -> Result<Self, Fault> {
         let lock = location.claim()?;
         let root = location.root.clone();
-        let stored = read_state(&root)?.unwrap_or_else(|| Stored {
+        let mut stored = read_state(&root)?.unwrap_or_else(|| Stored {
             cluster_id: cluster_id.map_or_else(|| random::random_uuid().to_string(), Into::into),
             brokers,
             resets: 0,
+            is_temporary: false,
         });
+        stored.is_temporary = location.is_temporary;
         let other = |stored, given| {
             let dir = root.clone();
             Err(Fault::OtherCluster { dir, stored, given })
@@ -187,23 +194,7 @@ impl DataDir {
 
     /// Fails if a normal node has used a directory of the cluster, or one that a reset deletes.
     pub(super) fn check_marks(&self) -> Result<(), Fault> {
-        let root = &self.location.root;
-        for name in list(root)? {
-            let path = root.join(&name);
-            let foreign = match &*name {
-                CLUSTER_DIR => find_foreign_node(&path)?,
-                NEW_DIR if !is_log_dir(&path) => log_dir_below(&path),
-                // The nodes in an earlier cluster lose their marks while it is deleted.
-                name if name == NEW_DIR || is_earlier_cluster(name) => {
-                    is_log_dir(&path).then_some(path)
-                }
-                _ => None,
-            };
-            if let Some(path) = foreign {
-                return Err(Fault::Foreign(path));
-            }
-        }
-        Ok(())
+        check_marks(&self.location.root)
     }
 
     /// Checks the data before the start of a node. A test may have deleted or emptied its directory.
@@ -277,6 +268,47 @@ impl DataDir {
         at(&new, Disk.sync_dir(&new))?;
         at(&new, Disk.rename(&new, &root.join(CLUSTER_DIR)))?;
         at(root, Disk.sync_dir(root))
+    }
+}
+
+fn check_marks(root: &Path) -> Result<(), Fault> {
+    for name in list(root)? {
+        let path = root.join(&name);
+        let foreign = match &*name {
+            CLUSTER_DIR => find_foreign_node(&path)?,
+            NEW_DIR if !is_log_dir(&path) => log_dir_below(&path),
+            // The nodes in an earlier cluster lose their marks while it is deleted.
+            name if name == NEW_DIR || is_earlier_cluster(name) => {
+                is_log_dir(&path).then_some(path)
+            }
+            _ => None,
+        };
+        if let Some(path) = foreign {
+            return Err(Fault::Foreign(path));
+        }
+    }
+    Ok(())
+}
+
+/// Removes the temporary data that killed processes of the same user have left beside `own`.
+fn remove_abandoned_beside(own: &Path) {
+    let (Some(parent), Ok(user)) = (own.parent(), Disk.owner(own)) else {
+        return;
+    };
+    let is_temporary = |root: &Path| matches!(read_state(root), Ok(Some(it)) if it.is_temporary);
+    for entry in Disk.list(parent).unwrap_or_default() {
+        let root = parent.join(&entry.name);
+        // A process takes the lock before it writes its state, and keeps it until its end.
+        if entry.is_dir
+            && entry.name.starts_with(TEMPORARY_PREFIX)
+            && Disk.owner(&root).is_ok_and(|owner| owner == user)
+            && is_temporary(&root)
+            && let Ok(_lock) = Disk.lock(&root.join(LOCK_FILE))
+            && is_temporary(&root)
+            && check_marks(&root).is_ok()
+        {
+            remove(&root);
+        }
     }
 }
 

@@ -194,6 +194,11 @@ impl Disk {
         fs::DirBuilder::new().mode(0o700).create(path)
     }
 
+    /// The id of the user who owns a file. A symbolic link is not followed.
+    pub fn owner(self, path: &Path) -> io::Result<u32> {
+        Ok(fs::symlink_metadata(path)?.uid())
+    }
+
     /// Lists a directory, sorted by name. Names that are not valid UTF-8 are left out.
     pub fn list(self, path: &Path) -> io::Result<Vec<DirEntry>> {
         #[cfg(any(test, feature = "sim"))]

@@ -9,6 +9,7 @@ use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{Method, StatusCode};
 use axum::middleware::{from_fn_with_state, map_request};
+use axum::routing::get;
 
 use super::error::ApiError;
 use super::json::refuse_fields;
@@ -16,7 +17,7 @@ use super::route::Route;
 use super::{clock, faults, guard, leaders, nodes, requests, reset, wait};
 use crate::cluster::Cluster;
 use barnabas_config::listeners::HttpAddress;
-use barnabas_http::HttpServer;
+use barnabas_http::{Answer, HttpServer, Question};
 use barnabas_os::net::BoundSocket;
 
 const PREFIX: &str = "/test";
@@ -80,6 +81,11 @@ impl ControlServer {
                 false => handler.route_layer(map_request(refuse_fields)),
             };
             router = router.route(&format!("{PREFIX}{}", route.path), handler);
+        }
+        // The port opens when the cluster is ready. It stays so while a test stops nodes.
+        for question in [Question::Live, Question::Ready] {
+            let answer = async move || Answer::unless(question, Vec::new()).to_string();
+            router = router.route(question.path(), get(answer));
         }
         let names = guard::OwnNames::from(self.own_names);
         let router = router

@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use std::process::Command;
 
 use nix::sys::signal::Signal;
-use protocol_tests::broker::without_kafka_variables;
+use protocol_tests::broker::{binary, without_kafka_variables};
 use protocol_tests::dev::DevCluster;
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::ports::free_ports;
@@ -38,6 +38,40 @@ fn temporary_data_ends_with_the_process() {
         assert!(dev.end_with(signal).success());
         assert_eq!((entries(), fs::read(file.path()).unwrap().len()), (0, 0));
     }
+}
+
+#[test]
+fn the_next_run_removes_only_the_temporary_data_of_killed_processes() {
+    skip_unless_barnabas!();
+    let first = DevCluster::start(1);
+    let place = first.temporary.path();
+    let start_beside = |arguments: &[&str]| {
+        let (dev, mut shell) = (DevCluster::command(1), Command::new("sh"));
+        shell.args(["-c", r#"export TMPDIR="$0"; exec "$@""#, utf8(place)]);
+        shell.arg(dev.get_program()).args(dev.get_args());
+        DevCluster::start_command(without_kafka_variables(shell.args(arguments)))
+    };
+    let entries = || Vec::from_iter(place.read_dir().unwrap().map(|it| it.unwrap().path()));
+    let kept = place.join("barnabas-dev-kept");
+    start_beside(&["--data-dir", utf8(&kept)]).end_with(Signal::SIGKILL);
+    let lasting = entries();
+    start_beside(&[]).end_with(Signal::SIGKILL);
+    assert_eq!((lasting.len(), entries().len()), (2, 3));
+    assert!(start_beside(&[]).end_with(Signal::SIGTERM).success());
+    assert!(entries().len() == 2 && lasting.iter().all(|it| it.exists()));
+}
+
+#[test]
+fn the_port_of_the_control_api_answers_health_checks() {
+    skip_unless_barnabas!();
+    let dev = DevCluster::start(1);
+    for question in ["live", "ready"] {
+        let mut health = Command::new(binary());
+        health.args(["health", question, "--address", dev.control_address()]);
+        run("barnabas health", &mut health, b"", LIMIT).expect_success();
+    }
+    let reply = dev.send(b"GET /readyz HTTP/1.0\r\nHost: localhost\r\n\r\n");
+    assert_eq!(reply.status, 200);
 }
 
 #[test]
