@@ -1,7 +1,7 @@
 //! ShareGroupHeartbeat: version 1. ShareGroupDescribe: version 1. Both belong to share groups
 //! (KIP-932), and are refused with UNSUPPORTED_VERSION while the cluster does not serve these.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use kafka_protocol::messages::share_group_describe_response::{
     Assignment as DescribedAssignment, DescribedGroup, Member,
@@ -19,14 +19,19 @@ use super::described::{authorize_assigned_topics, describe_groups};
 use crate::context::RequestContext;
 use crate::serve::{Refuse, Reply};
 use crate::text::{specific_error_message, stored_text, to_arc_str, topic_name};
+use barnabas_base::logging::warn;
 use barnabas_base::order::CollectTree;
 use barnabas_coordinator::group::requests::{
     DescribeShareGroups, DescribedShareGroup, DescribedShareMember, ShareHeartbeat,
 };
 use barnabas_coordinator::share_settings::serves_share_groups;
 use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::features::SHARE_VERSION;
+use barnabas_os::node_denial::NodeDenialLog;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::{Operation, Resource};
+
+const LOGGER: &str = "barnabas::api::groups::share";
 
 /// The length of a UUID with hyphens.
 const MEMBER_ID_LENGTH_MAX: usize = 36;
@@ -39,12 +44,23 @@ pub(super) fn check_enabled(ctx: &RequestContext) -> Result<(), ErrorCode> {
     }
 }
 
+/// Logs what enables share groups, at most once a minute.
+fn log_refused_member() {
+    static LOG: LazyLock<NodeDenialLog> = LazyLock::new(NodeDenialLog::default);
+    if LOG.is_due() {
+        warn!(
+            "a member of a share group is refused while {SHARE_VERSION} is 0; to change that, run \
+             `barnabas features --bootstrap-server HOST:PORT upgrade --feature {SHARE_VERSION}=1`"
+        );
+    }
+}
+
 /// Handles the heartbeat of a member, which also joins and leaves the group this way.
 pub(crate) async fn heartbeat(
     ctx: RequestContext,
     request: Arc<ShareGroupHeartbeatRequest>,
 ) -> Result<Reply<ShareGroupHeartbeatResponse>, Refusal> {
-    check_enabled(&ctx)?;
+    check_enabled(&ctx).inspect_err(|_| log_refused_member())?;
     ctx.authorize(Operation::Read, Resource::Group(&request.group_id))?;
     if !(1..=MEMBER_ID_LENGTH_MAX).contains(&request.member_id.encode_utf16().count()) {
         return Err(ErrorCode::InvalidRequest.into());

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use super::commands::RELEASE_VERSION;
-use super::output::print_line;
+use super::output::{print_line, print_note};
 use super::scram;
 use barnabas_base::{DirectoryId, Uuid};
 use barnabas_command::subcommands::Call;
@@ -12,7 +12,7 @@ use barnabas_config::BrokerConfig;
 use barnabas_config::origin::unexpanded_part;
 use barnabas_log::layout::MetaProperties;
 use barnabas_metadata::bootstrap::feature_records;
-use barnabas_metadata::image::features::KRAFT_VERSION;
+use barnabas_metadata::image::features::{KRAFT_VERSION, SHARE_VERSION, STREAMS_VERSION};
 use barnabas_metadata::releases::FEATURES;
 use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
 use barnabas_os::disk::Disk;
@@ -84,7 +84,23 @@ pub(super) fn run(config: &BrokerConfig, call: &Call) -> Result<(), String> {
         };
         properties.write(Disk, path).map_err(|why| failed(&why))?;
     }
+    let is_chosen = |name: &str| [METADATA_VERSION, STREAMS_VERSION].contains(&name);
+    let has_default_level = release.is_none() && !given.iter().any(|it| is_chosen(it.0));
+    if has_default_level && founds_cluster_with_others(config, call, &voters) {
+        print_note(&format!(
+            "Streams groups are off, so that nodes of Kafka 4.1 can join. Once the cluster runs, \
+             this command turns them on: barnabas features --bootstrap-server HOST:PORT upgrade \
+             --feature {STREAMS_VERSION}=1"
+        ));
+    }
     Ok(())
+}
+
+/// Whether the levels of this node become those of a cluster with other nodes. A node that is alone
+/// turns streams groups on by itself.
+fn founds_cluster_with_others(config: &BrokerConfig, call: &Call, voters: &[Voter]) -> bool {
+    let has_others = !config.roles.broker || voters.len() > 1 || config.voters.len() > 1;
+    config.roles.controller && has_others && !call.has("--no-initial-controllers")
 }
 
 fn parse_release(name: &str) -> Result<MetadataVersion, String> {
@@ -267,10 +283,16 @@ fn feature_levels(
     }
     check_kraft_version(level_of(KRAFT_VERSION), has_static_voters)?;
 
+    let has_default_release = release.is_none() && level_of(METADATA_VERSION).is_none();
     let mut levels = vec![(METADATA_VERSION, version.0)];
     for feature in &FEATURES {
         let name = feature.name;
-        let level = level_of(name).unwrap_or_else(|| feature.default_level(version));
+        let default = match name == SHARE_VERSION && has_default_release {
+            // As in a cluster that formats itself. Kafka 4.1 supports the level.
+            true => 1,
+            false => feature.default_level(version),
+        };
+        let level = level_of(name).unwrap_or(default);
         if !(0..=feature.newest).contains(&level) {
             return Err(format!(
                 "java.lang.IllegalArgumentException: No feature:{name} with feature level {level}"

@@ -23,8 +23,8 @@ use protocol_tests::dev::DevCluster;
 use protocol_tests::metrics::MetricsEndpoint;
 use protocol_tests::quotas::set_quota;
 use protocol_tests::share::{
-    ACCEPT, EARLIEST, GAP, QUICK_GROUPS, REJECT, RELEASE, RENEW, SHARE, Session, call_fetch,
-    set_group_options,
+    ACCEPT, EARLIEST, GAP, Member, QUICK_GROUPS, REJECT, RELEASE, RENEW, SHARE, Session,
+    call_fetch, set_group_options,
 };
 use protocol_tests::topics::{create_topic, delete_records, delete_topic, set_option};
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
@@ -582,6 +582,8 @@ fn sessions_and_waiting_fetches_end_with_the_feature() {
     assert_eq!(woken_by(&mut session, || set_level(&mut client, 0)), []);
     assert_eq!(metrics.wait_for(SESSIONS, 0.0).value(LOADED), 0.0);
     assert_eq!(session.fetch().error_code, UNSUPPORTED_VERSION);
+    Member::new(GROUP, &[TOPIC]).heartbeat(&mut client);
+    broker.wait_for_log("upgrade --feature share.version=1");
     set_level(&mut client, 1);
     wait_until("share groups are served", || {
         session.fetch().error_code == SHARE_SESSION_NOT_FOUND
