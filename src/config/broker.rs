@@ -13,7 +13,7 @@ use super::raw_options::RawOptions;
 use super::roles::{Roles, Voter};
 use super::topic::TopicConfig;
 use super::value::parse_list;
-use super::{OptionValues, bitnami_users, lists, properties};
+use super::{OptionValues, bitnami_users, lists, properties, zookeeper};
 
 /// The options of a file about which the node logs a message.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -223,7 +223,7 @@ pub fn implied_options(properties: &[(String, String)]) -> Vec<&'static str> {
 
 /// Adds the options that a node needs. `node.id` and `broker.id` replace each other. Without id or
 /// roles, a node gets the id 1 and both roles. Kafka requires them, and its image sets them.
-fn add_node_defaults(mut given: OptionValues) -> OptionValues {
+pub fn add_node_defaults(mut given: OptionValues) -> OptionValues {
     let id = given
         .get("node.id")
         .or_else(|| given.get("broker.id"))
@@ -233,6 +233,7 @@ fn add_node_defaults(mut given: OptionValues) -> OptionValues {
         .entry("node.id".to_owned())
         .or_insert_with(|| id.clone());
     given.entry("broker.id".to_owned()).or_insert(id);
+    zookeeper::name_controller_listener(&mut given);
     given
         .entry("process.roles".to_owned())
         .or_insert_with(|| "broker,controller".to_owned());

@@ -88,15 +88,6 @@ impl BrokerConfig {
         Ok(())
     }
 
-    /// The option by which the file of a broker with ZooKeeper shows that there are more brokers.
-    /// In Kafka, no group works with a single broker unless the factor for offsets is lowered.
-    pub fn sign_of_zookeeper_cluster(&self) -> Option<&'static str> {
-        self.given.get("zookeeper.connect")?;
-        let is_default = !self.given.contains_key("offsets.topic.replication.factor");
-        let default = is_default.then_some("the default of offsets.topic.replication.factor");
-        self.option_for_several_brokers().or(default)
-    }
-
     /// The number of voters in Bitnami's `KAFKA_INITIAL_CONTROLLERS`.
     pub fn initial_controller_count(&self) -> usize {
         let list = self.given.get("initial.controllers");
@@ -134,7 +125,7 @@ impl BrokerConfig {
         self.roles.broker && !protocols.any(SecurityProtocol::uses_sasl)
     }
 
-    fn option_for_several_brokers(&self) -> Option<&'static str> {
+    pub(super) fn option_for_several_brokers(&self) -> Option<&'static str> {
         let counts = [
             "default.replication.factor",
             "min.insync.replicas",

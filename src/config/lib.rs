@@ -11,6 +11,7 @@
 //! - [`origin`]: records the line or variable that sets an option, for warnings and errors
 //! - [`spelling`]: finds the option that an unknown name was meant to be
 //! - [`foreign`]: the options of brokers with ZooKeeper, and the variables of Bitnami's image
+//! - [`zookeeper`]: the signs of several brokers with ZooKeeper, and the options for their quorum
 //! - [`broker_keys`]: the table of the options of a broker
 //! - [`topic`]: the options of a topic
 //! - [`group`]: the options of a group
@@ -90,6 +91,7 @@ pub mod tls;
 pub mod topic;
 pub mod validator;
 pub mod value;
+mod zookeeper;
 
 use std::collections::BTreeMap;
 

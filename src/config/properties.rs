@@ -205,7 +205,8 @@ fn parse_code_unit(digits: &str) -> Option<u16> {
 const WHITESPACE: [char; 3] = [' ', '\t', '\u{c}'];
 
 /// Variables of the official image that begin with `KAFKA_` but do not set an option.
-const NON_OPTION_VARIABLES: [&str; 13] = [
+const NON_OPTION_VARIABLES: [&str; 14] = [
+    "KAFKA_HOME",
     "KAFKA_VERSION",
     "KAFKA_HEAP_OPTS",
     "KAFKA_LOG4J_OPTS",

@@ -36,7 +36,8 @@ pub fn client_origin(peer: IpAddr) -> Origin {
     }
 }
 
-fn is_container() -> bool {
+/// Whether this process runs in a container of Docker or Podman.
+pub fn is_container() -> bool {
     CONTAINER_MARKERS
         .iter()
         .any(|path| Path::new(path).exists())

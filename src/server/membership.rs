@@ -11,6 +11,7 @@ use barnabas_base::NodeId;
 use barnabas_base::logging::warn;
 use barnabas_config::spelling::Misspelling;
 use barnabas_config::{BrokerConfig, Endpoint, Membership, Voter};
+use barnabas_os::container;
 use barnabas_quorum::{NAMES_ONLY_ITSELF, StoredVoters, VoterIds};
 
 const LOGGER: &str = "barnabas::server::membership";
@@ -106,12 +107,10 @@ pub enum Fault {
     )]
     OtherAddress { node: i32, other: i32 },
     #[error(
-        "zookeeper.connect is set and {0} needs several brokers, but ZooKeeper is not used: each \
-         broker would found a cluster of its own. Set controller.quorum.voters, \
-         controller.listener.names and cluster.id on all nodes. For a single broker, remove \
-         zookeeper.connect or set offsets.topic.replication.factor=1."
+        "zookeeper.connect is set and {sign}, but ZooKeeper is not used: each broker would found a \
+         cluster of its own. {remedy}"
     )]
-    ZooKeeperCluster(&'static str),
+    ZooKeeperCluster { sign: String, remedy: String },
     #[error(
         "KAFKA_INITIAL_CONTROLLERS names {0} voters, but is not used: this node would found a cluster \
          of its own. Set controller.quorum.voters, or format all controllers with \
@@ -285,7 +284,10 @@ fn first_voters(config: &BrokerConfig, was_formatted: bool) -> Result<VoterIds, 
         }
     }
     match config.sign_of_zookeeper_cluster() {
-        Some(option) => Err(Fault::ZooKeeperCluster(option)),
+        Some(sign) => Err(Fault::ZooKeeperCluster {
+            sign,
+            remedy: config.replacement_of_zookeeper(container::is_container()),
+        }),
         None => Ok(effective_voters(config)),
     }
 }
@@ -419,7 +421,7 @@ mod tests {
         assert_eq!(start(&[single], &EmptyLog), Ok(Alone));
         assert!(matches!(
             start(&["zookeeper.connect=z"], &EmptyLog),
-            Err(Fault::ZooKeeperCluster(_))
+            Err(Fault::ZooKeeperCluster { .. })
         ));
     }
 
