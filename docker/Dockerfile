@@ -26,6 +26,7 @@ RUN target=$(rustc -vV | sed -n 's/^host: //p') \
 FROM scratch
 COPY --from=build --chown=1000:0 /rootfs /
 ENV PATH=/usr/local/bin:/usr/bin:/usr/sbin:/opt/kafka/bin
+ENV KAFKA_HOME=/opt/kafka
 USER appuser
 WORKDIR /home/appuser
 VOLUME /var/lib/barnabas

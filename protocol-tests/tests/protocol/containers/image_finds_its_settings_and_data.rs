@@ -293,14 +293,16 @@ fn each_script_of_kafka_runs_or_says_that_it_is_missing() {
     assert_eq!(too_few.stderr, "cub: expected 3 brokers, but 1 answered\n");
     let status = shell("kafka-metadata-quorum --bootstrap-server localhost:9092 describe --status");
     assert!(status.expect_success().text().contains("LeaderId:"));
-    let missing = shell("/opt/kafka/bin/kafka-producer-perf-test.sh --topic t");
+    let missing = shell("/opt/kafka/bin/kafka-replica-verification.sh --topic t");
     assert!(!missing.status.success());
     assert!(
         missing
             .stderr
-            .contains("run bin/kafka-producer-perf-test.sh")
+            .contains("run bin/kafka-replica-verification.sh")
     );
-    assert_eq!(shell("ls /opt/kafka/bin").text().lines().count(), 43);
+    let listed = shell("barnabas scripts | cut -d' ' -f1 | sort").text();
+    assert!(listed.contains("kafka-topics.sh\n"));
+    assert_eq!(shell("ls /opt/kafka/bin | sort").text(), listed);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The container image.
 
+mod commands_of_other_images_work;
 mod compose_examples_of_kafka_work;
 mod containers_accept_usual_settings;
 mod containers_require_logins;

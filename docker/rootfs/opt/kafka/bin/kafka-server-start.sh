@@ -1,4 +1,4 @@
-#!/bin/sh
+#!/usr/bin/bash
 # Starts a node: [-daemon] server.properties [--override KEY=VALUE]...
 
 if [ "${1:-}" = -daemon ]; then
@@ -10,4 +10,7 @@ if [ $# = 0 ]; then
   echo "USAGE: $0 [-daemon] server.properties [--override property=value]*"
   exit 1
 fi
-exec /opt/kafka/kafka.Kafka start --config "$@"
+set -- --config "$(realpath "$1" 2>/dev/null || echo "$1")" "${@:2}"
+# The health check needs the same options. The node starts without that.
+printf '%s\0' "$@" 2>/dev/null >/dev/shm/start-arguments
+exec /opt/kafka/kafka.Kafka start "$@"
