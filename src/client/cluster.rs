@@ -112,6 +112,14 @@ pub struct Retries {
 }
 
 impl Retries {
+    /// Starts an operation with this time limit.
+    pub fn new(limit: Duration) -> Self {
+        Self {
+            deadline: clock::now() + limit,
+            backoff: Backoff::doubling(BACKOFF_MIN),
+        }
+    }
+
     /// Waits for the next attempt, or returns `false` at once if there is no time for one.
     pub async fn wait(&mut self) -> bool {
         let delay = self.backoff.next_delay(BACKOFF_MAX);
@@ -312,10 +320,7 @@ impl Cluster {
 
     /// Starts the time limit of an operation with its repetitions.
     pub fn retries(&self) -> Retries {
-        Retries {
-            deadline: clock::now() + self.options.api_timeout,
-            backoff: Backoff::doubling(BACKOFF_MIN),
-        }
+        Retries::new(self.options.api_timeout)
     }
 
     /// Sends a request that has no response, such as Produce with acks=0.

@@ -37,7 +37,7 @@ mod share_member;
 mod share_session;
 
 pub use call::Callable;
-pub use cluster::{Cluster, ClusterOptions, EndpointType, Target};
+pub use cluster::{Cluster, ClusterOptions, EndpointType, Retries, Target};
 pub use connection::{Connection, api_versions_request};
 pub use consumer::{
     Consumer, ConsumerError, ConsumerOptions, EARLIEST, IsolationLevel, LATEST, NextOffset,
