@@ -2,8 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::process::Command;
 
+use protocol_tests::broker::binary;
 use protocol_tests::cluster::{Cluster, Roles};
+use protocol_tests::process::RunningProgram;
 use protocol_tests::prometheus::{JOB, Prometheus, Sample, start_with_targets, target};
 use protocol_tests::quotas::set_quota;
 use protocol_tests::tools::start_python_script;
@@ -20,6 +23,7 @@ const OPTIONS: &[(&str, &str)] = &[
     ("controller.quorum.fetch.timeout.ms", "20000"),
     ("offsets.topic.num.partitions", "3"),
     ("transaction.state.log.num.partitions", "3"),
+    ("share.coordinator.state.topic.num.partitions", "3"),
     ("group.initial.rebalance.delay.ms", "0"),
 ];
 
@@ -119,6 +123,16 @@ fn a_healthy_cluster_fills_the_dashboard_and_has_no_alert() {
     set_quota(node, &throttled, "consumer_byte_rate", Some(1000.0));
     let _producer = start_python_script("steady_producer.py", node, &["orders", "1"]);
     let _member = start_python_script("confluent_member.py", node, &["orders", "billing"]);
+    let mut worker = Command::new(binary());
+    worker.args([
+        "console-share-consumer",
+        "--topic",
+        "orders",
+        "--group",
+        "workers",
+    ]);
+    worker.args(["--bootstrap-server", &node.bootstrap()]);
+    let _worker = RunningProgram::start("the share consumer", &mut worker);
     for state in [
         "barnabas_consumergroup_max_lag_seconds{consumergroup='abandoned'} > 86400",
         "kafka_consumergroup_lag{consumergroup='idle'} == 1",
@@ -146,7 +160,7 @@ fn a_healthy_cluster_fills_the_dashboard_and_has_no_alert() {
     for (title, value) in [("Nodes up", 3.0), ("Active controllers", 1.0)] {
         prometheus.wait_for_value(&dashboard.query(title), value);
     }
-    for (variable, count) in [("job", 2), ("node", 3), ("topic", 5), ("group", 3)] {
+    for (variable, count) in [("job", 2), ("node", 3), ("topic", 6), ("group", 4)] {
         prometheus.wait_for(&dashboard.choices(variable), |it| it.len() == count);
     }
     prometheus.expect_silence();
