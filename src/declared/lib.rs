@@ -1,5 +1,5 @@
-//! Declared resources: topics, users, ACLs and quotas that a file or a variable lists, and the
-//! requests that give them to a cluster. A starting broker and `barnabas apply` share all of it.
+//! Declared resources: topics, groups, users, ACLs and quotas that a file or a variable lists, and
+//! the calls that give them to a cluster. A starting broker and `barnabas apply` share all of it.
 //!
 //! - `resources`: what is declared.
 //! - `yaml`: a YAML document as a tree of texts with their lines.

@@ -7,8 +7,11 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use super::mistakes::printable;
-use super::resources::{DEFAULT_ENTITY, Quota, Resources, Topic, User, normalize_option};
+use super::resources::{
+    DEFAULT_ENTITY, Group, Owner, Quota, Resources, Topic, User, normalize_option,
+};
 use super::state::{ClusterState, ExistingTopic};
+use barnabas_config::OptionValues;
 use barnabas_metadata::image::quotas::QuotaEntity;
 use barnabas_metadata::record::UserScramCredentialRecord;
 use barnabas_security::acl::{Acl, PatternType, WILDCARD};
@@ -32,6 +35,7 @@ pub enum Change {
         replicas: usize,
     },
     SetOptions(Arc<Topic>, Vec<NewValue<String>>),
+    SetGroupOptions(Arc<Group>, Vec<NewValue<String>>),
     SetPassword(Arc<User>, Mechanism, StoredPassword),
     SetQuotas(Arc<Quota>, Vec<NewValue<f64>>),
     CreateAcl {
@@ -67,9 +71,12 @@ impl Plan {
                 Some(_) if resources.is_variable => {}
                 Some(existing) => {
                     plan.compare_layout(topic, existing);
-                    plan.compare_options(topic, existing);
+                    plan.compare_topic_options(topic, existing);
                 }
             }
+        }
+        for group in &resources.groups {
+            plan.compare_group_options(group, state);
         }
         for user in &resources.users {
             plan.compare_passwords(user, state);
@@ -103,23 +110,46 @@ impl Plan {
         }
     }
 
-    fn compare_options(&mut self, topic: &Arc<Topic>, existing: &ExistingTopic) {
+    fn compare_topic_options(&mut self, topic: &Arc<Topic>, existing: &ExistingTopic) {
+        let subject = format!("topic {}", topic.name);
+        let values = self.new_values(Owner::Topic, &subject, &topic.options, &existing.options);
+        if !values.is_empty() {
+            self.changes.push(Change::SetOptions(topic.clone(), values));
+        }
+    }
+
+    fn compare_group_options(&mut self, group: &Arc<Group>, state: &ClusterState) {
+        let subject = format!("group {}", group.name);
+        let existing = state.groups.get(&group.name).cloned().unwrap_or_default();
+        let values = self.new_values(Owner::Group, &subject, &group.options, &existing);
+        if !values.is_empty() {
+            self.changes
+                .push(Change::SetGroupOptions(group.clone(), values));
+        }
+    }
+
+    /// Returns the declared options that differ, and keeps those that are not declared.
+    fn new_values(
+        &mut self,
+        owner: Owner,
+        subject: &str,
+        declared: &OptionValues,
+        existing: &OptionValues,
+    ) -> Vec<NewValue<String>> {
         let mut values = Vec::new();
-        for (name, new) in &topic.options {
-            let old = existing.options.get(name);
-            if old.is_none_or(|old| normalize_option(name, old).as_ref() != Ok(new)) {
+        for (name, new) in declared {
+            let old = existing.get(name);
+            if old.is_none_or(|old| normalize_option(owner, name, old).as_ref() != Ok(new)) {
                 let (name, old, new) = (name.clone(), old.cloned(), new.clone());
                 values.push(NewValue { name, old, new });
             }
         }
-        if !values.is_empty() {
-            self.changes.push(Change::SetOptions(topic.clone(), values));
-        }
-        for (name, value) in &existing.options {
-            if !topic.options.contains_key(name) {
-                self.keep(&format!("topic {} also has {name}={value}", topic.name));
+        for (name, value) in existing {
+            if !declared.contains_key(name) {
+                self.keep(&format!("{subject} also has {name}={value}"));
             }
         }
+        values
     }
 
     fn compare_passwords(&mut self, user: &Arc<User>, state: &ClusterState) {
@@ -198,14 +228,16 @@ impl Change {
             Self::CreateTopic(topic)
             | Self::AddPartitions { topic, .. }
             | Self::SetOptions(topic, _) => topic.line,
+            Self::SetGroupOptions(group, _) => group.line,
             Self::SetPassword(user, ..) => user.line,
             Self::SetQuotas(quota, _) => quota.line,
             Self::CreateAcl { line, .. } => *line,
         }
     }
 
-    pub fn concerns_topic(&self) -> bool {
-        self.placement().is_some() || matches!(self, Self::SetOptions(..))
+    pub fn concerns_topic_or_group(&self) -> bool {
+        self.placement().is_some()
+            || matches!(self, Self::SetOptions(..) | Self::SetGroupOptions(..))
     }
 
     /// The topic for which the change places partitions on brokers, with their replication factor
@@ -217,6 +249,7 @@ impl Change {
                 topic, replicas, ..
             } => Some((topic, Some(*replicas))),
             Self::SetOptions(..)
+            | Self::SetGroupOptions(..)
             | Self::SetPassword(..)
             | Self::SetQuotas(..)
             | Self::CreateAcl { .. } => None,
@@ -248,6 +281,9 @@ impl fmt::Display for Change {
             }
             Self::SetOptions(topic, values) => {
                 format!("change topic {}: {}", topic.name, values_text(values))
+            }
+            Self::SetGroupOptions(group, values) => {
+                format!("change group {}: {}", group.name, values_text(values))
             }
             Self::SetPassword(user, mechanism, stored) => {
                 let (verb, remark) = match stored {

@@ -114,3 +114,24 @@ quotas: [{user: ann, request_percentage: 2.50}]";
     ];
     assert_eq!(kept, expected);
 }
+
+#[test]
+fn a_group_gets_the_listed_options_whether_or_not_it_has_any() {
+    let options = [
+        ("share.delivery.count.limit", "3"),
+        ("share.isolation.level", "read_committed"),
+    ];
+    let options = options.map(|(name, value)| (name.into(), value.into()));
+    let mut state = ClusterState::default();
+    state.groups.insert("old".into(), options.into());
+    let file = "groups: {old: &a {config: {share.delivery.count.limit: 03}}, new: *a, none: }";
+    let (changes, kept) = plan(file, &state);
+    assert_eq!(
+        changes,
+        ["change group new: share.delivery.count.limit (not set) -> 3"]
+    );
+    assert_eq!(
+        kept,
+        ["group old also has share.isolation.level=read_committed"]
+    );
+}

@@ -1,53 +1,23 @@
-//! Carries out the changes of a plan with Kafka's requests, many changes in each.
+//! Carries out the changes of a plan, many in each call of the admin client.
 
-use std::collections::HashMap;
-
-use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
-use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
-use kafka_protocol::messages::create_acls_request::AclCreation;
-use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
-use kafka_protocol::messages::incremental_alter_configs_request::{
-    AlterConfigsResource, AlterableConfig,
-};
-use kafka_protocol::messages::{
-    AlterClientQuotasRequest, AlterUserScramCredentialsRequest, CreateAclsRequest,
-    CreatePartitionsRequest, CreateTopicsRequest, IncrementalAlterConfigsRequest, TopicName,
-};
-use kafka_protocol::protocol::StrBytes;
+use std::sync::Arc;
 
 use super::mistakes::printable;
-use super::plan::Change;
-use super::resources::Resources;
-use barnabas_client::Callable;
-use barnabas_metadata::image::configs::ResourceType;
-use barnabas_metadata::image::quotas::QuotaEntity;
+use super::plan::{Change, NewValue};
+use super::resources::{Resources, User};
+use barnabas_admin::configs::{ConfigChange, Resource, ResourceType};
+use barnabas_admin::quotas::QuotaChange;
+use barnabas_admin::topics::{NewPartitions, NewTopic, OverQuota};
+use barnabas_admin::users::{CredentialChange, SaltedPassword};
+use barnabas_admin::{Admin, Attempts, Mode, Outcome, Transport, is_outage, separate};
 use barnabas_os::tasks;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_security::scram::{self, DEFAULT_ITERATIONS, Mechanism};
+use barnabas_security::acl::Acl;
+use barnabas_security::scram::{DEFAULT_ITERATIONS, Mechanism};
 
 /// The most changes in a request. A request with more records than a controller writes at once is
 /// refused as a whole, and is then sent in halves.
 const CHANGES_MAX: usize = 2_000;
-const TIMEOUT_MS: i32 = 30_000;
-
-/// The way to the active controller.
-#[expect(async_fn_in_trait, reason = "every caller knows the implementing type")]
-pub trait Sender {
-    /// Sends a request once, in a version that Kafka 3.0 has.
-    async fn send<R: Callable>(
-        &mut self,
-        request: &R,
-        version: i16,
-    ) -> Result<R::Response, Refusal>;
-}
-
-/// Whether requests take effect.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Mode {
-    Execute,
-    /// The controller only checks topics, options and quotas. The other APIs have no such mode.
-    Validate,
-}
 
 /// A change that the cluster has not made.
 #[derive(Debug)]
@@ -69,12 +39,7 @@ impl Failure {
 
     /// Whether no active controller has responded.
     pub fn lacks_controller(&self) -> bool {
-        let codes = [
-            ErrorCode::RequestTimedOut,
-            ErrorCode::NotController,
-            ErrorCode::NetworkException,
-        ];
-        codes.contains(&self.refusal.code)
+        is_outage(self.refusal.code)
     }
 
     /// Whether a new plan may succeed without an action of the operator.
@@ -92,9 +57,10 @@ impl Failure {
     }
 }
 
-/// Sends all changes, and returns those that have failed.
+/// Sends all changes once, and returns those that have failed. Passwords and ACLs cannot be
+/// validated, and pass.
 pub async fn send_changes(
-    sender: &mut impl Sender,
+    admin: &mut Admin<impl Transport>,
     changes: &[Change],
     mode: Mode,
 ) -> Vec<Failure> {
@@ -103,12 +69,14 @@ pub async fn send_changes(
     let alike = changes.chunk_by(|change, next| Api::of(change) == Api::of(next));
     let mut batches = Vec::from_iter(alike.flat_map(|it| it.chunks(CHANGES_MAX)));
     batches.reverse();
+    // A change with an unknown outcome needs a new plan, not a repetition.
+    let attempts = admin.set_attempts(Attempts::Single);
     let mut failures = Vec::new();
     let mut final_refusal: Option<Refusal> = None;
     while let Some(batch) = batches.pop() {
         // After a request without a response, the others would only wait as long, or break the order.
         let sent = match &final_refusal {
-            None => Box::pin(send_batch(sender, batch, mode)).await,
+            None => Box::pin(send_batch(admin, batch, mode)).await,
             Some(refusal) => Err(refusal.clone()),
         };
         let outcomes = sent.unwrap_or_else(|refusal| {
@@ -134,6 +102,7 @@ pub async fn send_changes(
             }));
         }
     }
+    admin.set_attempts(attempts);
     failures
 }
 
@@ -154,7 +123,7 @@ impl Api {
         match change {
             Change::CreateTopic(_) => Self::CreateTopics,
             Change::AddPartitions { .. } => Self::CreatePartitions,
-            Change::SetOptions(..) => Self::AlterConfigs,
+            Change::SetOptions(..) | Change::SetGroupOptions(..) => Self::AlterConfigs,
             Change::SetPassword(_, mechanism, _) => Self::AlterCredentials(*mechanism as i8),
             Change::SetQuotas(..) => Self::AlterQuotas,
             Change::CreateAcl { .. } => Self::CreateAcls,
@@ -162,249 +131,119 @@ impl Api {
     }
 }
 
-type Outcome = Result<(), Refusal>;
-/// The outcome of each change of a batch, or the reason why its request has no response.
-type Outcomes = Result<Vec<Outcome>, Refusal>;
+/// The entries of one call. The changes of a batch fill only the list of their API.
+#[derive(Default)]
+struct Entries {
+    topics: Vec<NewTopic>,
+    partitions: Vec<NewPartitions>,
+    options: Vec<ConfigChange>,
+    passwords: Vec<(Arc<User>, Mechanism)>,
+    quotas: Vec<QuotaChange>,
+    acls: Vec<Acl>,
+}
 
-async fn send_batch(sender: &mut impl Sender, batch: &[&Change], mode: Mode) -> Outcomes {
-    let validate_only = mode == Mode::Validate;
-    match Api::of(batch[0]) {
-        Api::CreateTopics => create_topics(sender, batch, validate_only).await,
-        Api::CreatePartitions => create_partitions(sender, batch, validate_only).await,
-        Api::AlterConfigs => alter_configs(sender, batch, validate_only).await,
-        Api::AlterQuotas => alter_quotas(sender, batch, validate_only).await,
-        Api::AlterCredentials(_) | Api::CreateAcls if validate_only => {
+impl Entries {
+    fn add(&mut self, change: &Change) {
+        match change {
+            Change::CreateTopic(topic) => self.topics.push(topic.to_new()),
+            Change::AddPartitions { topic, to, .. } => self.partitions.push(NewPartitions {
+                topic: topic.name.clone(),
+                total: i32::try_from(*to).unwrap_or(i32::MAX),
+                assignment: None,
+            }),
+            Change::SetOptions(topic, values) => self.options.push(ConfigChange {
+                resource: Resource::topic(&topic.name),
+                values: to_set(values),
+            }),
+            Change::SetGroupOptions(group, values) => self.options.push(ConfigChange {
+                resource: Resource::new(ResourceType::Group, &group.name),
+                values: to_set(values),
+            }),
+            Change::SetPassword(user, mechanism, _) => {
+                self.passwords.push((user.clone(), *mechanism));
+            }
+            Change::SetQuotas(quota, values) => self.quotas.push(QuotaChange {
+                entity: quota.entity.clone(),
+                values: to_set(values),
+            }),
+            Change::CreateAcl { acl, .. } => self.acls.push(Acl::clone(acl)),
+        }
+    }
+}
+
+fn to_set<T: Clone>(values: &[NewValue<T>]) -> Vec<(String, Option<T>)> {
+    let values = values.iter();
+    values
+        .map(|it| (it.name.clone(), Some(it.new.clone())))
+        .collect()
+}
+
+/// Returns the outcome of each change, or the reason why their request has no response.
+async fn send_batch(
+    admin: &mut Admin<impl Transport>,
+    batch: &[&Change],
+    mode: Mode,
+) -> Outcome<Vec<Outcome>> {
+    let mut entries = Entries::default();
+    batch.iter().for_each(|change| entries.add(change));
+    let delay = OverQuota::Delay;
+    let called = match Api::of(batch[0]) {
+        Api::CreateTopics => admin.create_topics(&entries.topics, mode, delay).await,
+        Api::CreatePartitions => {
+            admin
+                .create_partitions(&entries.partitions, mode, delay)
+                .await
+        }
+        Api::AlterConfigs => admin.alter_configs(&entries.options, mode).await,
+        Api::AlterQuotas => admin.alter_quotas(&entries.quotas, mode).await,
+        Api::AlterCredentials(_) | Api::CreateAcls if mode == Mode::Validate => {
             Ok(vec![Ok(()); batch.len()])
         }
-        Api::AlterCredentials(_) => alter_credentials(sender, batch).await,
-        Api::CreateAcls => create_acls(sender, batch).await,
-    }
-}
-
-async fn create_topics(
-    sender: &mut impl Sender,
-    batch: &[&Change],
-    validate_only: bool,
-) -> Outcomes {
-    let mut request = CreateTopicsRequest::default()
-        .with_timeout_ms(TIMEOUT_MS)
-        .with_validate_only(validate_only);
-    for change in batch {
-        if let Change::CreateTopic(topic) = change {
-            request.topics.push(topic.to_creatable());
+        Api::AlterCredentials(_) => {
+            let passwords = entries.passwords;
+            let salted = tasks::spawn_blocking(move || salt(&passwords)).await;
+            let salted = salted.ok().flatten().ok_or(ErrorCode::UnknownServerError)?;
+            admin.alter_credentials(&salted).await
         }
-    }
-    // Later versions list all options of each topic, and refuse what exceeds a quota.
-    let results = sender.send(&request, 4).await?.topics.into_iter();
-    let results = results.map(|it| (it.name, outcome(it.error_code, it.error_message)));
-    Ok(in_order(
-        request.topics.into_iter().map(|it| it.name),
-        results,
-    ))
-}
-
-async fn create_partitions(
-    sender: &mut impl Sender,
-    batch: &[&Change],
-    validate_only: bool,
-) -> Outcomes {
-    let mut request = CreatePartitionsRequest::default()
-        .with_timeout_ms(TIMEOUT_MS)
-        .with_validate_only(validate_only);
-    for change in batch {
-        if let Change::AddPartitions { topic, to, .. } = change {
-            let entry = CreatePartitionsTopic::default()
-                .with_name(TopicName(topic.name.clone().into()))
-                .with_count(i32::try_from(*to).unwrap_or(i32::MAX))
-                .with_assignments(None);
-            request.topics.push(entry);
-        }
-    }
-    let results = sender.send(&request, 2).await?.results.into_iter();
-    let results = results.map(|it| (it.name, outcome(it.error_code, it.error_message)));
-    Ok(in_order(
-        request.topics.into_iter().map(|it| it.name),
-        results,
-    ))
-}
-
-async fn alter_configs(
-    sender: &mut impl Sender,
-    batch: &[&Change],
-    validate_only: bool,
-) -> Outcomes {
-    let mut request = IncrementalAlterConfigsRequest::default().with_validate_only(validate_only);
-    for change in batch {
-        if let Change::SetOptions(topic, values) = change {
-            let values = values.iter().map(|it| {
-                AlterableConfig::default()
-                    .with_name(it.name.clone().into())
-                    .with_value(Some(it.new.clone().into()))
-            });
-            let entry = AlterConfigsResource::default()
-                .with_resource_type(ResourceType::Topic.code())
-                .with_resource_name(topic.name.clone().into())
-                .with_configs(values.collect());
-            request.resources.push(entry);
-        }
-    }
-    let results = sender.send(&request, 1).await?.responses.into_iter();
-    let results = results.map(|it| (it.resource_name, outcome(it.error_code, it.error_message)));
-    let names = request.resources.into_iter().map(|it| it.resource_name);
-    Ok(in_order(names, results))
-}
-
-async fn alter_credentials(sender: &mut impl Sender, batch: &[&Change]) -> Outcomes {
-    let mut passwords = Vec::new();
-    for change in batch {
-        if let Change::SetPassword(user, mechanism, _) = change
-            && let Some(password) = &user.password
-        {
-            passwords.push((user.name.clone(), *mechanism, password.clone()));
-        }
-    }
-    let salted = tasks::spawn_blocking(move || {
-        let passwords = passwords.into_iter();
-        Vec::from_iter(
-            passwords.map(|(user, it, password)| credential(user, it, password.reveal())),
-        )
-    });
-    let salted = salted.await.map_err(|_| ErrorCode::UnknownServerError)?;
-    let request = AlterUserScramCredentialsRequest::default().with_upsertions(salted);
-    let results = sender.send(&request, 0).await?.results.into_iter();
-    let results = results.map(|it| (it.user, outcome(it.error_code, it.error_message)));
-    Ok(in_order(
-        request.upsertions.into_iter().map(|it| it.name),
-        results,
-    ))
-}
-
-fn credential(user: String, mechanism: Mechanism, password: &str) -> ScramCredentialUpsertion {
-    let salt = scram::new_salt();
-    let salted = mechanism.salt_password(password, &salt, DEFAULT_ITERATIONS);
-    ScramCredentialUpsertion::default()
-        .with_name(user.into())
-        .with_mechanism(mechanism as i8)
-        .with_iterations(DEFAULT_ITERATIONS.get().cast_signed())
-        .with_salt(salt.into())
-        .with_salted_password(salted.into())
-}
-
-async fn alter_quotas(
-    sender: &mut impl Sender,
-    batch: &[&Change],
-    validate_only: bool,
-) -> Outcomes {
-    let mut request = AlterClientQuotasRequest::default().with_validate_only(validate_only);
-    let mut entities = Vec::new();
-    for change in batch {
-        if let Change::SetQuotas(quota, values) = change {
-            let parts = quota.entity.iter().map(|(kind, name)| {
-                EntityData::default()
-                    .with_entity_type(kind.clone().into())
-                    .with_entity_name(name.clone().map(Into::into))
-            });
-            let values = values.iter().map(|it| {
-                OpData::default()
-                    .with_key(it.name.clone().into())
-                    .with_value(it.new)
-            });
-            let entry = EntryData::default().with_entity(parts.collect());
-            request.entries.push(entry.with_ops(values.collect()));
-            entities.push(quota.entity.clone());
-        }
-    }
-    let results = sender.send(&request, 1).await?.entries.into_iter();
-    let results = results.map(|it| {
-        let parts = it
-            .entity
-            .iter()
-            .map(|it| (&it.entity_type, &it.entity_name));
-        (
-            quota_entity(parts),
-            outcome(it.error_code, it.error_message),
-        )
-    });
-    Ok(in_order(entities.into_iter(), results))
-}
-
-/// An entity from the types and names in a response.
-pub fn quota_entity<'a>(
-    parts: impl Iterator<Item = (&'a StrBytes, &'a Option<StrBytes>)>,
-) -> QuotaEntity {
-    let parts = parts.map(|(kind, name)| (kind.to_string(), name.as_deref().map(str::to_owned)));
-    parts.collect()
-}
-
-async fn create_acls(sender: &mut impl Sender, batch: &[&Change]) -> Outcomes {
-    let mut request = CreateAclsRequest::default();
-    for change in batch {
-        if let Change::CreateAcl { acl, .. } = change {
-            let entry = AclCreation::default()
-                .with_resource_type(acl.resource_type.0)
-                .with_resource_name(acl.resource_name.clone().into())
-                .with_resource_pattern_type(acl.pattern_type.0)
-                .with_principal(acl.principal.clone().into())
-                .with_host(acl.host.clone().into())
-                .with_operation(acl.operation.0)
-                .with_permission_type(acl.permission.0);
-            request.creations.push(entry);
-        }
-    }
-    let results = sender.send(&request, 2).await?.results.into_iter();
-    let results = results.map(|it| outcome(it.error_code, it.error_message));
-    Ok(in_order(0..batch.len(), results.enumerate()))
-}
-
-/// The error in a response, if there is one.
-pub fn outcome(code: i16, message: Option<StrBytes>) -> Result<(), Refusal> {
-    let message = message
-        .filter(|it| !it.is_empty())
-        .map(|it| it.to_string().into());
-    ErrorCode::check(code).map_err(|code| Refusal { code, message })
-}
-
-/// Responses list their results in any order.
-fn in_order<K: Eq + std::hash::Hash>(
-    keys: impl Iterator<Item = K>,
-    results: impl Iterator<Item = (K, Outcome)>,
-) -> Vec<Outcome> {
-    let mut results: HashMap<K, Outcome> = results.collect();
-    let missing = || {
-        Err(Refusal::new(
-            ErrorCode::UnknownServerError,
-            "the response omits it",
-        ))
+        Api::CreateAcls => admin.create_acls(&entries.acls).await,
     };
-    keys.map(|key| results.remove(&key).unwrap_or_else(missing))
-        .collect()
+    separate(called).map_err(|error| match error.is_unreachable() {
+        true => Refusal::new(ErrorCode::NetworkException, error.to_string()),
+        false => Refusal::new(ErrorCode::InvalidRequest, error.to_string()),
+    })?
+}
+
+/// A plan sets only declared passwords, so the result is never `None`.
+fn salt(passwords: &[(Arc<User>, Mechanism)]) -> Option<Vec<CredentialChange>> {
+    let changes = passwords.iter().map(|(user, mechanism)| {
+        let password = user.password.as_ref()?.reveal();
+        Some(CredentialChange {
+            user: user.name.clone(),
+            mechanism: *mechanism,
+            password: Some(SaltedPassword::new(
+                *mechanism,
+                password,
+                DEFAULT_ITERATIONS,
+            )),
+        })
+    });
+    changes.collect()
 }
 
 #[cfg(test)]
 mod tests {
     use kafka_protocol::messages::CreateAclsResponse;
     use kafka_protocol::messages::create_acls_response::AclCreationResult;
-    use kafka_protocol::protocol::{Decodable, Encodable};
 
     use super::*;
     use crate::file::file_test::parse;
     use crate::plan::Plan;
     use crate::state::ClusterState;
+    use barnabas_admin::testkit::Script;
 
-    /// Refuses the ACLs of the first request, and accepts all later ones.
-    struct LoadingController(Option<ErrorCode>);
-
-    impl Sender for LoadingController {
-        async fn send<R: Callable>(&mut self, _: &R, version: i16) -> Result<R::Response, Refusal> {
-            let code = self.0.take().map_or(0, ErrorCode::code);
-            let results = vec![AclCreationResult::default().with_error_code(code); CHANGES_MAX];
-            let (response, mut bytes) = (CreateAclsResponse::default(), Vec::new());
-            response
-                .with_results(results)
-                .encode(&mut bytes, version)
-                .unwrap();
-            Ok(R::Response::decode(&mut bytes::Bytes::from(bytes), version).unwrap())
-        }
+    fn created(code: ErrorCode) -> CreateAclsResponse {
+        let result = AclCreationResult::default().with_error_code(code.code());
+        CreateAclsResponse::default().with_results(vec![result; CHANGES_MAX])
     }
 
     #[tokio::test]
@@ -416,8 +255,9 @@ mod tests {
             String::from_iter(grants)
         );
         let plan = Plan::new(&parse(&file).unwrap(), &ClusterState::default());
-        let controller = &mut LoadingController(Some(ErrorCode::UnknownServerError));
-        let failures = send_changes(controller, &plan.changes, Mode::Execute).await;
+        let loading = Script::default().respond(&created(ErrorCode::UnknownServerError));
+        let admin = &mut Admin::new(loading.respond(&created(ErrorCode::None)));
+        let failures = send_changes(admin, &plan.changes, Mode::Execute).await;
         assert_eq!(failures.len(), CHANGES_MAX + 1);
     }
 }

@@ -1,13 +1,11 @@
-//! Declared topics, users, ACLs and quotas, after their checks. Each has the line that declares it.
+//! Declared topics, groups, users, ACLs and quotas, after their checks. Each has its line.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kafka_protocol::messages::TopicName;
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-
+use barnabas_admin::topics::NewTopic;
 use barnabas_config::value::Password;
-use barnabas_config::{BrokerConfig, OptionValues, key, topic};
+use barnabas_config::{BrokerConfig, OptionValues, group, key, topic};
 use barnabas_metadata::image::quotas::QuotaEntity;
 use barnabas_metadata::names;
 use barnabas_protocol::text::STRING_BYTES_MAX;
@@ -29,6 +27,7 @@ pub struct Resources {
     /// Whether the source is the variable, which leaves existing topics as they are.
     pub is_variable: bool,
     pub topics: Vec<Arc<Topic>>,
+    pub groups: Vec<Arc<Group>>,
     pub users: Vec<Arc<User>>,
     pub quotas: Vec<Arc<Quota>>,
 }
@@ -40,6 +39,15 @@ pub struct Topic {
     pub name: String,
     pub partitions: Option<usize>,
     pub(crate) replicas: Option<usize>,
+    /// The values are in the form of DescribeConfigs.
+    pub(crate) options: OptionValues,
+}
+
+/// The options of a group of any type, which need not exist.
+#[derive(Debug)]
+pub struct Group {
+    pub(crate) line: usize,
+    pub name: String,
     /// The values are in the form of DescribeConfigs.
     pub(crate) options: OptionValues,
 }
@@ -85,20 +93,15 @@ impl Resources {
 }
 
 impl Topic {
-    /// The topic as part of a CreateTopics request.
-    pub fn to_creatable(&self) -> CreatableTopic {
-        let options = self.options.iter().map(|(name, value)| {
-            CreatableTopicConfig::default()
-                .with_name(name.clone().into())
-                .with_value(Some(value.clone().into()))
-        });
-        let partitions = self.partitions.and_then(|it| it.try_into().ok());
-        let replicas = self.replicas.and_then(|it| it.try_into().ok());
-        CreatableTopic::default()
-            .with_name(TopicName(self.name.clone().into()))
-            .with_num_partitions(partitions.unwrap_or(-1))
-            .with_replication_factor(replicas.unwrap_or(-1))
-            .with_configs(options.collect())
+    /// The topic as the admin client creates it.
+    pub fn to_new(&self) -> NewTopic {
+        NewTopic {
+            name: self.name.clone(),
+            partitions: self.partitions.and_then(|it| it.try_into().ok()),
+            replicas: self.replicas.and_then(|it| it.try_into().ok()),
+            assignment: Vec::new(),
+            options: self.options.clone().into_iter().collect(),
+        }
     }
 }
 
@@ -139,10 +142,20 @@ pub(super) fn check_replicas(replicas: usize, node: &BrokerConfig) -> Result<(),
     Ok(())
 }
 
-/// Checks an option of a topic, and returns its value in the form of DescribeConfigs.
-pub(super) fn normalize_option(name: &str, value: &str) -> Result<String, String> {
-    let key = key::find(topic::TOPIC_KEYS, name);
-    let key = key.ok_or_else(|| format!("Unknown topic config name: {name}"))?;
+/// What has options.
+#[derive(Clone, Copy)]
+pub(super) enum Owner {
+    Topic,
+    Group,
+}
+
+/// Checks an option, and returns its value in the form of DescribeConfigs.
+pub(super) fn normalize_option(owner: Owner, name: &str, value: &str) -> Result<String, String> {
+    let (kind, keys) = match owner {
+        Owner::Topic => ("topic", topic::TOPIC_KEYS),
+        Owner::Group => ("group", group::GROUP_KEYS),
+    };
+    let key = key::find(keys, name).ok_or_else(|| format!("Unknown {kind} config name: {name}"))?;
     if value.len() > STRING_BYTES_MAX {
         return Err(format!("{name} is longer than {STRING_BYTES_MAX} bytes"));
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use super::resources::Resources;
 use barnabas_config::OptionValues;
 use barnabas_metadata::image::MetadataImage;
-use barnabas_metadata::image::configs::Resource;
+use barnabas_metadata::image::configs::{Resource, ResourceType};
 use barnabas_metadata::image::quotas::QuotaEntity;
 use barnabas_metadata::record::UserScramCredentialRecord;
 use barnabas_security::acl::Acl;
@@ -15,6 +15,8 @@ use barnabas_security::scram::Mechanism;
 #[derive(Default)]
 pub struct ClusterState {
     pub topics: HashMap<String, ExistingTopic>,
+    /// The options that are set for each group.
+    pub groups: HashMap<String, OptionValues>,
     /// The credentials by user and number of the mechanism. Only nodes can read their records.
     pub credentials: HashMap<(String, i8), Option<UserScramCredentialRecord>>,
     pub acls: BTreeSet<Acl>,
@@ -47,6 +49,13 @@ impl ClusterState {
                     .unwrap_or_default(),
             };
             state.topics.insert(declared.name.clone(), existing);
+        }
+        for group in &resources.groups {
+            let resource = Resource::new(ResourceType::Group, &group.name);
+            if let Some(options) = image.configs.options_of(&resource) {
+                let options = OptionValues::clone(options);
+                state.groups.insert(group.name.clone(), options);
+            }
         }
         for user in &resources.users {
             for mechanism in Mechanism::ALL {

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::mistakes::printable;
-use super::resources::{self, PARTITIONS_MAX, REPLICAS_MAX, Resources, Topic};
+use super::resources::{self, Owner, PARTITIONS_MAX, REPLICAS_MAX, Resources, Topic};
 use barnabas_config::BrokerConfig;
 use barnabas_config::properties::{CREATE_TOPICS, CREATE_TOPICS_SEPARATOR};
 use barnabas_metadata::names::colliding_metric_name;
@@ -82,7 +82,7 @@ fn parse_entry(entry: &str, node: &BrokerConfig) -> Result<Topic, String> {
         .chain(options)
     {
         let (name, value) = option.ok_or("write --config=name=value")?;
-        let value = resources::normalize_option(name, value)?;
+        let value = resources::normalize_option(Owner::Topic, name, value)?;
         topic.options.insert(name.to_owned(), value);
     }
     Ok(topic)

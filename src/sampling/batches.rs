@@ -4,26 +4,24 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 
-use kafka_protocol::messages::FetchRequest;
-use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-
 use super::gaps::{Gaps, Subject};
-use super::link::Query;
+use super::link::{Client, Query};
 use super::sample::Sample;
+use barnabas_admin::Partition;
+use barnabas_admin::records::FetchLimits;
 use barnabas_base::order::OrderBy;
-use barnabas_client::names::topic_name;
-use barnabas_client::{ClientError, Connection};
+use barnabas_client::{ClientError, Target};
+use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::records::batch::{Batch, Batches};
 use barnabas_protocol::records::record::Records;
-
-/// The last version of Fetch with the names of topics.
-const FETCH_WITH_NAMES: i16 = 12;
 
 const PARTITIONS_OF_TOPIC_MAX: usize = 8;
 const PARTITIONS_OF_BROKER_MAX: usize = 1000;
 const FETCHES_MAX: usize = 4;
-const FETCH_BYTES_MAX: i32 = 8 << 20;
-const PARTITION_BYTES_MAX: i32 = 1 << 20;
+const FETCH_LIMITS: FetchLimits = FetchLimits {
+    response_bytes: 8 << 20,
+    partition_bytes: 1 << 20,
+};
 
 /// The limit for one decompressed batch, and that after which no further batch of a partition is
 /// decompressed.
@@ -50,12 +48,18 @@ struct Range {
     records: i64,
 }
 
+impl Range {
+    fn start(&self) -> (Partition, i64) {
+        ((self.topic.clone(), self.index), self.from)
+    }
+}
+
 /// The partitions to read from one broker, the most important first.
 #[derive(Default)]
 pub(super) struct BatchesQuery(Vec<Range>);
 
 /// The topic of each partition that was read, with its sums or its error code.
-pub(super) struct BatchesRead(Vec<(String, Result<BatchSample, i16>)>);
+pub(super) struct BatchesRead(Vec<(String, Result<BatchSample, ErrorCode>)>);
 
 impl BatchesQuery {
     /// The query for each leader. The busiest partition of each topic comes before all others.
@@ -96,7 +100,7 @@ impl BatchesQuery {
 impl Query for BatchesQuery {
     type Answer = BatchesRead;
 
-    async fn ask(&self, connection: &mut Connection) -> Result<BatchesRead, ClientError> {
+    async fn ask(&self, client: &mut Client) -> Result<BatchesRead, ClientError> {
         let mut unread: Vec<&Range> = self.0.iter().collect();
         let mut read = Vec::new();
         // A full response has nothing for the remaining partitions.
@@ -104,48 +108,22 @@ impl Query for BatchesQuery {
             if unread.is_empty() {
                 break;
             }
-            let request = fetch_request(&unread);
-            for topic in connection
-                .call_up_to(&request, FETCH_WITH_NAMES)
-                .await?
-                .responses
-            {
-                for data in topic.partitions {
-                    let bytes = data.records.unwrap_or_default();
-                    let key = (topic.topic.as_str(), data.partition_index);
-                    let at = unread
-                        .iter()
-                        .position(|it| (it.topic.as_str(), it.index) == key);
-                    let has_batch = Batches::new(&bytes).next().is_some();
-                    let Some(at) = at.filter(|_| has_batch || data.error_code != 0) else {
-                        continue;
-                    };
-                    let range = unread.remove(at);
-                    let result = match data.error_code {
-                        0 => Ok(sum_batches(&bytes, range.records)),
-                        code => Err(code),
-                    };
-                    read.push((range.topic.clone(), result));
-                }
-            }
+            let offsets = Vec::from_iter(unread.iter().copied().map(Range::start));
+            let fetched = client.fetch_at(Target::Any, &offsets, FETCH_LIMITS).await?;
+            unread.retain(|range| {
+                let result = match fetched.get(&range.start().0) {
+                    Some(Ok(bytes)) if Batches::new(bytes).next().is_some() => {
+                        Ok(sum_batches(bytes, range.records))
+                    }
+                    Some(Err(refusal)) => Err(refusal.code),
+                    Some(Ok(_)) | None => return true,
+                };
+                read.push((range.topic.clone(), result));
+                false
+            });
         }
         Ok(BatchesRead(read))
     }
-}
-
-fn fetch_request(ranges: &[&Range]) -> FetchRequest {
-    let topics = ranges.iter().map(|range| {
-        let partition = FetchPartition::default()
-            .with_partition(range.index)
-            .with_fetch_offset(range.from)
-            .with_partition_max_bytes(PARTITION_BYTES_MAX);
-        FetchTopic::default()
-            .with_topic(topic_name(&range.topic))
-            .with_partitions(vec![partition])
-    });
-    FetchRequest::default()
-        .with_max_bytes(FETCH_BYTES_MAX)
-        .with_topics(topics.collect())
 }
 
 impl BatchesRead {

@@ -19,9 +19,8 @@ impl Gaps {
     }
 
     /// Records that an error code has left `subject` unknown, or the permission that is missing.
-    pub(super) fn add_error(&mut self, subject: Subject, code: i16, name: &str) {
+    pub(super) fn add_error(&mut self, subject: Subject, code: ErrorCode, name: &str) {
         let (unknown, permission) = subject.unknown_and_permission();
-        let code = ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError);
         if code == ErrorCode::ClusterAuthorizationFailed {
             let reason = "no permission Describe on the cluster: bytes and reassignments unknown";
             self.0.entry(reason.to_owned()).or_default();

@@ -3,29 +3,19 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
-use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
-use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
-use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
-use kafka_protocol::messages::{
-    BrokerId, DescribeClusterRequest, DescribeConfigsRequest, ListPartitionReassignmentsRequest,
-    ListPartitionReassignmentsResponse, MetadataRequest,
-};
 use uuid::Uuid;
 
 use super::gaps::Subject;
-use super::link::{Address, Query};
+use super::link::{Address, Client, Query};
 use super::sample::{BrokerState, Partition, Sample, Topic, TopicConfig};
+use barnabas_admin::configs::{Entry, Keys, Resource};
+use barnabas_admin::reassignments::Reassignments;
+use barnabas_admin::topics::PartitionState;
+use barnabas_admin::{Node, Outcome, separate};
 use barnabas_base::order::CollectTree;
-use barnabas_client::names::string;
-use barnabas_client::{ClientError, Connection};
+use barnabas_client::ClientError;
 use barnabas_os::clock;
-
-/// The type of a topic in DescribeConfigs.
-const TOPIC_RESOURCE: i8 = 2;
-
-/// The first version of DescribeCluster that lists fenced brokers (KIP-1073).
-const WITH_FENCED_BROKERS: i16 = 2;
+use barnabas_protocol::error::ErrorCode;
 
 /// Options seldom change, and Apache Kafka computes all options of a topic to report a few.
 const OPTIONS_LIFETIME: Duration = Duration::from_secs(30);
@@ -41,7 +31,7 @@ const OPTIONS: [&str; 4] = [
 #[derive(Default)]
 pub(super) struct LayoutReader {
     /// The options of each topic, or the error code.
-    configs: HashMap<Uuid, Result<TopicConfig, i16>>,
+    configs: HashMap<Uuid, Result<TopicConfig, ErrorCode>>,
     configs_expire_at: Option<Instant>,
 }
 
@@ -49,78 +39,64 @@ impl LayoutReader {
     /// Returns a sample without offsets, sizes and groups, and the addresses of the live brokers.
     pub(super) async fn read(
         &mut self,
-        connection: &mut Connection,
+        client: &mut Client,
     ) -> Result<(Sample, BTreeMap<i32, Address>), ClientError> {
-        // A request for all topics creates none.
-        let request = MetadataRequest::default()
-            .with_topics(None)
-            .with_allow_auto_topic_creation(false);
-        let metadata = connection.call(&request).await?;
+        let metadata = client.metadata(None).await?;
         let mut sample = Sample::default();
         for topic in metadata.topics {
-            let name = topic.name.unwrap_or_default().to_string();
-            if topic.error_code != 0 {
-                sample
-                    .gaps
-                    .add_error(Subject::Partitions, topic.error_code, &name);
+            let name = topic.name;
+            if topic.error.is_some() {
+                sample.hidden_topics.entry(name).or_default();
                 continue;
             }
-            let partitions = topic.partitions.iter();
+            let partitions = topic.partitions.into_iter();
             let topic = Topic {
-                id: topic.topic_id,
+                id: topic.id,
                 is_internal: topic.is_internal,
                 config: None,
                 partitions: partitions
-                    .map(|it| (it.partition_index, partition(it)))
+                    .map(|it| (it.index, partition(it)))
                     .collect_tree(),
             };
             sample.topics.insert(name, topic);
         }
-        let registered = registered_brokers(connection).await?;
+        let registered = registered_brokers(client).await?;
         let partitions = sample.topics.values().flat_map(|it| it.partitions.values());
-        let registered_ids = registered.iter().map(|it| &it.broker_id.0);
+        let registered_ids = registered.iter().map(|it| &it.id);
         for id in partitions.flat_map(|it| &it.replicas).chain(registered_ids) {
             sample.brokers.insert(*id, BrokerState::Missing);
         }
-        let live = metadata.brokers.iter().map(|it| (it.node_id, &it.rack));
-        let racks = live.chain(registered.iter().map(|it| (it.broker_id, &it.rack)));
-        let racks = racks.filter_map(|(id, rack)| Some((id.0, rack.as_ref()?.to_string())));
+        let nodes = metadata.brokers.iter().chain(&registered);
+        let racks = nodes.filter_map(|it| Some((it.id, it.rack.clone()?)));
         sample.racks = racks.collect_tree();
-        self.add_configs(connection, &mut sample).await?;
-        let addresses = metadata.brokers.iter().map(|broker| {
-            let port = u16::try_from(broker.port).unwrap_or_default();
-            (broker.node_id.0, (broker.host.to_string(), port))
-        });
+        self.add_configs(client, &mut sample).await?;
+        let addresses = metadata.brokers.into_iter();
+        let addresses = addresses.map(|it| (it.id, (it.host, it.port)));
         Ok((sample, addresses.collect_tree()))
     }
 
     async fn add_configs(
         &mut self,
-        connection: &mut Connection,
+        client: &mut Client,
         sample: &mut Sample,
     ) -> Result<(), ClientError> {
         if self.configs_expire_at.is_none_or(|at| at <= clock::now()) {
             self.configs.clear();
             self.configs_expire_at = Some(clock::now() + OPTIONS_LIFETIME);
         }
-        let keys = OPTIONS.map(string).to_vec();
-        let unread = sample
-            .topics
-            .iter()
-            .filter(|(_, it)| !self.configs.contains_key(&it.id));
-        let resources = unread.map(|(name, _)| {
-            DescribeConfigsResource::default()
-                .with_resource_type(TOPIC_RESOURCE)
-                .with_resource_name(string(name))
-                .with_configuration_keys(Some(keys.clone()))
-        });
-        let request = DescribeConfigsRequest::default().with_resources(resources.collect());
-        if !request.resources.is_empty() {
-            for result in connection.call(&request).await?.results {
-                if let Some(topic) = sample.topics.get(result.resource_name.as_str()) {
-                    self.configs.insert(topic.id, topic_config(&result));
-                }
+        let (mut ids, mut resources) = (Vec::new(), Vec::new());
+        for (name, topic) in &sample.topics {
+            if !self.configs.contains_key(&topic.id) {
+                ids.push(topic.id);
+                resources.push(Resource::topic(name));
             }
+        }
+        let described = client
+            .describe_configs(&resources, Keys::Only(&OPTIONS))
+            .await?;
+        for (id, entries) in ids.into_iter().zip(described) {
+            let config = entries.map(|it| topic_config(&it)).map_err(|it| it.code);
+            self.configs.insert(id, config);
         }
         for (name, topic) in &mut sample.topics {
             match self.configs.get(&topic.id) {
@@ -134,35 +110,37 @@ impl LayoutReader {
 }
 
 /// All brokers including the fenced ones, if the cluster can list these.
-async fn registered_brokers(
-    connection: &mut Connection,
-) -> Result<Vec<DescribeClusterBroker>, ClientError> {
-    if connection.version_of::<DescribeClusterRequest>() < Some(WITH_FENCED_BROKERS) {
-        return Ok(Vec::new());
+async fn registered_brokers(client: &mut Client) -> Result<Vec<Node>, ClientError> {
+    match separate(client.describe_cluster(true).await) {
+        Err(error) if error.is_unsupported() => Ok(Vec::new()),
+        described => Ok(described?.map(|it| it.nodes).unwrap_or_default()),
     }
-    let request = DescribeClusterRequest::default().with_include_fenced_brokers(true);
-    Ok(connection.call(&request).await?.brokers)
 }
 
-fn ids(brokers: &[BrokerId]) -> Vec<i32> {
-    brokers.iter().map(|id| id.0).collect()
+/// The topics that the cluster refuses to describe, with the reason. The others were created or
+/// deleted since the layout was read.
+pub(super) async fn undescribed(
+    client: &mut Client,
+    names: &[&str],
+) -> Result<BTreeMap<String, ErrorCode>, ClientError> {
+    let topics = client.metadata(Some(names)).await?.topics.into_iter();
+    let failed = topics.filter_map(|it| Some((it.name, it.error?)));
+    let failed = failed.filter(|(_, code)| *code != ErrorCode::UnknownTopicOrPartition);
+    Ok(failed.collect_tree())
 }
 
-fn partition(described: &MetadataResponsePartition) -> Partition {
+fn partition(described: PartitionState) -> Partition {
     Partition {
-        leader: Some(described.leader_id.0).filter(|id| *id >= 0),
-        replicas: ids(&described.replica_nodes),
-        isr: ids(&described.isr_nodes),
+        leader: described.leader,
+        replicas: described.replicas,
+        isr: described.isr,
         ..Partition::default()
     }
 }
 
-fn topic_config(result: &DescribeConfigsResult) -> Result<TopicConfig, i16> {
-    if result.error_code != 0 {
-        return Err(result.error_code);
-    }
+fn topic_config(entries: &[Entry]) -> TopicConfig {
     let [minimum, ms, bytes, policy] = OPTIONS.map(|name| {
-        let option = result.configs.iter().find(|it| it.name.as_str() == name);
+        let option = entries.iter().find(|it| it.name == name);
         option
             .and_then(|it| it.value.as_deref())
             .unwrap_or_default()
@@ -171,40 +149,37 @@ fn topic_config(result: &DescribeConfigsResult) -> Result<TopicConfig, i16> {
         let limit = text.parse::<u64>().ok().map(|limit| limit as f64);
         limit.filter(|_| policy.contains("delete"))
     };
-    Ok(TopicConfig {
+    TopicConfig {
         min_insync_replicas: minimum.parse().unwrap_or(1),
         retention_seconds: limit(ms).map(|ms| ms / 1000.0),
         retention_bytes: limit(bytes),
         is_compacted: policy.contains("compact"),
-    })
+    }
 }
 
 /// Lists the reassignments. The broker forwards this to the controller, so it hangs without one.
 pub(super) struct ReassignmentsQuery;
 
 impl Query for ReassignmentsQuery {
-    type Answer = ListPartitionReassignmentsResponse;
+    type Answer = Outcome<Reassignments>;
 
-    async fn ask(&self, connection: &mut Connection) -> Result<Self::Answer, ClientError> {
-        let request = ListPartitionReassignmentsRequest::default().with_topics(None);
-        connection.call(&request).await
+    async fn ask(&self, client: &mut Client) -> Result<Self::Answer, ClientError> {
+        separate(client.list_reassignments().await)
     }
 }
 
-pub(super) fn add_reassignments(sample: &mut Sample, listed: &ListPartitionReassignmentsResponse) {
-    if listed.error_code != 0 {
+pub(super) fn add_reassignments(sample: &mut Sample, listed: Outcome<Reassignments>) {
+    let listed = listed.unwrap_or_else(|refusal| {
         sample.lacks_reassignments = true;
-        sample
-            .gaps
-            .add_error(Subject::Reassignments, listed.error_code, "the controller");
-    }
-    for topic in &listed.topics {
-        for moving in &topic.partitions {
-            if let Some(partition) = sample.partition_mut(&topic.name, moving.partition_index) {
-                partition.replicas = ids(&moving.replicas);
-                partition.adding = ids(&moving.adding_replicas);
-                partition.removing = ids(&moving.removing_replicas);
-            }
+        let gaps = &mut sample.gaps;
+        gaps.add_error(Subject::Reassignments, refusal.code, "the controller");
+        Reassignments::new()
+    });
+    for ((topic, index), moving) in listed {
+        if let Some(partition) = sample.partition_mut(&topic, index) {
+            partition.replicas = moving.replicas;
+            partition.adding = moving.adding;
+            partition.removing = moving.removing;
         }
     }
 }

@@ -5,9 +5,9 @@
 //! - `gaps`: why a sample lacks something.
 //! - `sampler`: takes samples, from all brokers at the same time.
 //! - `link`: a connection whose failure delays one sample at most.
-//! - `layout`: the requests for brokers, topics, their options and reassignments.
+//! - `layout`: the requests for brokers, topics, their options and reassignments, and for hidden topics.
 //! - `logs`: the requests to each broker for offsets and sizes.
-//! - `groups`: the requests to each broker for groups and their offsets.
+//! - `groups`: the requests to each broker for groups of all types and their offsets.
 //! - `batches`: reads some batches, for the size of records and their compression.
 //! - `traffic`: what was written between two samples.
 

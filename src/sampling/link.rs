@@ -8,6 +8,7 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
+use barnabas_admin::Admin;
 use barnabas_client::{ClientError, ClusterOptions, Connection};
 use barnabas_command::columns::printable;
 use barnabas_os::tasks::Tasks;
@@ -15,13 +16,16 @@ use barnabas_os::tasks::Tasks;
 /// A host and a port.
 pub(super) type Address = (String, u16);
 
+/// The admin client of one broker, which repeats no request.
+pub(super) type Client = Admin<Connection>;
+
 /// A fixed number of requests on one connection.
 pub(super) trait Query: Send + Sync + 'static {
     type Answer: Send;
 
     fn ask(
         &self,
-        connection: &mut Connection,
+        client: &mut Client,
     ) -> impl Future<Output = Result<Self::Answer, ClientError>> + Send;
 }
 
@@ -40,7 +44,7 @@ impl Connector {
         }
     }
 
-    pub(super) async fn open(&self, (host, port): &Address) -> Result<Connection, ClientError> {
+    pub(super) async fn open(&self, (host, port): &Address) -> Result<Client, ClientError> {
         let options = &self.options;
         let (id, limit) = (&options.client_id, options.request_timeout);
         Box::pin(Connection::open(
@@ -50,6 +54,7 @@ impl Connector {
             limit,
         ))
         .await
+        .map(Admin::new)
     }
 }
 
@@ -62,10 +67,10 @@ pub(super) struct Link {
 /// attempt has succeeded.
 enum State {
     Closed,
-    Open(Box<Connection>),
+    Open(Box<Client>),
     Failed {
         reason: String,
-        attempt: oneshot::Receiver<Result<Connection, ClientError>>,
+        attempt: oneshot::Receiver<Result<Client, ClientError>>,
     },
 }
 
@@ -140,11 +145,11 @@ impl Link {
 
 /// Asks on the given connection, or on a new one if the broker has closed that.
 async fn ask_on<Q: Query>(
-    mut connection: Option<Connection>,
+    mut connection: Option<Client>,
     connector: &Connector,
     address: &Address,
     query: &Q,
-) -> Result<(Connection, Q::Answer), ClientError> {
+) -> Result<(Client, Q::Answer), ClientError> {
     let mut connection = match connection.take_if(|it| !it.is_closed()) {
         Some(connection) => connection,
         None => connector.open(address).await?,

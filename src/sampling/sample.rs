@@ -1,6 +1,6 @@
 //! The state of a cluster at one moment. `None` stands for what could not be read.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use uuid::Uuid;
@@ -15,6 +15,13 @@ pub struct Sample {
     /// The rack of each registered broker that has one.
     pub racks: BTreeMap<i32, String>,
     pub topics: BTreeMap<String, Topic>,
+    /// The topics that exist but are not described, with the brokers on which replicas were found.
+    pub hidden_topics: BTreeMap<String, BTreeSet<i32>>,
+    /// The brokers that have listed the replicas in all their log directories.
+    pub listed_brokers: BTreeSet<i32>,
+    /// Whether the user lacks Describe on the cluster. Topics and groups may then be hidden without
+    /// a trace.
+    pub is_restricted: bool,
     /// Whether the controller has not listed the reassignments.
     pub lacks_reassignments: bool,
     pub groups: BTreeMap<String, Group>,
@@ -75,10 +82,39 @@ pub struct Offsets {
 
 #[derive(Clone, Debug)]
 pub struct Group {
+    pub kind: GroupKind,
     pub state: String,
-    /// The committed offsets by topic and partition.
-    pub committed: Option<BTreeMap<String, Vec<(i32, i64)>>>,
+    /// The partitions of each topic in which the group has a position.
+    pub committed: Option<BTreeMap<String, Vec<Position>>>,
     pub read_at: Instant,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GroupKind {
+    /// Also a classic group of consumers.
+    Consumer,
+    Share,
+    Streams,
+}
+
+/// How far a group has come in a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Position {
+    pub index: i32,
+    /// The committed offset, or the start offset of a share group.
+    pub offset: Option<i64>,
+    /// The records that a share group has not finished, which may be fewer than those that follow.
+    pub unfinished: Option<i64>,
+}
+
+impl Position {
+    pub fn new(index: i32, offset: Option<i64>) -> Self {
+        Self {
+            index,
+            offset,
+            unfinished: None,
+        }
+    }
 }
 
 /// The file system of a log directory.
@@ -96,8 +132,18 @@ impl Sample {
         self.topics.get_mut(topic)?.partitions.get_mut(&index)
     }
 
+    /// Whether the cluster has, or may have, topics that the sample lacks.
+    pub fn may_lack_topics(&self) -> bool {
+        self.is_restricted || !self.hidden_topics.is_empty()
+    }
+
+    /// Whether the cluster may have groups that the sample lacks.
+    pub fn may_lack_groups(&self) -> bool {
+        self.is_restricted || self.lacks_groups
+    }
+
     /// The lag of a group in each partition for which it has an offset, as kafka-consumer-groups
-    /// computes it. Offsets of deleted topics are left out.
+    /// and kafka-share-groups compute it. Offsets of deleted topics are left out.
     pub fn lags<'a>(&'a self, group: &'a Group) -> impl Iterator<Item = (&'a str, i32, Figure)> {
         self.distances(group, |_, committed| committed)
     }
@@ -118,12 +164,16 @@ impl Sample {
         let topics = group.committed.iter().flatten();
         topics.flat_map(move |(name, offsets)| {
             let topic = self.topics.get(name);
-            offsets.iter().filter_map(move |(index, committed)| {
-                let offsets = topic?.partitions.get(index)?.offsets;
+            offsets.iter().filter_map(move |at| {
+                let offsets = topic?.partitions.get(&at.index)?.offsets.zip(at.offset);
                 // The commit may be newer than the end, which another broker has reported.
-                let lag = offsets.map(|it| it.end.saturating_sub(position(it, *committed)));
-                let lag = lag.map(|it| it.max(0) as f64);
-                Some((name.as_str(), *index, lag.into()))
+                let behind = offsets.map(|(it, own)| it.end.saturating_sub(position(it, own)));
+                let lag = behind.into_iter().chain(at.unfinished).min();
+                let mut lag = Figure::from(lag.map(|it| it.max(0) as f64));
+                if group.kind == GroupKind::Share && at.unfinished.is_none() {
+                    lag = lag.estimated();
+                }
+                Some((name.as_str(), at.index, lag))
             })
         })
     }

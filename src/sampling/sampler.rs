@@ -6,13 +6,15 @@ use std::time::Duration;
 use futures_util::future::{join, join_all, select_ok};
 
 use super::batches::{BatchSample, BatchesQuery};
+use super::gaps::Subject;
 use super::groups::{Groups, GroupsQuery};
-use super::layout::{LayoutReader, ReassignmentsQuery, add_reassignments};
-use super::link::{Address, Connector, Link};
+use super::layout::{LayoutReader, ReassignmentsQuery, add_reassignments, undescribed};
+use super::link::{Address, Client, Connector, Link};
 use super::logs::{Logs, LogsQuery};
 use super::sample::{BrokerState, Sample};
+use barnabas_admin::configs::ResourceType;
 use barnabas_base::order::CollectTree;
-use barnabas_client::{ClientError, ClusterOptions, Connection};
+use barnabas_client::{ClientError, ClusterOptions};
 use barnabas_command::columns::printable;
 use barnabas_command::session::ClientProperties;
 
@@ -43,7 +45,7 @@ pub struct Sampler {
     bootstrap: Vec<Address>,
     layout: LayoutReader,
     /// The connection on which the layout is read.
-    source: Option<(Address, Connection)>,
+    source: Option<(Address, Client)>,
     /// A second connection to the same broker, for the request that depends on the controller.
     forwarding: Option<Link>,
     brokers: BTreeMap<i32, BrokerLinks>,
@@ -96,7 +98,7 @@ impl Sampler {
             add_answers(&mut sample, id, logs, groups.ok());
         }
         match reassignments {
-            Ok(listed) => add_reassignments(&mut sample, &listed),
+            Ok(listed) => add_reassignments(&mut sample, listed),
             Err(_) => {
                 sample.lacks_reassignments = true;
                 sample
@@ -108,7 +110,43 @@ impl Sampler {
         let offsets_topic = sample.topics.get("__consumer_offsets");
         let mut partitions = offsets_topic.iter().flat_map(|it| it.partitions.values());
         sample.lacks_groups |= partitions.any(|it| it.leader.is_none());
+        Box::pin(self.confirm_hidden_topics(&mut sample)).await;
         Ok(sample)
+    }
+
+    /// Keeps only those topics as hidden that were not just created or deleted, and names them.
+    async fn confirm_hidden_topics(&mut self, sample: &mut Sample) {
+        let names = Vec::from_iter(sample.hidden_topics.keys().map(String::as_str));
+        let Some((_, client)) = self.source.as_mut().filter(|_| !names.is_empty()) else {
+            return;
+        };
+        let Ok(reasons) = undescribed(client, &names).await else {
+            self.source = None;
+            for name in names {
+                sample.gaps.add("partitions unknown, no response", name);
+            }
+            return;
+        };
+        sample
+            .hidden_topics
+            .retain(|it, _| reasons.contains_key(it));
+        for (name, code) in reasons {
+            sample.gaps.add_error(Subject::Partitions, code, &name);
+        }
+    }
+
+    /// The topics that a sample lacks, also if no replica of them is on a reachable broker. `None`
+    /// unless the brokers run Kafka 4.1 or later and the user has DescribeConfigs on the cluster.
+    pub async fn all_hidden_topics(&mut self, sample: &Sample) -> Option<BTreeSet<String>> {
+        // A connection on which a request has failed is not used again.
+        let (address, mut client) = self.source.take()?;
+        let listed = client.list_config_resources(&[ResourceType::Topic]).await;
+        let listed = listed.ok()?;
+        let mut names = Vec::from_iter(listed.iter().map(|it| it.name.as_str()));
+        names.retain(|name| !sample.topics.contains_key(*name));
+        let hidden = undescribed(&mut client, &names).await.ok()?;
+        self.source = Some((address, client));
+        Some(hidden.into_keys().collect_tree())
     }
 
     /// Reads some of the batches that were written to each topic between two samples.
@@ -145,8 +183,7 @@ impl Sampler {
             .map(|it| it.logs.address())
             .chain(&self.bootstrap);
         let mut untried: BTreeSet<Address> = known.cloned().collect_tree();
-        self.source
-            .take_if(|(_, connection)| connection.is_closed());
+        self.source.take_if(|(_, client)| client.is_closed());
         loop {
             let (address, mut connection) = match self.source.take() {
                 Some(source) => source,
@@ -210,7 +247,7 @@ fn add_answers(sample: &mut Sample, id: i32, logs: Result<Logs, String>, groups:
 async fn first_to_respond(
     connector: &Connector,
     addresses: &BTreeSet<Address>,
-) -> Result<(Address, Connection), ClientError> {
+) -> Result<(Address, Client), ClientError> {
     let attempts = addresses.iter().map(|address| {
         Box::pin(async move {
             let opened = connector.open(address).await;

@@ -4,7 +4,9 @@ use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 
-use super::sample::{BrokerState, Group, Offsets, Partition, Sample, Topic, TopicConfig};
+use super::sample::{
+    BrokerState, Group, GroupKind, Offsets, Partition, Position, Sample, Topic, TopicConfig,
+};
 use barnabas_os::clock;
 
 pub struct Story {
@@ -85,8 +87,9 @@ impl Story {
     /// Makes a group with members commit an offset of one partition, in place of its others.
     pub fn commit(&mut self, name: &str, topic: &str, index: i32, offset: i64) -> &mut Self {
         let group = Group {
+            kind: GroupKind::Consumer,
             state: "Stable".to_owned(),
-            committed: Some([(topic.to_owned(), vec![(index, offset)])].into()),
+            committed: Some([(topic.to_owned(), vec![Position::new(index, Some(offset))])].into()),
             read_at: self.now,
         };
         self.cluster.groups.insert(name.to_owned(), group);

@@ -19,24 +19,25 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use tokio::sync::watch;
 
 use super::fault::Fault;
+use super::local_transport::LocalTransport;
 use super::settings::duration_from_ms;
+use barnabas_admin::{Admin, Mode};
 use barnabas_api::LocalClient;
 use barnabas_api::context::NodeServices;
 use barnabas_base::examples::Examples;
 use barnabas_base::logging::{error, info, warn};
 use barnabas_base::{Backoff, NodeId};
-use barnabas_client::Callable;
 use barnabas_client::ControllerRoute;
 use barnabas_config::BrokerConfig;
 use barnabas_declared::file::{self, LocalNode};
 use barnabas_declared::plan::{Change, Plan};
-use barnabas_declared::requests::{self, Failure, Mode, Sender};
+use barnabas_declared::requests::{self, Failure};
 use barnabas_declared::resources::Resources;
 use barnabas_declared::state::ClusterState;
 use barnabas_declared::variable;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_os::{clock, tasks};
-use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::error::ErrorCode;
 use barnabas_quorum::PublishedImage;
 use barnabas_security::principal::Principal;
 
@@ -96,7 +97,7 @@ impl Declarations {
         let files = self.0.iter().filter(|it| !it.is_variable);
         let topics = files.flat_map(|it| &it.topics);
         topics
-            .map(|it| (it.name.clone(), it.to_creatable()))
+            .map(|it| (it.name.clone(), it.to_new().to_creatable()))
             .collect()
     }
 
@@ -111,8 +112,9 @@ impl Declarations {
         let mut sources = Vec::new();
         for resources in self.0 {
             let client_id = format!("{} on node {}", resources.source, node.node_id);
+            let client = LocalClient::new(node.clone(), route, Principal::DECLARED, client_id);
             let mut source = Source {
-                client: LocalClient::new(node.clone(), route, Principal::DECLARED, client_id),
+                admin: Admin::new(LocalTransport(client)),
                 metadata: node.metadata.clone(),
                 resources,
             };
@@ -196,7 +198,7 @@ impl PendingTopics {
 /// The resources of the file or the variable, with the client that names them in the audit log.
 struct Source {
     resources: Arc<Resources>,
-    client: LocalClient,
+    admin: Admin<LocalTransport>,
     metadata: watch::Receiver<PublishedImage>,
 }
 
@@ -212,7 +214,7 @@ impl Source {
                 .await
                 .map_err(|_| Fault::Stopped)?;
             let selected = Vec::from_iter(plan.changes.iter().filter(|it| select(it)).cloned());
-            let failures = requests::send_changes(self, &selected, Mode::Execute).await;
+            let failures = requests::send_changes(&mut self.admin, &selected, Mode::Execute).await;
             let Some((failure, delay)) = retries.after(&failures) else {
                 return Ok((plan, failures));
             };
@@ -226,11 +228,15 @@ impl Source {
         }
     }
 
-    /// A refused password, ACL or quota ends the start. A refused topic is only logged: its cause may be
-    /// a name or an option that a client has chosen, and no client may keep all brokers from starting.
+    /// A refused password, ACL or quota ends the start. A refused topic or group is only logged: its
+    /// cause may be a name or an option that a client has chosen, and no client may keep all brokers
+    /// from starting.
     fn report(&self, failures: &[Failure]) -> Result<(), Fault> {
         let messages = Vec::from_iter(failures.iter().map(|it| it.describe(&self.resources)));
-        if failures.iter().any(|it| !it.change.concerns_topic()) {
+        if failures
+            .iter()
+            .any(|it| !it.change.concerns_topic_or_group())
+        {
             return Err(refuse_start(&messages));
         }
         log_errors(&messages);
@@ -262,16 +268,6 @@ impl Source {
 
     fn has_topics(&self) -> bool {
         !self.resources.topics.is_empty()
-    }
-}
-
-impl Sender for Source {
-    async fn send<R: Callable>(
-        &mut self,
-        request: &R,
-        version: i16,
-    ) -> Result<R::Response, Refusal> {
-        self.client.call(request, version).await
     }
 }
 

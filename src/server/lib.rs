@@ -10,6 +10,7 @@
 //! - `broker`: starts and stops the broker.
 //! - `broker_services`: creates its coordinators and the other services of its handlers.
 //! - `declared`: applies the declared resources while the broker starts.
+//! - `local_transport`: carries their calls to the controller without a listener.
 //! - `controller`: runs the active controller while this node leads the quorum.
 //! - `exit_watch`: finds proof that the process of a broker has ended.
 //! - `authorization`: creates the authorizer.
@@ -48,6 +49,7 @@ mod exit_watch;
 mod fault;
 mod lifecycle;
 mod listeners;
+mod local_transport;
 mod membership;
 pub mod node;
 mod option_rules;

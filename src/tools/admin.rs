@@ -1,23 +1,19 @@
-//! What the tools that administer a cluster share: their arguments for the connection, requests to
-//! the active controller, and how they end.
+//! What the tools that administer a cluster share: their arguments for the connection, the errors
+//! of the admin client as exceptions, and how they end.
 //!
 //! Java's admin client reports the error of a request inside an `ExecutionException`, whose message
-//! is the class and the message of the error. The errors of this module have that form.
+//! is the class and the message of the error. `request_error` gives an error that form.
 
 use std::process::ExitCode;
 
-use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
-use kafka_protocol::protocol::StrBytes;
-
-use barnabas_base::order::OrderBy;
-use barnabas_client::Callable;
-use barnabas_client::{ClientError, Cluster, Target};
+use barnabas_admin::{Admin, Outcome};
+use barnabas_client::ClientError;
 use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
+use barnabas_command::options::Options;
 use barnabas_command::output::print_error;
-use barnabas_command::session::{Bootstrap, ClientProperties};
+use barnabas_command::session::{self, Bootstrap, ClientProperties};
 use barnabas_command::subcommands::{Argument, Call};
-use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::newer::unregister_controller::UnregisterControllerRequest;
+use barnabas_protocol::error::Refusal;
 
 /// `--bootstrap-server` with a short name, which may be empty.
 pub(super) const fn bootstrap_server(short: &'static str) -> Argument {
@@ -35,7 +31,7 @@ pub(super) const fn bootstrap_controller(short: &'static str) -> Argument {
 pub(super) async fn connect(
     call: &Call,
     properties: &ClientProperties,
-) -> Result<Cluster, ClientFailure> {
+) -> Result<Admin, ClientFailure> {
     let bootstrap = Bootstrap::new(
         call.value("--bootstrap-server"),
         call.value("--bootstrap-controller"),
@@ -48,10 +44,10 @@ pub(super) async fn connect_to(
     bootstrap: Bootstrap<'_>,
     properties: &ClientProperties,
     client_id: &str,
-) -> Result<Cluster, ClientFailure> {
+) -> Result<Admin, ClientFailure> {
     let options = properties.cluster_options(bootstrap.addresses(), client_id);
     let connected = bootstrap.connect(options.map_err(ClientFailure::Options)?);
-    connected.await.map_err(|error| {
+    connected.await.map(Admin::new).map_err(|error| {
         let is_address = matches!(
             error,
             ClientError::InvalidAddress { .. } | ClientError::UnknownHost { .. }
@@ -61,6 +57,11 @@ pub(super) async fn connect_to(
             false => ClientFailure::Request(error.into()),
         }
     })
+}
+
+/// Connects with `--bootstrap-server` or `--bootstrap-controller`, and `--command-config`.
+pub(super) async fn connect_with(options: &Options) -> Result<Admin, Exception> {
+    session::connect(options).await.map(Admin::new)
 }
 
 /// Why a tool has no connection.
@@ -84,55 +85,14 @@ pub(super) fn request_error(error: impl Into<Exception>) -> Exception {
     error.into().wrap(EXECUTION_EXCEPTION)
 }
 
-/// Returns an error unless the code in a response stands for success.
-pub(super) fn check(code: i16, message: Option<&StrBytes>) -> Result<(), Exception> {
-    Exception::check(code, message.map(StrBytes::as_str)).map_err(request_error)
+pub(super) fn exception(refusal: impl Into<Refusal>) -> Exception {
+    let refusal = refusal.into();
+    Exception::from_code(refusal.code.code(), refusal.message.as_deref())
 }
 
-/// Sends a request to the active controller, directly or through a broker. Repeats it while
-/// `error_code` of the response shows that another controller has taken over.
-pub(super) async fn call_controller<R: Callable>(
-    cluster: &mut Cluster,
-    request: &R,
-    error_code: impl Fn(&R::Response) -> i16,
-) -> Result<R::Response, ClientError> {
-    let moved = [ErrorCode::NotController, ErrorCode::NotLeaderOrFollower].map(ErrorCode::code);
-    let mut retries = cluster.retries();
-    loop {
-        let response = cluster.call(Target::Controller, request).await?;
-        if !moved.contains(&error_code(&response)) || !retries.wait().await {
-            return Ok(response);
-        }
-        cluster.refresh().await?;
-    }
-}
-
-/// Removes the registration of a controller. The error is the cause of Java's exception.
-pub(super) async fn unregister_controller(cluster: &mut Cluster, id: i32) -> Result<(), Exception> {
-    let request = UnregisterControllerRequest { controller_id: id };
-    let response = call_controller(cluster, &request, |it| it.error_code).await?;
-    Exception::check(response.error_code, response.error_message.as_deref())
-}
-
-/// The time limit in a request. It is shorter than that of the client, which so gets the reason.
-pub(super) fn timeout_ms(cluster: &Cluster) -> i32 {
-    let limit = cluster.request_timeout_ms();
-    limit - limit / 10
-}
-
-/// The id of the cluster and its brokers, or its controllers if the tool is connected to these.
-pub(super) async fn describe_cluster(
-    cluster: &mut Cluster,
-    with_fenced: bool,
-) -> Result<DescribeClusterResponse, Exception> {
-    let request = DescribeClusterRequest::default()
-        .with_endpoint_type(cluster.endpoint_type() as i8)
-        .with_include_fenced_brokers(with_fenced);
-    let response = cluster.call(Target::Any, &request).await;
-    let mut response = response.map_err(request_error)?;
-    check(response.error_code, response.error_message.as_ref())?;
-    response.brokers.order_by_key(|node| node.broker_id);
-    Ok(response)
+/// Returns the first error of a call about several things.
+pub(super) fn all_succeeded(called: Result<Vec<Outcome>, ClientError>) -> Result<(), Exception> {
+    called?.into_iter().collect::<Outcome>().map_err(exception)
 }
 
 /// Prints the reason of a failure on standard error, and returns the exit code.

@@ -5,10 +5,10 @@ use std::fmt::Write as _;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use kafka_protocol::messages::ApiVersionsResponse;
-
+use barnabas_admin::features::Versions;
+use barnabas_admin::{Admin, Attempts, Node};
 use barnabas_base::order::CollectTree;
-use barnabas_client::Cluster;
+use barnabas_client::Target;
 use barnabas_command::exception::Exception;
 use barnabas_command::options::{Options, Syntax};
 use barnabas_command::output::{print_error, print_line};
@@ -172,19 +172,20 @@ async fn list_versions(options: &Options) -> Result<(), Exception> {
     }
     let servers = options.value(BOOTSTRAP_SERVER.name).unwrap_or_default();
     let connected = properties.connect(servers, "admin-1").await;
-    let mut cluster = connected.map_err(|error| no_broker_error(error, servers))?;
-    while cluster.brokers().is_empty() {
+    let mut admin = Admin::new(connected.map_err(|error| no_broker_error(error, servers))?);
+    while admin.nodes().is_empty() {
         clock::sleep(BACKOFF).await;
-        cluster.metadata(Some(&[])).await?;
+        admin.refresh().await?;
     }
-    print_nodes(&cluster, Release::V4_1).await;
+    print_nodes(admin, Release::V4_1).await;
     Ok(())
 }
 
 /// Prints the APIs of all nodes as the tools of a release do.
-pub(super) async fn print_nodes(cluster: &Cluster, release: Release) {
-    for id in cluster.brokers().keys() {
-        print_line(describe_broker(cluster, *id, release).await);
+pub(super) async fn print_nodes(mut admin: Admin, release: Release) {
+    admin.set_attempts(Attempts::Single);
+    for node in admin.nodes() {
+        print_line(describe_node(&mut admin, &node, release).await);
     }
 }
 
@@ -210,19 +211,18 @@ fn no_broker_error(error: Exception, servers: &str) -> Exception {
     Exception::new("java.lang.RuntimeException", message)
 }
 
-async fn describe_broker(cluster: &Cluster, id: i32, release: Release) -> String {
-    let broker = &cluster.brokers()[&id];
-    let rack = broker.rack.as_deref().unwrap_or("null");
-    let (host, port) = (&broker.host, broker.port);
-    let apis = match cluster.open_connection(id).await {
-        Ok(connection) => describe_apis(connection.api_versions(), release),
+async fn describe_node(admin: &mut Admin, node: &Node, release: Release) -> String {
+    let Node { id, host, port, .. } = node;
+    let rack = node.rack.as_deref().unwrap_or("null");
+    let apis = match admin.versions(Target::Broker(*id)).await {
+        Ok(versions) => describe_apis(&versions, release),
         Err(error) => format!("ERROR: {}", Exception::from(error)),
     };
     format!("{host}:{port} (id: {id} rack: {rack} isFenced: false) -> {apis}")
 }
 
 /// Describes the APIs of a broker and the newest version of each that Kafka's clients would use.
-fn describe_apis(response: &ApiVersionsResponse, release: Release) -> String {
+fn describe_apis(versions: &Versions, release: Release) -> String {
     let (newer, of_controllers): (&[Api], &[Api]) = match release < Release::V4_4 {
         true => (&[], &[]),
         false => (NEWER_APIS, CONTROLLER_APIS),
@@ -232,8 +232,8 @@ fn describe_apis(response: &ApiVersionsResponse, release: Release) -> String {
         .clone()
         .map(|(key, name, ..)| (*key, format!("{name}({key}): UNSUPPORTED")));
     let mut apis: BTreeMap<i16, String> = unsupported.collect_tree();
-    for api in &response.api_keys {
-        let (key, min, max) = (api.api_key, api.min_version, api.max_version);
+    for (&key, range) in &versions.apis {
+        let (min, max) = (*range.start(), *range.end());
         let known = of_clients
             .clone()
             .chain(of_controllers)
@@ -260,23 +260,15 @@ fn describe_apis(response: &ApiVersionsResponse, release: Release) -> String {
 
 #[cfg(test)]
 mod tests {
-    use kafka_protocol::messages::api_versions_response::ApiVersion;
-
     use super::*;
 
     #[test]
     fn the_newest_common_version_is_usable() {
-        let api = |key, min, max| {
-            ApiVersion::default()
-                .with_api_key(key)
-                .with_min_version(min)
-                .with_max_version(max)
+        let versions = Versions {
+            apis: [(0, 3..=99), (1, 0..=3), (2, 20..=21), (999, 1..=1)].into(),
+            ..Versions::default()
         };
-        let apis = vec![api(0, 3, 99), api(1, 0, 3), api(2, 20, 21), api(999, 1, 1)];
-        let text = describe_apis(
-            &ApiVersionsResponse::default().with_api_keys(apis),
-            Release::V4_1,
-        );
+        let text = describe_apis(&versions, Release::V4_1);
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(
             lines[..5],

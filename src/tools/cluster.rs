@@ -1,12 +1,10 @@
 //! `barnabas cluster`: prints the id and the nodes of a cluster, and unregisters a node, as
 //! `kafka-cluster.sh`.
 
-use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
-use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
-
 use super::admin::{self, request_error};
 use super::broker_api_versions;
-use barnabas_client::{Cluster, EndpointType};
+use barnabas_admin::Node;
+use barnabas_client::EndpointType;
 use barnabas_command::exception::Exception;
 use barnabas_command::output::{Width, print_line, print_table};
 use barnabas_command::session::ClientProperties;
@@ -87,38 +85,30 @@ async fn execute(call: &Call) -> Result<(), Exception> {
             "The option --include-fenced-brokers is only supported with --bootstrap-server option",
         ));
     }
-    let mut cluster = admin::connect(call, &properties).await?;
+    let mut admin = admin::connect(call, &properties).await?;
     if let Some(id) = call.number(ID.long) {
-        if call.command.name == "unregister-controller" {
-            let unregistered = admin::unregister_controller(&mut cluster, id).await;
-            unregistered.map_err(request_error)?;
-            print_line(format_args!("Controller {id} is no longer registered."));
-            return Ok(());
-        }
-        return unregister(&mut cluster, id).await;
+        let (role, unregistered) = match call.command.name {
+            "unregister-controller" => ("Controller", admin.unregister_controller(id).await),
+            _ => ("Broker", admin.unregister_broker(id).await),
+        };
+        unregistered.map_err(request_error)?;
+        print_line(format_args!("{role} {id} is no longer registered."));
+        return Ok(());
     }
-    let described = admin::describe_cluster(&mut cluster, call.has(FENCED.long)).await?;
+    let described = admin.describe_cluster(call.has(FENCED.long)).await;
+    let described = described.map_err(request_error)?;
     if call.command.name == "cluster-id" {
-        print_line(format_args!("Cluster ID: {}", described.cluster_id));
+        print_line(format_args!("Cluster ID: {}", described.id));
     } else if call.command.name == "api-versions" {
-        cluster.refresh().await.map_err(request_error)?;
-        broker_api_versions::print_nodes(&cluster, Release::V4_4).await;
+        admin.refresh().await.map_err(request_error)?;
+        broker_api_versions::print_nodes(admin, Release::V4_4).await;
     } else {
-        print_endpoints(&described.brokers, cluster.endpoint_type());
+        print_endpoints(&described.nodes, admin.endpoint_type());
     }
     Ok(())
 }
 
-async fn unregister(cluster: &mut Cluster, id: i32) -> Result<(), Exception> {
-    let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(id));
-    let response = admin::call_controller(cluster, &request, |it| it.error_code).await;
-    let response = response.map_err(request_error)?;
-    admin::check(response.error_code, response.error_message.as_ref())?;
-    print_line(format_args!("Broker {id} is no longer registered."));
-    Ok(())
-}
-
-fn print_endpoints(nodes: &[DescribeClusterBroker], kind: EndpointType) {
+fn print_endpoints(nodes: &[Node], kind: EndpointType) {
     const STATE_COLUMN: usize = 4;
     let hosts = nodes.iter().map(|node| node.host.chars().count());
     let racks = nodes.iter().filter_map(|node| node.rack.as_ref());
@@ -133,8 +123,8 @@ fn print_endpoints(nodes: &[DescribeClusterBroker], kind: EndpointType) {
     };
     rows.extend(nodes.iter().map(|node| {
         vec![
-            node.broker_id.0.to_string(),
-            node.host.to_string(),
+            node.id.to_string(),
+            node.host.clone(),
             node.port.to_string(),
             node.rack.as_deref().unwrap_or("null").to_owned(),
             if node.is_fenced { "fenced" } else { "unfenced" }.to_owned(),

@@ -6,21 +6,17 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::process::ExitCode;
 
-use kafka_protocol::messages::delete_records_request::{
-    DeleteRecordsPartition, DeleteRecordsTopic,
-};
-use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use serde_json::Value;
 
+use super::admin::{self, exception};
 use super::json_file::Json;
-use super::leaders::{Partition, Results, by_topic, call_leaders};
 use super::lists::join;
+use barnabas_admin::Partition;
 use barnabas_base::logging::warn;
-use barnabas_base::order::CollectTree;
 use barnabas_command::exception::Exception;
 use barnabas_command::options::{OptionSpec, Options, Syntax};
 use barnabas_command::output::{print_error, print_line};
-use barnabas_command::session::{self, BOOTSTRAP_SERVER, COMMAND_CONFIG};
+use barnabas_command::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG};
 use barnabas_command::tool::Tool;
 use barnabas_config::encoding;
 use barnabas_os::disk::Disk;
@@ -67,26 +63,19 @@ async fn run(options: Options) -> ExitCode {
 
 /// As in Kafka, an error of the cluster is the result of a partition, and no failure of the tool.
 async fn execute(options: &Options, offsets: &Offsets) -> Result<(), String> {
-    let connected = match session::connect(options).await {
+    let connected = match admin::connect_with(options).await {
         Err(error) if !error.is_of_request() => return Err(error.message().to_owned()),
         connected => connected,
     };
     print_line("Executing records delete operation");
-    let partitions: Vec<Partition> = offsets.keys().cloned().collect();
     let results = match connected {
-        Ok(mut cluster) => {
-            let timeout_ms = cluster.request_timeout_ms();
-            let request = |partitions: &[Partition]| request(partitions, offsets, timeout_ms);
-            call_leaders(&mut cluster, &partitions, None, request, low_watermarks).await
-        }
+        Ok(mut admin) => admin.delete_records(offsets).await.map_err(Exception::from),
         Err(error) => Err(error),
     };
-    let results = results.unwrap_or_else(|error| {
-        let failed = partitions.into_iter().map(|it| (it, Err(error.clone())));
-        failed.collect_tree()
-    });
     print_line("Records delete operation completed:");
-    for ((topic, index), result) in results {
+    for partition @ (topic, index) in offsets.keys() {
+        let result = results.as_ref().map_err(Exception::clone);
+        let result = result.and_then(|results| results[partition].clone().map_err(exception));
         let result = match result {
             Ok(offset) => format!("low_watermark: {offset}"),
             Err(error) => format!("error: {error}"),
@@ -94,34 +83,6 @@ async fn execute(options: &Options, offsets: &Offsets) -> Result<(), String> {
         print_line(format_args!("partition: {topic}-{index}\t{result}"));
     }
     Ok(())
-}
-
-fn request(partitions: &[Partition], offsets: &Offsets, timeout_ms: i32) -> DeleteRecordsRequest {
-    let topics = by_topic(partitions, |partition| {
-        DeleteRecordsPartition::default()
-            .with_partition_index(partition.1)
-            .with_offset(offsets[partition])
-    });
-    let topics = topics.map(|(name, partitions)| {
-        DeleteRecordsTopic::default()
-            .with_name(name)
-            .with_partitions(partitions)
-    });
-    DeleteRecordsRequest::default()
-        .with_topics(topics.collect())
-        .with_timeout_ms(timeout_ms)
-}
-
-fn low_watermarks(response: DeleteRecordsResponse) -> Results<i64> {
-    let mut results = Results::new();
-    for topic in response.topics {
-        for partition in topic.partitions {
-            let result = Exception::check(partition.error_code, None);
-            let name = (topic.name.to_string(), partition.partition_index);
-            results.insert(name, result.map(|()| partition.low_watermark));
-        }
-    }
-    results
 }
 
 fn read_offsets(file: &str) -> Result<Offsets, String> {

@@ -5,9 +5,11 @@ use std::process::ExitCode;
 
 use regex_lite::Regex;
 
+use super::admin::exception;
 use super::names::topic_filter;
-use super::offsets::{EARLIEST, LATEST, Partition, list_offsets};
+use barnabas_admin::{Admin, Partition};
 use barnabas_base::order::OrderBy;
+use barnabas_client::{EARLIEST, LATEST};
 use barnabas_command::exception::Exception;
 use barnabas_command::options::{OptionSpec, Options, Syntax};
 use barnabas_command::output::{print_error, print_line};
@@ -87,16 +89,14 @@ async fn execute(options: &Options) -> Result<(), Exception> {
     let mut properties = ClientProperties::read(options.value(COMMAND_CONFIG.name))?;
     properties.set("client.id", "GetOffsetShell");
     let servers = options.value(BOOTSTRAP_SERVER.name).unwrap_or_default();
-    let mut cluster = properties.connect(servers, "GetOffsetShell").await?;
-    let response = cluster.metadata(None).await?;
+    let mut admin = Admin::new(properties.connect(servers, "GetOffsetShell").await?);
+    let response = admin.metadata(None).await?;
     let excludes_internal = options.has("exclude-internal-topics");
     let topics = response.topics.iter();
     let topics = topics.filter(|topic| !(topic.is_internal && excludes_internal));
     let listed = topics.flat_map(|topic| {
-        let name = topic.name.as_ref().map(|name| name.to_string());
-        let name = name.unwrap_or_default();
         let partitions = topic.partitions.iter();
-        partitions.map(move |partition| (name.clone(), partition.partition_index))
+        partitions.map(|partition| (topic.name.clone(), partition.index))
     });
     let mut partitions: Vec<Partition> = listed
         .filter(|partition| rules.iter().any(|rule| rule.matches(partition)))
@@ -109,10 +109,10 @@ async fn execute(options: &Options) -> Result<(), Exception> {
 
     // As in Kafka, partition 10 comes before partition 2.
     partitions.order_by_key(|(topic, index)| format!("{topic}-{index}"));
-    let mut offsets = list_offsets(&mut cluster, &partitions, timestamp).await?;
+    let mut offsets = admin.list_offsets(&partitions, timestamp).await?;
     for partition in partitions {
         let (topic, index) = &partition;
-        match offsets.remove(&partition) {
+        match offsets.remove(&partition).map(|it| it.map_err(exception)) {
             Some(Ok(offset)) if offset >= 0 => {
                 print_line(format_args!("{topic}:{index}:{offset}"));
             }

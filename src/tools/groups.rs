@@ -1,11 +1,9 @@
 //! `barnabas groups`: lists the groups of all types, as `kafka-groups.sh`.
 
-use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use kafka_protocol::messages::ListGroupsRequest;
-
-use super::consumer_groups::list_groups_of_all_brokers;
+use barnabas_admin::Admin;
+use barnabas_admin::groups::GroupFilter;
 use barnabas_command::exception::Exception;
 use barnabas_command::options::{OptionSpec, Options, Syntax};
 use barnabas_command::output::{print_error, print_line};
@@ -96,25 +94,24 @@ fn known_type(name: &str) -> Option<&'static str> {
 
 async fn list(options: &Options, properties: &ClientProperties) -> Result<(), Exception> {
     let servers = options.value(BOOTSTRAP_SERVER.name).unwrap_or_default();
-    let mut cluster = properties.connect(servers, "adminclient-1").await?;
-    let responses = list_groups_of_all_brokers(&mut cluster, ListGroupsRequest::default()).await?;
-    // A group that moves meanwhile is listed by two brokers.
-    let mut rows = BTreeMap::new();
-    for group in responses.iter().flat_map(|response| &response.groups) {
-        let (id, protocol) = (group.group_id.as_str(), group.protocol_type.as_str());
-        let kind = match group.group_type.as_str() {
+    let mut admin = Admin::new(properties.connect(servers, "adminclient-1").await?);
+    let groups = admin.list_groups(GroupFilter::default()).await?;
+    let mut rows = Vec::new();
+    for group in &groups {
+        let (id, protocol) = (group.id.as_str(), group.protocol_type.as_str());
+        let kind = match group.kind.as_str() {
             "" => "",
             name => known_type(name).unwrap_or("Unknown"),
         };
         if is_selected(options, kind, protocol) {
-            rows.insert(id, [id, kind, protocol]);
+            rows.push([id, kind, protocol]);
         }
     }
-    let widths = rows.values().flatten().map(|cell| cell.chars().count());
+    let widths = rows.iter().flatten().map(|cell| cell.chars().count());
     let width = widths.fold(COLUMN_WIDTH_MIN, usize::max);
     let line = |cells: [&str; 3]| cells.map(|cell| format!("{cell:width$}")).join(" ");
     print_line(line(["GROUP", "TYPE", "PROTOCOL"]));
-    for row in rows.into_values() {
+    for row in rows {
         print_line(line(row) + " ");
     }
     Ok(())

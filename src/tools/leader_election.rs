@@ -1,14 +1,10 @@
 //! `barnabas leader-election`: elects preferred or unclean leaders, as `kafka-leader-election.sh`.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
-use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
-
-use super::admin::{self, ClientFailure, request_error};
+use super::admin::{self, ClientFailure, exception, request_error};
 use super::json_file::{self, Json, syntax_error};
-use super::lists::{by_topic, duplicates, join};
-use super::names::topic_name;
+use super::lists::{duplicates, join, key_of};
+use barnabas_admin::Results;
+use barnabas_admin::reassignments::Election;
 use barnabas_base::TopicPartition;
 use barnabas_command::exception::Exception;
 use barnabas_command::options::{OptionSpec, Options, Syntax};
@@ -51,23 +47,26 @@ pub(crate) const TOOL: Tool = Tool::with_options(
 
 const RUNTIME_EXCEPTION: &str = "java.lang.RuntimeException";
 
-/// The types of election by their codes in the protocol.
-const TYPES: [(i8, &str); 2] = [(0, "PREFERRED"), (1, "UNCLEAN")];
+/// The types of election with their names.
+const TYPES: [(Election, &str); 2] = [
+    (Election::Preferred, "PREFERRED"),
+    (Election::Unclean, "UNCLEAN"),
+];
 
 async fn execute(options: &Options) -> Result<(), Exception> {
     check_options(options).map_err(Exception::operation_failed)?;
     let typed = options.value("election-type").unwrap_or_default();
     let mut types = TYPES.into_iter();
     let election = types.find(|(_, name)| name.eq_ignore_ascii_case(typed));
-    let (code, name) = election.ok_or_else(|| Exception::unparsable("election-type", typed))?;
+    let (election, name) = election.ok_or_else(|| Exception::unparsable("election-type", typed))?;
     let partitions = chosen_partitions(options)?;
     let file = options.value("admin.config");
     let mut properties =
         ClientProperties::read(file.or_else(|| options.value(COMMAND_CONFIG.name)))?;
     properties.merge("default.api.timeout.ms", None, "30000");
     properties.merge("request.timeout.ms", None, "15000");
-    match elect(options, &properties, code, partitions).await {
-        Ok(response) => report(name, &response),
+    match elect(options, &properties, election, partitions).await {
+        Ok(results) => report(name, results),
         Err(ClientFailure::Options(error)) => Err(error),
         Err(ClientFailure::Request(error)) => {
             let message = if error.is(ErrorCode::RequestTimedOut) {
@@ -136,40 +135,24 @@ fn read_partitions(file: &str) -> Result<Vec<TopicPartition>, Exception> {
 async fn elect(
     options: &Options,
     properties: &ClientProperties,
-    election_type: i8,
+    election: Election,
     partitions: Option<Vec<TopicPartition>>,
-) -> Result<ElectLeadersResponse, ClientFailure> {
+) -> Result<Results, ClientFailure> {
     let bootstrap = Bootstrap::of(options);
-    let mut cluster = admin::connect_to(bootstrap, properties, "adminclient-1").await?;
-    let topics = partitions.as_ref().map(|partitions| {
-        let topics = by_topic(partitions).into_iter().map(|(topic, indexes)| {
-            TopicPartitions::default()
-                .with_topic(topic_name(topic))
-                .with_partitions(indexes)
-        });
-        topics.collect()
-    });
-    let request = ElectLeadersRequest::default()
-        .with_election_type(election_type)
-        .with_topic_partitions(topics)
-        .with_timeout_ms(admin::timeout_ms(&cluster));
-    let response = admin::call_controller(&mut cluster, &request, |it| it.error_code).await;
-    let response = response.map_err(|error| ClientFailure::Request(error.into()))?;
-    Exception::check(response.error_code, None).map_err(ClientFailure::Request)?;
-    Ok(response)
+    let mut admin = admin::connect_to(bootstrap, properties, "adminclient-1").await?;
+    let partitions = partitions.map(|it| Vec::from_iter(it.iter().map(key_of)));
+    let results = admin.elect_leaders(election, partitions.as_deref()).await;
+    results.map_err(|error| ClientFailure::Request(error.into()))
 }
 
-fn report(election: &str, response: &ElectLeadersResponse) -> Result<(), Exception> {
-    let (mut elected, mut unchanged) = (BTreeSet::new(), BTreeSet::new());
-    let mut failed = BTreeMap::new();
-    for topic in &response.replica_election_results {
-        for result in &topic.partition_result {
-            let partition = TopicPartition::new(topic.topic.as_str(), result.partition_id);
-            match Exception::check(result.error_code, result.error_message.as_deref()) {
-                Ok(()) => elected.insert(partition),
-                Err(error) if error.is(ErrorCode::ElectionNotNeeded) => unchanged.insert(partition),
-                Err(error) => failed.insert(partition, error).is_none(),
-            };
+fn report(election: &str, results: Results) -> Result<(), Exception> {
+    let (mut elected, mut unchanged, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+    for ((topic, index), result) in results {
+        let partition = TopicPartition::new(topic, index);
+        match result {
+            Ok(()) => elected.push(partition),
+            Err(it) if it.code == ErrorCode::ElectionNotNeeded => unchanged.push(partition),
+            Err(refusal) => failed.push((partition, exception(refusal))),
         }
     }
     if !elected.is_empty() {

@@ -1,14 +1,13 @@
 //! Command-line tools with the options and the output of Kafka's own scripts, as sub-commands of the
 //! broker binary. `barnabas topics` takes the place of `kafka-topics.sh`.
 //!
-//! - `admin`: requests to the active controller, with the errors of Java's admin client.
+//! - `admin`: connects the admin client, and words its errors as Java's.
 //! - `json_file`: reads files in JSON.
 //! - `plan_file`: Kafka's JSON file with the replicas of partitions.
-//! - `moves`: the requests that move replicas and throttle the moves.
-//! - `lists`: lists in messages and requests.
-//! - `names`: names and filters in requests.
-//! - `leaders`: sends requests to the leaders of partitions.
-//! - `offsets`: requests offsets from partition leaders.
+//! - `moves`: the options that throttle moves of replicas.
+//! - `lists`: lists in messages.
+//! - `names`: filters for the names of topics.
+//! - `json_figures`: figures in JSON.
 //! - `values`: how numbers are typed for `top`, `capacity` and `balance`, which Kafka lacks.
 //! - `signals`: the signals that end them.
 //! - The other modules have one tool each.
@@ -26,15 +25,14 @@ mod delete_records;
 pub mod features;
 mod get_offsets;
 mod groups;
+mod json_figures;
 mod json_file;
 mod leader_election;
-mod leaders;
 mod lists;
 mod log_dirs;
 mod metadata_quorum;
 mod moves;
 mod names;
-mod offsets;
 mod plan_file;
 #[cfg(test)]
 mod plan_file_test;

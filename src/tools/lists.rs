@@ -1,8 +1,9 @@
-//! Lists in the messages and requests of tools.
+//! Lists in the messages of tools.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
+use barnabas_admin::Partition;
 use barnabas_base::TopicPartition;
 use barnabas_base::order::CollectTree;
 
@@ -23,6 +24,11 @@ pub(super) fn duplicates<T: Ord + Copy>(items: impl IntoIterator<Item = T>) -> B
         .into_iter()
         .filter(|it| !seen.insert(*it))
         .collect_tree()
+}
+
+/// A partition as the admin client names it.
+pub(super) fn key_of(partition: &TopicPartition) -> Partition {
+    (partition.topic.to_string(), partition.partition)
 }
 
 /// The indexes of partitions by their topic.

@@ -4,18 +4,18 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use kafka_protocol::messages::DescribeLogDirsRequest;
-use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use serde::Serialize;
 
+use super::admin::exception;
+use barnabas_admin::Admin;
+use barnabas_admin::log_dirs::LogDir;
 use barnabas_base::order::{CollectTree, OrderBy};
-use barnabas_client::{Cluster, Target};
+use barnabas_client::Target;
 use barnabas_command::exception::Exception;
 use barnabas_command::options::{OptionSpec, Options, Syntax};
 use barnabas_command::output::{print_error, print_line};
 use barnabas_command::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use barnabas_command::tool::Tool;
-use barnabas_protocol::error::ErrorCode;
 
 pub(crate) const TOOL: Tool = Tool::with_options(
     "log-dirs",
@@ -97,13 +97,13 @@ async fn execute(options: &Options) -> Result<(), Exception> {
     let chosen: Result<_, _> = list("broker-list").map(parse_id).collect();
     let (chosen, topics) = (chosen?, list("topic-list").collect_tree());
     let servers = options.value(BOOTSTRAP_SERVER.name).unwrap_or_default();
-    let mut cluster = properties.connect(servers, "log-dirs-tool").await?;
-    let ids = select_brokers(chosen, cluster.brokers().keys().copied().collect())?;
+    let mut admin = Admin::new(properties.connect(servers, "log-dirs-tool").await?);
+    let ids = select_brokers(chosen, admin.node_ids())?;
 
     print_line("Querying brokers for log directories information");
     let mut brokers = Vec::new();
     for id in &ids {
-        brokers.push(describe_broker(&mut cluster, *id, &topics).await?);
+        brokers.push(describe_broker(&mut admin, *id, &topics).await?);
     }
     let ids = with_commas(ids.iter());
     print_line(format_args!(
@@ -141,20 +141,12 @@ fn with_commas<'a>(ids: impl Iterator<Item = &'a i32>) -> String {
 }
 
 async fn describe_broker(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     id: i32,
     topics: &BTreeSet<&str>,
 ) -> Result<Broker, Exception> {
-    let request = DescribeLogDirsRequest::default().with_topics(None);
-    let response = cluster.call(Target::Broker(id), &request).await?;
-    Exception::check(response.error_code, None)?;
-    if response.results.is_empty() {
-        // Versions before 3 have no error code, and refuse a request in this way.
-        let code = ErrorCode::ClusterAuthorizationFailed.code();
-        return Err(Exception::from_code(code, None));
-    }
-    let directories = response.results.iter();
-    let mut log_dirs: Vec<_> = directories.map(|it| directory(it, topics)).collect();
+    let described = admin.describe_log_dirs(Target::Broker(id), None).await?;
+    let mut log_dirs = Vec::from_iter(described.iter().map(|it| directory(it, topics)));
     log_dirs.order_by(|a, b| a.log_dir.cmp(&b.log_dir));
     Ok(Broker {
         broker: id,
@@ -163,37 +155,35 @@ async fn describe_broker(
 }
 
 /// A directory with the replicas of some topics, or of all if `topics` is empty.
-fn directory(result: &DescribeLogDirsResult, topics: &BTreeSet<&str>) -> Directory {
-    let listed = result.topics.iter();
-    let listed = listed.filter(|topic| topics.is_empty() || topics.contains(topic.name.as_str()));
-    let mut replicas: Vec<_> = listed
-        .flat_map(|topic| topic.partitions.iter().map(|it| (topic.name.as_str(), it)))
-        .collect();
-    replicas.order_by_key(|(topic, replica)| (*topic, replica.partition_index));
-    let replicas = replicas.into_iter().map(|(topic, replica)| Replica {
-        partition: format!("{topic}-{}", replica.partition_index),
-        size: replica.partition_size,
-        offset_lag: replica.offset_lag,
-        is_future: replica.is_future_key,
+fn directory(dir: &LogDir, topics: &BTreeSet<&str>) -> Directory {
+    let mut logs = Vec::from_iter(&dir.logs);
+    logs.retain(|log| topics.is_empty() || topics.contains(log.partition.0.as_str()));
+    logs.order_by(|a, b| a.partition.cmp(&b.partition));
+    let replicas = logs.into_iter().map(|log| Replica {
+        partition: format!("{}-{}", log.partition.0, log.partition.1),
+        size: log.bytes,
+        offset_lag: log.offset_lag,
+        is_future: log.is_future,
     });
-    let error = Exception::check(result.error_code, None).err();
     Directory {
         partitions: replicas.collect(),
-        error: error.map(|error| error.class().to_owned()),
-        log_dir: result.log_dir.to_string(),
+        error: dir.error.map(|code| exception(code).class().to_owned()),
+        log_dir: dir.path.clone(),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::names::string;
+    use barnabas_protocol::error::ErrorCode;
 
     #[test]
     fn a_failed_directory_has_the_class_of_its_error() {
-        let failed = DescribeLogDirsResult::default()
-            .with_error_code(ErrorCode::KafkaStorageError.code())
-            .with_log_dir(string("/a \"b\""));
+        let failed = LogDir {
+            path: "/a \"b\"".to_owned(),
+            error: Some(ErrorCode::KafkaStorageError),
+            ..LogDir::default()
+        };
         assert_eq!(
             serde_json::to_string(&directory(&failed, &BTreeSet::new())).unwrap(),
             r#"{"partitions":[],"error":"org.apache.kafka.common.errors.KafkaStorageException","logDir":"/a \"b\""}"#

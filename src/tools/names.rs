@@ -1,10 +1,8 @@
-//! Names in requests, and the regular expressions with which options select topics.
+//! The regular expressions with which options select topics.
 
 use regex_lite::Regex;
 
 use barnabas_command::exception::Exception;
-
-pub(super) use barnabas_client::names::{string, topic_name};
 
 /// The regular expression of a list of topics, in which commas separate alternatives.
 pub(super) fn topic_filter(text: &str) -> Result<Regex, Exception> {

@@ -1,40 +1,29 @@
 //! `barnabas topics`: lists, describes, creates, changes and deletes topics, as `kafka-topics.sh`.
 
-use std::collections::HashMap;
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use base64::DecodeError;
 use base64::alphabet::URL_SAFE;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
-use kafka_protocol::messages::create_partitions_request::{
-    CreatePartitionsAssignment, CreatePartitionsTopic,
-};
-use kafka_protocol::messages::create_topics_request::{
-    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
-};
-use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
-use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use kafka_protocol::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
-use kafka_protocol::messages::describe_topic_partitions_response::{
-    DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
-};
-use kafka_protocol::messages::{
-    BrokerId, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
-    DescribeConfigsRequest, DescribeTopicPartitionsRequest, ListPartitionReassignmentsRequest,
-};
-use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::names::{string, topic_filter, topic_name};
+use super::admin::{self, all_succeeded, exception};
+use super::lists::join;
+use super::names::topic_filter;
+use barnabas_admin::configs::{Entry, Keys, Resource};
+use barnabas_admin::reassignments::{Reassignment, Reassignments};
+use barnabas_admin::topics::{NewPartitions, NewTopic, OverQuota, PartitionState, Topic};
+use barnabas_admin::{Admin, Mode};
 use barnabas_base::logging::error;
 use barnabas_base::order::OrderBy;
-use barnabas_client::{Cluster, Target};
 use barnabas_command::exception::Exception;
 use barnabas_command::options::{OptionSpec, Options, Syntax};
 use barnabas_command::output::{print_error, print_line};
-use barnabas_command::session::{self, BOOTSTRAP_SERVER, COMMAND_CONFIG};
+use barnabas_command::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG};
 use barnabas_command::tool::Tool;
+use barnabas_config::describe::ConfigSource;
 use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::tools::topics";
@@ -130,12 +119,6 @@ const REPORTS: [&str; 4] = [
     "unavailable-partitions",
 ];
 
-/// The type of a topic in a request for options.
-const TOPIC_RESOURCE: i8 = 2;
-
-/// The source of an option that is set for the topic itself.
-const DEFAULT_SOURCE: i8 = 5;
-
 const PARTITIONS_PER_RESPONSE: i32 = 2000;
 
 async fn run(options: Options) -> ExitCode {
@@ -217,17 +200,17 @@ async fn execute(options: &Options) -> Result<(), Exception> {
     if options.has("create") {
         return create(options).await;
     }
-    let mut cluster = session::connect(options).await?;
+    let mut admin = admin::connect_with(options).await?;
     if options.has("list") {
-        let names = matching_topics(&mut cluster, options).await?;
+        let names = matching_topics(&mut admin, options).await?;
         print_line(names.join("\n"));
         Ok(())
     } else if options.has("describe") {
-        describe(&mut cluster, options).await
+        describe(&mut admin, options).await
     } else if options.has("alter") {
-        add_partitions(&mut cluster, options).await
+        add_partitions(&mut admin, options).await
     } else {
-        delete(&mut cluster, options).await
+        delete(&mut admin, options).await
     }
 }
 
@@ -266,53 +249,38 @@ async fn create(options: &Options) -> Result<(), Exception> {
              ('_') could collide. To avoid issues it is best to use either, but not both.",
         );
     }
-    let Some(replication_factor) = factor.map_or(Some(-1), |factor| {
-        i16::try_from(factor).ok().filter(|factor| *factor >= 1)
-    }) else {
+    let replicas = factor.and_then(|factor| i16::try_from(factor).ok());
+    if factor.is_some() && replicas.is_none_or(|count| count < 1) {
         return Err(Exception::illegal_argument(
             "The replication factor must be between 1 and 32767 inclusive",
         ));
-    };
+    }
     if partitions.is_some_and(|count| count < 1) {
         return Err(Exception::illegal_argument(
             "The partitions must be greater than 0",
         ));
     }
-    let assignments = assignment.iter().zip(0..).map(|(brokers, index)| {
-        CreatableReplicaAssignment::default()
-            .with_partition_index(index)
-            .with_broker_ids(brokers.iter().copied().map(BrokerId).collect())
-    });
-    let topic = CreatableTopic::default()
-        .with_name(topic_name(name))
-        .with_num_partitions(partitions.unwrap_or(-1))
-        .with_replication_factor(replication_factor)
-        .with_assignments(assignments.collect())
-        .with_configs(configs);
-    let request = CreateTopicsRequest::default()
-        .with_timeout_ms(session::TIMEOUT_MS)
-        .with_topics(vec![topic]);
-    let mut cluster = session::connect(options).await?;
-    let response = cluster.call(Target::Controller, &request).await?;
-    for topic in &response.topics {
-        match Exception::check(topic.error_code, topic.error_message.as_deref()) {
-            Ok(()) => {
-                print_line(format_args!("Created topic {name}."));
-            }
-            Err(error)
-                if options.has("if-not-exists") && error.is(ErrorCode::TopicAlreadyExists) => {}
-            Err(error) => return Err(error),
-        }
+    let topics = [NewTopic {
+        name: name.to_owned(),
+        partitions,
+        replicas,
+        assignment,
+        options: configs,
+    }];
+    let mut admin = admin::connect_with(options).await?;
+    let created = admin.create_topics(&topics, Mode::Execute, OverQuota::Refuse);
+    match all_succeeded(created.await) {
+        Ok(()) => _ = print_line(format_args!("Created topic {name}.")),
+        Err(error) if options.has("if-not-exists") && error.is(ErrorCode::TopicAlreadyExists) => {}
+        Err(error) => return Err(error),
     }
     Ok(())
 }
 
-fn parse_config(text: &str) -> Result<CreatableTopicConfig, Exception> {
+fn parse_config(text: &str) -> Result<(String, String), Exception> {
     let mut parts = text.split('=').map(str::trim);
     match (parts.next(), parts.next(), parts.next()) {
-        (Some(name), Some(value), None) if !value.is_empty() => Ok(CreatableTopicConfig::default()
-            .with_name(string(name))
-            .with_value(Some(string(value)))),
+        (Some(name), Some(value), None) if !value.is_empty() => Ok((name.into(), value.into())),
         _ => Err(Exception::illegal_argument(
             "requirement failed: Invalid topic config: all configs to be added must be in the \
              format \"key=val\".",
@@ -365,17 +333,14 @@ fn parse_assignment(text: &str) -> Result<Vec<Vec<i32>>, Exception> {
 }
 
 /// The names of the topics that `--topic` selects, sorted.
-async fn matching_topics(
-    cluster: &mut Cluster,
-    options: &Options,
-) -> Result<Vec<String>, Exception> {
+async fn matching_topics(admin: &mut Admin, options: &Options) -> Result<Vec<String>, Exception> {
     let filter = options.value("topic").map(topic_filter).transpose()?;
-    let response = cluster.metadata(None).await?;
+    let response = admin.metadata(None).await?;
     let mut names: Vec<String> = response
         .topics
         .iter()
         .filter(|topic| !(topic.is_internal && options.has("exclude-internal")))
-        .filter_map(|topic| Some(topic.name.as_ref()?.to_string()))
+        .map(|topic| topic.name.clone())
         .filter(|name| filter.as_ref().is_none_or(|filter| filter.is_match(name)))
         .collect();
     names.sort();
@@ -392,94 +357,51 @@ fn require_topics(topics: &[String], options: &Options) -> Result<(), Exception>
     }
 }
 
-async fn add_partitions(cluster: &mut Cluster, options: &Options) -> Result<(), Exception> {
+async fn add_partitions(admin: &mut Admin, options: &Options) -> Result<(), Exception> {
     let count: i32 = parse_number(options, "partitions")?.unwrap_or_default();
     let assignment = options
         .value("replica-assignment")
         .map(parse_assignment)
         .transpose()?;
-    let names = matching_topics(cluster, options).await?;
+    let names = matching_topics(admin, options).await?;
     require_topics(&names, options)?;
     if names.is_empty() {
         return Ok(());
     }
-    let described = describe_partitions(cluster, &names, PARTITIONS_PER_RESPONSE).await?;
-    let topics = described.iter().map(|topic| {
+    let described = describe_partitions(admin, &names, PARTITIONS_PER_RESPONSE).await?;
+    let topics = described.into_iter().map(|topic| {
         // The list also has the existing partitions, which keep their replicas.
-        let added = assignment.as_ref().map(|partitions| {
-            let added = partitions
-                .iter()
-                .skip(topic.partitions.len())
-                .map(|brokers| {
-                    let brokers = brokers.iter().copied().map(BrokerId);
-                    CreatePartitionsAssignment::default().with_broker_ids(brokers.collect())
-                });
-            added.collect()
-        });
-        CreatePartitionsTopic::default()
-            .with_name(topic.name.clone().unwrap_or_default())
-            .with_count(count)
-            .with_assignments(added)
+        let added =
+            |all: &Vec<Vec<i32>>| all.iter().skip(topic.partitions.len()).cloned().collect();
+        NewPartitions {
+            assignment: assignment.as_ref().map(added),
+            topic: topic.name,
+            total: count,
+        }
     });
-    let request = CreatePartitionsRequest::default()
-        .with_topics(topics.collect())
-        .with_timeout_ms(session::TIMEOUT_MS);
-    let response = cluster.call(Target::Controller, &request).await?;
-    let mut results = response.results.iter();
-    results.try_for_each(|topic| Exception::check(topic.error_code, topic.error_message.as_deref()))
+    let topics = Vec::from_iter(topics);
+    let created = admin.create_partitions(&topics, Mode::Execute, OverQuota::Refuse);
+    all_succeeded(created.await)
 }
 
-async fn delete(cluster: &mut Cluster, options: &Options) -> Result<(), Exception> {
-    let names = matching_topics(cluster, options).await?;
+async fn delete(admin: &mut Admin, options: &Options) -> Result<(), Exception> {
+    let names = matching_topics(admin, options).await?;
     require_topics(&names, options)?;
     if names.is_empty() {
         return Ok(());
     }
-    let names = names.iter().map(|name| topic_name(name));
-    let states = names
-        .clone()
-        .map(|name| DeleteTopicState::default().with_name(Some(name)));
-    // Versions before 6 have a list of names, later ones a list of names or ids.
-    let request = DeleteTopicsRequest::default()
-        .with_topics(states.collect())
-        .with_topic_names(names.collect())
-        .with_timeout_ms(session::TIMEOUT_MS);
-    let response = cluster.call(Target::Controller, &request).await?;
-    let mut results = response.responses.iter();
-    results.try_for_each(|topic| Exception::check(topic.error_code, topic.error_message.as_deref()))
+    all_succeeded(admin.delete_topics(&names).await)
 }
 
-/// Requests the partitions of topics, in several steps if there are many.
 async fn describe_partitions(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     names: &[String],
     limit: i32,
-) -> Result<Vec<DescribeTopicPartitionsResponseTopic>, Exception> {
-    let topics = names
-        .iter()
-        .map(|name| TopicRequest::default().with_name(topic_name(name)));
-    let mut request = DescribeTopicPartitionsRequest::default()
-        .with_topics(topics.collect())
-        .with_response_partition_limit(limit);
-    let mut described: Vec<DescribeTopicPartitionsResponseTopic> = Vec::new();
-    loop {
-        let response = cluster.call(Target::Any, &request).await?;
-        for topic in response.topics {
-            Exception::check(topic.error_code, None)?;
-            match described.last_mut() {
-                Some(last) if last.name == topic.name => last.partitions.extend(topic.partitions),
-                _ => described.push(topic),
-            }
-        }
-        let Some(next) = response.next_cursor else {
-            return Ok(described);
-        };
-        request.topics.retain(|topic| topic.name >= next.topic_name);
-        request.cursor = Some(
-            Cursor::default()
-                .with_topic_name(next.topic_name)
-                .with_partition_index(next.partition_index),
-        );
+) -> Result<Vec<Topic>, Exception> {
+    let topics = admin.describe_topics(names, limit).await?;
+    match topics.iter().find_map(|topic| topic.error) {
+        Some(code) => Err(exception(code)),
+        None => Ok(topics),
     }
 }
 
@@ -489,52 +411,34 @@ struct TopicConfig {
     min_insync_replicas: usize,
 }
 
-async fn topic_configs(
-    cluster: &mut Cluster,
-    names: &[String],
-) -> Result<HashMap<String, TopicConfig>, Exception> {
-    let resource = |name: &String| {
-        DescribeConfigsResource::default()
-            .with_resource_type(TOPIC_RESOURCE)
-            .with_resource_name(string(name))
-            .with_configuration_keys(None)
-    };
-    let request =
-        DescribeConfigsRequest::default().with_resources(names.iter().map(resource).collect());
-    let response = cluster.call(Target::Any, &request).await?;
-    let mut configs = HashMap::new();
-    for result in response.results {
-        Exception::check(result.error_code, result.error_message.as_deref())?;
-        let value = |one: &StrBytes| one.to_string();
-        let overrides = result
-            .configs
-            .iter()
-            .filter(|one| one.config_source != DEFAULT_SOURCE);
-        let overrides = overrides.map(|one| {
-            let value = one.value.as_ref().map_or_else(|| "null".to_owned(), value);
-            format!("{}={value}", one.name.as_str())
-        });
-        let minimum = result
-            .configs
-            .iter()
-            .find(|one| one.name.as_str() == "min.insync.replicas");
-        let minimum = minimum.and_then(|one| one.value.as_ref()?.parse().ok());
-        let config = TopicConfig {
-            overrides: overrides.collect(),
+impl TopicConfig {
+    fn new(entries: &[Entry]) -> Self {
+        let set = entries.iter();
+        let set = set.filter(|it| it.source != Some(ConfigSource::Default));
+        let set = set.map(|it| format!("{}={}", it.name, it.value.as_deref().unwrap_or("null")));
+        let minimum = entries.iter().find(|it| it.name == "min.insync.replicas");
+        let minimum = minimum.and_then(|it| it.value.as_ref()?.parse().ok());
+        Self {
+            overrides: set.collect(),
             min_insync_replicas: minimum.unwrap_or(1),
-        };
-        configs.insert(result.resource_name.to_string(), config);
+        }
     }
-    Ok(configs)
 }
 
-async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Exception> {
+async fn topic_configs(admin: &mut Admin, topics: &[Topic]) -> Result<Vec<TopicConfig>, Exception> {
+    let resources = Vec::from_iter(topics.iter().map(|topic| Resource::topic(&topic.name)));
+    let described = admin.describe_configs(&resources, Keys::All).await?;
+    let configs = described.into_iter().map(|it| it.map_err(exception));
+    configs.map(|it| Ok(TopicConfig::new(&it?))).collect()
+}
+
+async fn describe(admin: &mut Admin, options: &Options) -> Result<(), Exception> {
     let id = options.value("topic-id").map(parse_topic_id).transpose()?;
     let id = id.flatten();
     let names = match id {
-        Some(id) => vec![topic_with_id(cluster, options, id).await?],
+        Some(id) => vec![topic_with_id(admin, options, id).await?],
         None => {
-            let names = matching_topics(cluster, options).await?;
+            let names = matching_topics(admin, options).await?;
             require_topics(&names, options)?;
             names
         }
@@ -545,50 +449,35 @@ async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Except
     }
     let limit = parse_number(options, "partition-size-limit-per-response")?;
     let limit = limit.unwrap_or(PARTITIONS_PER_RESPONSE);
-    let mut topics = describe_partitions(cluster, &names, limit).await?;
-    let configs = topic_configs(cluster, &names).await?;
-    let reassignments = reassignments(cluster).await?;
+    let mut topics = describe_partitions(admin, &names, limit).await?;
+    let configs = topic_configs(admin, &topics).await?;
+    let reassignments = reassignments(admin).await?;
     let only_some_partitions = REPORTS.iter().any(|report| options.has(report));
-    for topic in &mut topics {
-        let name = topic
-            .name
-            .as_ref()
-            .map(|name| name.to_string())
-            .unwrap_or_default();
-        let Some(config) = configs.get(&name) else {
-            continue;
-        };
-        topic
-            .partitions
-            .order_by_key(|partition| partition.partition_index);
+    let live = admin.node_ids();
+    for (topic, config) in topics.iter_mut().zip(&configs) {
+        let name = topic.name.clone();
+        topic.partitions.order_by_key(|partition| partition.index);
         if id.is_some() {
             // Kafka's tool finds a topic by its id with a request that does not return these replicas.
             for partition in &mut topic.partitions {
-                partition.eligible_leader_replicas = None;
+                partition.elr = None;
                 partition.last_known_elr = None;
             }
         }
-        let reassignment_of = |partition: &DescribeTopicPartitionsResponsePartition| {
-            reassignments.get(&(name.clone(), partition.partition_index))
-        };
+        let reassignment_of =
+            |partition: &PartitionState| reassignments.get(&(name.clone(), partition.index));
         let replicas_of = |partition| replication_factor(partition, reassignment_of(partition));
         let has_overrides = !config.overrides.is_empty();
         if !only_some_partitions && (has_overrides || !options.has("topics-with-overrides")) {
             let replicas = topic.partitions.first().map_or(0, replicas_of);
-            print_topic(
-                &name,
-                topic.topic_id,
-                topic.partitions.len(),
-                replicas,
-                config,
-            );
+            print_topic(&name, topic.id, topic.partitions.len(), replicas, config);
         }
         if options.has("topics-with-overrides") {
             continue;
         }
         for partition in &topic.partitions {
             let replicas = replicas_of(partition);
-            if !only_some_partitions || is_reported(partition, replicas, config, cluster, options) {
+            if !only_some_partitions || is_reported(partition, replicas, config, &live, options) {
                 print_partition(&name, partition, reassignment_of(partition));
             }
         }
@@ -623,14 +512,14 @@ fn parse_topic_id(text: &str) -> Result<Option<Uuid>, Exception> {
 
 /// The name of the topic with an id; empty if there is none and the options allow that.
 async fn topic_with_id(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     options: &Options,
     id: Uuid,
 ) -> Result<String, Exception> {
-    let response = cluster.metadata(None).await?;
-    let found = response.topics.iter().find(|topic| topic.topic_id == id);
-    match found.and_then(|topic| topic.name.as_ref()) {
-        Some(name) => Ok(name.to_string()),
+    let response = admin.metadata(None).await?;
+    let found = response.topics.iter().find(|topic| topic.id == id);
+    match found {
+        Some(topic) => Ok(topic.name.clone()),
         None if options.has("if-exists") => Ok(String::new()),
         None => {
             let id = BASE64_URL_SAFE_NO_PAD.encode(id.as_bytes());
@@ -641,15 +530,15 @@ async fn topic_with_id(
 }
 
 fn is_reported(
-    partition: &DescribeTopicPartitionsResponsePartition,
+    partition: &PartitionState,
     replicas: usize,
     config: &TopicConfig,
-    cluster: &Cluster,
+    live: &BTreeSet<i32>,
     options: &Options,
 ) -> bool {
-    let in_sync = partition.isr_nodes.len();
-    let has_leader = partition.leader_id.0 >= 0;
-    let is_led_by_live_broker = cluster.brokers().contains_key(&partition.leader_id.0);
+    let in_sync = partition.isr.len();
+    let has_leader = partition.leader.is_some();
+    let is_led_by_live_broker = partition.leader.is_some_and(|id| live.contains(&id));
     options.has("under-replicated-partitions") && replicas > in_sync
         || options.has("unavailable-partitions") && !is_led_by_live_broker
         || options.has("under-min-isr-partitions")
@@ -657,37 +546,21 @@ fn is_reported(
         || options.has("at-min-isr-partitions") && in_sync == config.min_insync_replicas
 }
 
-/// The replicas that a reassignment adds to a partition and removes from it.
-struct Reassignment {
-    adding: Vec<BrokerId>,
-    removing: Vec<BrokerId>,
-}
-
-type Reassignments = HashMap<(String, i32), Reassignment>;
-
-async fn reassignments(cluster: &mut Cluster) -> Result<Reassignments, Exception> {
-    let request = ListPartitionReassignmentsRequest::default().with_timeout_ms(session::TIMEOUT_MS);
-    let response = cluster.call(Target::Controller, &request).await?;
-    let topics = response.topics.into_iter();
-    let partitions = topics.flat_map(|topic| {
-        let name = topic.name.to_string();
-        topic.partitions.into_iter().map(move |partition| {
-            let reassignment = Reassignment {
-                adding: partition.adding_replicas,
-                removing: partition.removing_replicas,
-            };
-            ((name.clone(), partition.partition_index), reassignment)
-        })
-    });
-    Ok(partitions.collect())
+/// As in Kafka, a client that may not list reassignments gets a description without them.
+async fn reassignments(admin: &mut Admin) -> Result<Reassignments, Exception> {
+    let ignored = [
+        ErrorCode::ClusterAuthorizationFailed,
+        ErrorCode::UnsupportedVersion,
+    ];
+    match admin.list_reassignments().await.map_err(Exception::from) {
+        Err(error) if ignored.iter().any(|code| error.is(*code)) => Ok(Reassignments::new()),
+        listed => listed,
+    }
 }
 
 /// The number of replicas, without those that a reassignment adds.
-fn replication_factor(
-    partition: &DescribeTopicPartitionsResponsePartition,
-    reassignment: Option<&Reassignment>,
-) -> usize {
-    let replicas = &partition.replica_nodes;
+fn replication_factor(partition: &PartitionState, reassignment: Option<&Reassignment>) -> usize {
+    let replicas = &partition.replicas;
     replicas.len()
         - reassignment.map_or(0, |change| {
             let adding = change.adding.iter();
@@ -695,9 +568,8 @@ fn replication_factor(
         })
 }
 
-fn ids(brokers: &[BrokerId]) -> String {
-    let ids: Vec<String> = brokers.iter().map(|broker| broker.0.to_string()).collect();
-    ids.join(",")
+fn ids(brokers: &[i32]) -> String {
+    join(brokers, ",")
 }
 
 fn print_topic(name: &str, id: Uuid, partitions: usize, replicas: usize, config: &TopicConfig) {
@@ -709,29 +581,24 @@ fn print_topic(name: &str, id: Uuid, partitions: usize, replicas: usize, config:
     ));
 }
 
-fn print_partition(
-    name: &str,
-    partition: &DescribeTopicPartitionsResponsePartition,
-    reassignment: Option<&Reassignment>,
-) {
-    let leader = match partition.leader_id.0 {
-        ..0 => "none".to_owned(),
-        id => id.to_string(),
+fn print_partition(name: &str, partition: &PartitionState, reassignment: Option<&Reassignment>) {
+    let leader = match partition.leader {
+        None => "none".to_owned(),
+        Some(id) => id.to_string(),
     };
     let change = reassignment.map_or_else(String::new, |change| {
         let (adding, removing) = (ids(&change.adding), ids(&change.removing));
         format!("\tAdding Replicas: {adding}\tRemoving Replicas: {removing}")
     });
-    let elr = |replicas: &Option<Vec<BrokerId>>| {
-        replicas.as_deref().map_or_else(|| "N/A".to_owned(), ids)
-    };
+    let elr =
+        |replicas: &Option<Vec<i32>>| replicas.as_deref().map_or_else(|| "N/A".to_owned(), ids);
     print_line(format_args!(
         "\tTopic: {name}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}{change}\tElr: {}\t\
          LastKnownElr: {}",
-        partition.partition_index,
-        ids(&partition.replica_nodes),
-        ids(&partition.isr_nodes),
-        elr(&partition.eligible_leader_replicas),
+        partition.index,
+        ids(&partition.replicas),
+        ids(&partition.isr),
+        elr(&partition.elr),
         elr(&partition.last_known_elr),
     ));
 }

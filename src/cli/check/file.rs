@@ -33,7 +33,9 @@ const OPTIONS_OF_A_NODE: [&str; 5] = [
 pub(super) fn check(start: &StartArgs, report: &mut Report) {
     let file = start.config.clone().unwrap_or_default();
     let file = file.display().to_string();
-    let is_of_a_node = |it: &Setting| OPTIONS_OF_A_NODE.contains(&it.name.as_str());
+    let is_of_a_node = |it: &Setting| {
+        OPTIONS_OF_A_NODE.contains(&it.name.as_str()) || it.name == options::ZOOKEEPER
+    };
     let remedy = "Name the server.properties of a node, as a user who may read it.";
     let ((), warnings) = collect_warnings(|| match settings::collect_settings(start) {
         Ok(settings) if settings.iter().any(is_of_a_node) => {
@@ -64,6 +66,7 @@ fn check_settings(start: &StartArgs, file: &str, mut settings: Vec<Setting>, rep
         ..NodeOptions::default()
     };
     let are_resolved = resolve_placeholders(&mut options, &mut settings, report);
+    options.check_zookeeper(report);
     let are_valid = options.check_each(report);
     let parse = |values: &OptionValues| {
         let mut kept = settings.clone();
@@ -97,6 +100,21 @@ fn check_settings(start: &StartArgs, file: &str, mut settings: Vec<Setting>, rep
         report.add(Severity::Blocker, file, why, remedy);
     }
     check_directories(&config, &rehearsal, report);
+    note_cluster(&config, file, report);
+}
+
+/// The cluster of a node is that of its directories, or else the one that it would be formatted for.
+fn note_cluster(config: &BrokerConfig, file: &str, report: &mut Report) {
+    let mut dirs = config.metadata_dir().into_iter().chain(config.data_dirs());
+    let stored = dirs.find_map(|dir| {
+        let id = MetaProperties::read(Disk, dir.as_ref()).ok()??.cluster_id?;
+        Some((id, dir))
+    });
+    match (stored, config.given_cluster_id()) {
+        (Some((id, dir)), _) => report.add_cluster_id(&id, &dir),
+        (None, Some(id)) => report.add_cluster_id(id, file),
+        (None, None) => {}
+    }
 }
 
 fn last_values(settings: &[Setting]) -> OptionValues {

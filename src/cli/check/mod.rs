@@ -9,7 +9,7 @@
 //! - `options`: judges the options of one node
 //! - `metadata`: judges feature levels, ACLs, and the options of topics and groups
 //! - `advice`: what to do about an option
-//! - `report`: the findings, their text and the exit code
+//! - `report`: the findings, their text, their JSON and the exit code
 
 mod access;
 mod advice;
@@ -55,6 +55,9 @@ pub(super) struct CheckArgs {
     /// A file with properties of the client, for TLS and SASL.
     #[arg(long, value_name = "FILE", requires = "cluster")]
     command_config: Option<String>,
+    /// Print the report as JSON.
+    #[arg(long)]
+    json: bool,
 }
 
 /// Prints the report, and returns its exit code.
@@ -82,8 +85,12 @@ pub(super) fn run(args: CheckArgs) -> ExitCode {
         if args.bootstrap_server.is_some() != args.bootstrap_controller.is_some() {
             cluster::note_other_role(args.bootstrap_server.is_some(), &mut report);
         }
+        let text = match args.json {
+            true => report.to_json(),
+            false => report.to_string(),
+        };
         // The exit code has the verdict even if the reader has closed the pipe.
-        let _ = std::io::stdout().write_all(report.to_string().as_bytes());
+        let _ = std::io::stdout().write_all(text.as_bytes());
         ExitCode::from(report.exit_code())
     })
 }

@@ -19,6 +19,11 @@ use barnabas_security::config_providers::Providers;
 
 pub(super) const CORRECT: &str = "Correct the options as the message says, and check again.";
 
+pub(super) const LEAVE_ZOOKEEPER: &str =
+    "Migrate it from ZooKeeper to KRaft, and upgrade it to Apache Kafka 4.";
+
+pub(super) const ZOOKEEPER: &str = "zookeeper.connect";
+
 /// The options that are set for a node.
 #[derive(Default)]
 pub(super) struct NodeOptions {
@@ -54,6 +59,26 @@ impl NodeOptions {
             refused
         });
         providers
+    }
+
+    /// Refuses a node that has its metadata in ZooKeeper, and takes out the options for that. A start
+    /// would ignore them, and form a new cluster without the topics.
+    pub(super) fn check_zookeeper(&mut self, report: &mut Report) {
+        let value = |name: &str| self.values.get(name).map_or("", |it| it.trim());
+        let is_migrating =
+            value("zookeeper.metadata.migration.enable").eq_ignore_ascii_case("true");
+        if value(ZOOKEEPER).is_empty() || !(value("process.roles").is_empty() || is_migrating) {
+            return;
+        }
+        let problem = format!("{ZOOKEEPER} is set, so the metadata of the node is in ZooKeeper");
+        report.add(
+            Severity::Blocker,
+            self.place(ZOOKEEPER),
+            problem,
+            LEAVE_ZOOKEEPER,
+        );
+        self.values
+            .retain(|name, _| !name.starts_with("zookeeper."));
     }
 
     /// Judges each option by itself, and takes out refused classes. Returns whether the remaining

@@ -1,8 +1,10 @@
-//! The findings of a check, their text and the exit code. Equal findings of several nodes or topics
-//! are one finding with several places.
+//! The findings of a check, their text, their JSON and the exit code. Equal findings of several nodes
+//! or topics are one finding with several places.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
+
+use serde_json::json;
 
 use barnabas_base::examples::Examples;
 use barnabas_base::version::RELEASE;
@@ -44,6 +46,8 @@ pub(super) struct Report {
     subjects: Vec<String>,
     /// Whether the same run checks the file of a node.
     pub(super) has_file: bool,
+    /// The first id of a cluster that was read, with its place.
+    cluster: Option<(String, String)>,
     findings: BTreeMap<Finding, Vec<String>>,
 }
 
@@ -81,6 +85,38 @@ impl Report {
         };
         let remedy = "Run the check on each of these nodes, with --config.";
         self.add(severity, place, problem, remedy);
+    }
+
+    /// Notes the cluster to which a place belongs. Parts of two clusters give no verdict on either.
+    pub(super) fn add_cluster_id(&mut self, id: &str, place: &str) {
+        let first = || (id.to_owned(), place.to_owned());
+        let (first_id, first_place) = self.cluster.get_or_insert_with(first).clone();
+        if first_id != id {
+            let problem = format!(
+                "the check has read two clusters: {first_id} in {first_place}, and {id} in {place}"
+            );
+            let remedy = "Name a file and addresses of the same cluster, and check again.";
+            self.add(Severity::Unchecked, place, problem, remedy);
+        }
+    }
+
+    /// The report with all places of each finding. An incomplete check has the verdict `null`.
+    pub(super) fn to_json(&self) -> String {
+        let findings = self.findings.iter().map(|(finding, places)| {
+            json!({
+                "severity": finding.severity.label().to_lowercase(),
+                "problem": finding.problem,
+                "places": places,
+                "remedy": finding.remedy,
+            })
+        });
+        let out = json!({
+            "release": RELEASE,
+            "can_take_over": (self.exit_code() != 2).then(|| self.exit_code() == 0),
+            "checked": self.subjects,
+            "findings": Vec::from_iter(findings),
+        });
+        format!("{out:#}\n")
     }
 
     fn count(&self, severity: Severity) -> usize {

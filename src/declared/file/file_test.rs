@@ -465,3 +465,21 @@ fn fuzz_files_are_read_or_refused_in_one_line_each() {
         assert!(!lines.concat().contains(char::is_control), "{lines:?}");
     });
 }
+
+#[test]
+fn the_mistakes_of_groups_are_named() {
+    for (group, why) in [
+        (
+            "a: {config: {retention.ms: 1}}",
+            "Unknown group config name",
+        ),
+        (
+            "a: {share.auto.offset.reset: earliest}",
+            "a group has config",
+        ),
+        ("a: {config: {share.delivery.count.limit: 1}}", "at least 2"),
+        ("'a*': {}", "has no '*'"),
+    ] {
+        assert_refused(&format!("groups:\n  {group}"), 2, why);
+    }
+}

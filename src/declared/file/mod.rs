@@ -2,12 +2,15 @@
 //! format.
 //!
 //! - `fields`: the shapes of values, and the fields of a mapping.
-//! - `topics`, `users`, `acls`, `quotas`: one kind of resource each.
+//! - `options`: the options of a topic or a group.
+//! - `topics`, `groups`, `users`, `acls`, `quotas`: one kind of resource each.
 
 mod acls;
 mod fields;
 #[cfg(test)]
 pub(super) mod file_test;
+mod groups;
+mod options;
 mod quotas;
 mod topics;
 mod users;
@@ -50,10 +53,13 @@ fn parse(text: &str, path: &Path, node: Option<LocalNode<'_>>) -> Result<Resourc
         let mut entries = fields::entries(&root, root.line, "the file", mistakes).to_vec();
         // As in Compose files, such keys hold values for aliases.
         entries.retain(|entry| !entry.key.starts_with("x-"));
-        let known = ["topics", "users", "quotas"];
+        let known = ["topics", "groups", "users", "quotas"];
         let fields = Fields::new(&entries, "the file", &known, mistakes);
         if let Some(entry) = fields.get("topics") {
             resources.topics = topics::read(entry, node.map(|it| it.config), mistakes);
+        }
+        if let Some(entry) = fields.get("groups") {
+            resources.groups = groups::read(entry, node.map(|it| it.config), mistakes);
         }
         if let Some(entry) = fields.get("users") {
             let directory = path.parent().unwrap_or(path);

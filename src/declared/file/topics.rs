@@ -4,8 +4,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::fields::{self, Fields};
+use super::options;
 use crate::mistakes::Mistakes;
-use crate::resources::{self, PARTITIONS_MAX, REPLICAS_MAX, Topic};
+use crate::resources::{self, Owner, PARTITIONS_MAX, REPLICAS_MAX, Topic};
 use crate::yaml::Entry;
 use barnabas_config::{BrokerConfig, OptionValues, alter};
 use barnabas_metadata::names;
@@ -70,15 +71,7 @@ fn read_options(
     node: Option<&BrokerConfig>,
     mistakes: &mut Mistakes,
 ) -> OptionValues {
-    let mut options = OptionValues::new();
-    for entry in fields::entries(&config.node, config.line, "config", mistakes) {
-        let Some(items) = fields::texts(entry, mistakes) else {
-            continue;
-        };
-        let text = items.join(",");
-        let value = mistakes.check(entry.line, resources::normalize_option(&entry.key, &text));
-        options.extend(value.map(|value| (entry.key.to_string(), value)));
-    }
+    let options = options::read(Owner::Topic, config, mistakes);
     if let Some(node) = node {
         let checked = alter::check_topic(&options, &OptionValues::new(), node);
         mistakes.check(config.line, checked.map_err(|error| error.message));

@@ -2,18 +2,18 @@
 //!
 //! - `arguments`: the options, and the resources and entries that they name.
 //! - `entries`: resources and entries as the tool prints them.
-//! - `requests`: the three actions.
+//! - `actions`: the three actions.
 
+mod actions;
 mod arguments;
 mod entries;
-mod requests;
 
 use std::process::ExitCode;
 
 use self::arguments::Failure;
+use super::admin;
 use barnabas_command::options::Options;
 use barnabas_command::output::print_line;
-use barnabas_command::session;
 use barnabas_command::tool::Tool;
 
 pub(crate) const TOOL: Tool =
@@ -38,19 +38,19 @@ async fn execute(options: &Options) -> Result<(), Failure> {
     if options.has("list") {
         let patterns = arguments::patterns(options)?;
         let principals = arguments::principals(options, "principal")?;
-        let mut cluster = requests::connected(session::connect(options).await)?;
-        return Ok(requests::list(&mut cluster, &patterns, &principals).await?);
+        let mut admin = actions::connected(admin::connect_with(options).await)?;
+        return Ok(actions::list(&mut admin, &patterns, &principals).await?);
     }
     let entries = match options.has("add") {
         true => arguments::entries_to_add(options)?,
         false => arguments::entries(options)?,
     };
-    let mut cluster = requests::connected(session::connect(options).await)?;
+    let mut admin = actions::connected(admin::connect_with(options).await)?;
     for (pattern, entries) in &entries {
         if options.has("add") {
-            requests::add(&mut cluster, pattern, entries).await?;
-        } else if options.has("force") || requests::confirm_removal(pattern, entries)? {
-            requests::remove(&mut cluster, pattern, entries).await?;
+            actions::add(&mut admin, pattern, entries).await?;
+        } else if options.has("force") || actions::confirm_removal(pattern, entries)? {
+            actions::remove(&mut admin, pattern, entries).await?;
         }
     }
     Ok(())

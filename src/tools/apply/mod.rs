@@ -10,22 +10,22 @@ use std::time::Duration;
 
 use clap::Args;
 
-use barnabas_client::Callable;
-use barnabas_client::{Cluster, Target};
+use barnabas_admin::{Admin, Mode};
+use barnabas_client::Cluster;
 use barnabas_command::output::{print_error, print_line};
 use barnabas_command::tool::run_to_end;
 use barnabas_declared::file;
 use barnabas_declared::plan::{Change, Plan, StoredPassword};
-use barnabas_declared::requests::{self, Failure, Mode, Sender};
+use barnabas_declared::requests::{self, Failure};
 use barnabas_declared::resources::Resources;
-use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::error::ErrorCode;
 use barnabas_sampling::sampler::Access;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Args)]
 pub struct ApplyArgs {
-    /// The YAML file with topics, users, ACLs and quotas.
+    /// The YAML file with topics, groups, users, ACLs and quotas.
     file: PathBuf,
     /// One or more brokers, separated by commas.
     #[arg(long, value_name = "HOST:PORT", default_value = "localhost:9092")]
@@ -60,7 +60,9 @@ async fn apply(args: &ApplyArgs) -> Result<(), Vec<String>> {
         timeout: REQUEST_TIMEOUT,
     };
     let connected = Cluster::connect(access.options().map_err(|why| vec![why])?).await;
-    let mut remote = Remote(connected.map_err(|error| vec![error.to_string()])?);
+    let mut remote = Remote(Admin::new(
+        connected.map_err(|error| vec![error.to_string()])?,
+    ));
     let plan = remote.plan(&resources).await?;
     for change in &plan.changes {
         print_line(change);
@@ -87,7 +89,7 @@ async fn apply(args: &ApplyArgs) -> Result<(), Vec<String>> {
 }
 
 /// A cluster that is reached over the network.
-struct Remote(Cluster);
+struct Remote(Admin);
 
 impl Remote {
     async fn plan(&mut self, resources: &Resources) -> Result<Plan, Vec<String>> {
@@ -103,33 +105,22 @@ impl Remote {
         mode: Mode,
     ) -> Result<Vec<Failure>, Vec<String>> {
         let mut retries = self.0.retries();
-        let mut failures = requests::send_changes(self, &plan.changes, mode).await;
-        while failures.iter().any(Failure::is_transient) && retries.wait().await {
+        let mut failures = requests::send_changes(&mut self.0, &plan.changes, mode).await;
+        while failures.iter().any(Failure::is_transient)
+            && let Some(retries) = &mut retries
+            && retries.wait().await
+        {
             let plan = self.plan(resources).await?;
-            failures = requests::send_changes(self, &plan.changes, mode).await;
+            failures = requests::send_changes(&mut self.0, &plan.changes, mode).await;
         }
         Ok(failures)
-    }
-}
-
-impl Sender for Remote {
-    async fn send<R: Callable>(
-        &mut self,
-        request: &R,
-        version: i16,
-    ) -> Result<R::Response, Refusal> {
-        // Every broker forwards these requests, and this one then describes their results.
-        let response = self.0.call_once(Target::Any, request, version).await;
-        response.map_err(|error| match error.is_unreachable() {
-            true => Refusal::new(ErrorCode::NetworkException, error.to_string()),
-            false => Refusal::new(ErrorCode::InvalidRequest, error.to_string()),
-        })
     }
 }
 
 fn is_denial(failure: &Failure) -> bool {
     let codes = [
         ErrorCode::TopicAuthorizationFailed,
+        ErrorCode::GroupAuthorizationFailed,
         ErrorCode::ClusterAuthorizationFailed,
     ];
     codes.contains(&failure.refusal.code)

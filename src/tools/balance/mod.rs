@@ -87,16 +87,18 @@ async fn carry_out(args: &BalanceArgs) -> Result<String, String> {
             return Ok("Done.\n".to_owned());
         }
         // The controller places new topics on a drained broker as on any other.
-        layout = read::read(&mut sampler, &args.topics).await?;
+        let hidden;
+        (layout, hidden) = read::read(&mut sampler, &args.topics, &drained).await?;
+        hidden.check(&args.goal())?;
         let mut held = layout
             .partitions
             .iter()
             .flat_map(|it| it.replicas.iter().chain(&it.removing));
         if !held.any(|id| drained.contains(id)) {
-            let which = if args.topics.is_empty() {
-                ""
-            } else {
-                " of these topics"
+            let which = match (args.topics.is_empty(), hidden.may_be_more) {
+                (false, _) => " of these topics",
+                (true, true) => " of the topics that this user may describe",
+                (true, false) => "",
             };
             let ids = barnabas_planner::model::id_list(drained);
             return Ok(format!(
@@ -114,12 +116,15 @@ async fn make_plan(
     sampler: &mut Sampler,
 ) -> Result<(Layout, Vec<Change>), String> {
     let Some(path) = &args.plan else {
-        let layout = read::read(sampler, &args.topics).await?;
-        let plan = barnabas_planner::plan(&layout, &args.goal())?;
+        let goal = args.goal();
+        let (layout, hidden) = read::read(sampler, &args.topics, &goal.drain).await?;
+        hidden.check(&goal)?;
+        hidden.warning().iter().for_each(print_error);
+        let plan = barnabas_planner::plan(&layout, &goal)?;
         return Ok((layout, plan));
     };
     let file = PlanFile::read(path)?;
-    let layout = read::read(sampler, &file.topics()).await?;
+    let (layout, _) = read::read(sampler, &file.topics(), &args.goal().drain).await?;
     let plan = file.changes(&layout)?;
     barnabas_planner::checks::check_plan(&layout, &args.goal(), &plan)?;
     Ok((layout, plan))

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use barnabas_base::examples::Examples;
 use barnabas_base::order::CollectTree;
 use barnabas_command::columns::printable;
 use barnabas_os::clock;
-use barnabas_planner::model::{Broker, Layout, Partition, Topic, id_list, partition_name};
+use barnabas_planner::model::{Broker, Goal, Layout, Partition, Topic, id_list, partition_name};
 use barnabas_sampling::sample::{self, BrokerState, Sample};
 use barnabas_sampling::sampler::Sampler;
 
@@ -17,8 +18,22 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// The size up to which the sums of a broker cannot overflow: 8.8 TB.
 const PARTITION_BYTES_MAX: f64 = (1_u64 << 43) as f64;
 
+/// The topics that a layout of all topics lacks, because the user may not describe them.
+#[derive(Debug, Default)]
+pub(super) struct Hidden {
+    pub(super) all: BTreeSet<String>,
+    /// Those that have, or may have, a replica on a drained broker.
+    pub(super) on_drained: BTreeSet<String>,
+    /// Whether a drained broker may have replicas of further topics, which nothing has shown.
+    pub(super) may_be_more: bool,
+}
+
 /// Reads the brokers and these topics, or all topics if the list is empty.
-pub(super) async fn read(sampler: &mut Sampler, topics: &[String]) -> Result<Layout, String> {
+pub(super) async fn read(
+    sampler: &mut Sampler,
+    topics: &[String],
+    drained: &BTreeSet<i32>,
+) -> Result<(Layout, Hidden), String> {
     let mut sample = sampler.sample().await?;
     let mut attempts = 0;
     loop {
@@ -31,11 +46,62 @@ pub(super) async fn read(sampler: &mut Sampler, topics: &[String]) -> Result<Lay
         };
         attempts += 1;
         if layout.is_ok() || attempts == ATTEMPTS {
-            return layout;
+            return match topics.is_empty() {
+                true => Ok((layout?, find_hidden(sampler, &sample, drained).await)),
+                false => Ok((layout?, Hidden::default())),
+            };
         }
         clock::sleep(PAUSE).await;
         sample = later;
     }
+}
+
+async fn find_hidden(sampler: &mut Sampler, sample: &Sample, drained: &BTreeSet<i32>) -> Hidden {
+    let mut hidden = Hidden::default();
+    for (name, holders) in &sample.hidden_topics {
+        hidden.all.insert(name.clone());
+        if !holders.is_disjoint(drained) {
+            hidden.on_drained.insert(name.clone());
+        }
+    }
+    // A broker that is down lists no replicas, so any hidden topic may have one there.
+    if !drained.is_subset(&sample.listed_brokers) {
+        let listed = sampler.all_hidden_topics(sample).await;
+        hidden.may_be_more = listed.is_none();
+        hidden.all.extend(listed.into_iter().flatten());
+        hidden.on_drained = hidden.all.clone();
+    }
+    hidden
+}
+
+impl Hidden {
+    /// Refuses a goal that these topics keep from being reached.
+    pub(super) fn check(&self, goal: &Goal) -> Result<(), String> {
+        let (names, what) = if !self.on_drained.is_empty() {
+            (&self.on_drained, "replicas may stay on the drained brokers")
+        } else if !self.all.is_empty() && goal.replication_factor.is_some() {
+            (&self.all, "topics would keep their replication factor")
+        } else {
+            return Ok(());
+        };
+        Err(format!(
+            "{what}, because the permission Describe is missing on: {}; grant it, or name the \
+             other topics with --topics",
+            examples(names)
+        ))
+    }
+
+    /// The line that names what a plan leaves out.
+    pub(super) fn warning(&self) -> Option<String> {
+        (!self.all.is_empty()).then(|| {
+            let names = examples(&self.all);
+            format!("warning: topics without the permission Describe are left out: {names}")
+        })
+    }
+}
+
+fn examples(names: &BTreeSet<String>) -> String {
+    printable(&Examples::from_iter(names).to_string())
 }
 
 fn has_same_replicas(earlier: &Sample, later: &Sample) -> bool {

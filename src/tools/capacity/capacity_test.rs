@@ -8,6 +8,7 @@ use super::measure::Observation;
 use super::plan::Plan;
 use super::{json, text};
 use barnabas_sampling::batches::BatchSample;
+use barnabas_sampling::sample::Position;
 use barnabas_sampling::testkit::Story;
 
 const EXAMPLE: &str = "--records-per-second 20,000 --record-size 1KB --compression-ratio 2:1 \
@@ -192,7 +193,7 @@ fn deleted_records_and_abandoned_groups_are_no_backlog() {
         .iter_mut()
         .flat_map(|it| it.values_mut())
     {
-        offsets.insert(0, (0, 0));
+        offsets.insert(0, Position::new(0, Some(0)));
     }
     for sample in [&mut observation.earlier, &mut observation.later] {
         sample.groups.insert("old".to_owned(), abandoned.clone());
@@ -270,4 +271,15 @@ fn idle_groups_and_leaving_replicas_are_not_counted() {
         (&inputs["groups"]["value"], &inputs["replicas"]["value"]),
         (&json!(0), &json!(3))
     );
+}
+
+#[test]
+fn hidden_topics_and_groups_make_the_sums_lower_bounds() {
+    let traffic =
+        |change: fn(&mut Story)| measured(&observe(change), "")["bytes_per_second"].clone();
+    let at_least = json!({ "at_least": 50_000 });
+    let hidden = traffic(|it| _ = it.cluster.hidden_topics.entry("secret".into()).or_default());
+    assert_eq!(hidden["compressed"], at_least);
+    let restricted = traffic(|it| it.cluster.is_restricted = true);
+    assert_eq!(restricted["to_consumers"], at_least);
 }

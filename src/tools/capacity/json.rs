@@ -1,11 +1,10 @@
-//! A plan as JSON. Figures are in bytes and seconds. One that is unknown is `null`, and one that is
-//! only a lower bound is `{"at_least": n}`, so that a script cannot take it for the whole.
+//! A plan as JSON. Figures are in bytes and seconds.
 
 use serde_json::{Map, Value, json};
 
 use super::model::Needs;
 use super::plan::{self, Input, Measurement, Plan, Retention, Source, TopicPlan};
-use barnabas_sampling::figure::Figure;
+use crate::json_figures::{figure, number};
 
 pub(super) fn format(plan: &Plan) -> String {
     let inputs: Map<String, Value> = plan.inputs.iter().map(input).collect();
@@ -25,21 +24,6 @@ pub(super) fn format(plan: &Plan) -> String {
     }
     out["left_out"] = json!(plan::LEFT_OUT);
     format!("{out:#}\n")
-}
-
-fn figure(figure: Figure) -> Value {
-    match (figure.complete(), figure.value()) {
-        (Some(value), _) => number(value),
-        (None, Some(value)) => json!({ "at_least": number(value) }),
-        (None, None) => Value::Null,
-    }
-}
-
-/// A number with twelve digits, which hides rounding errors. A whole number has no point.
-fn number(value: f64) -> Value {
-    let rounded: f64 = format!("{value:.11e}").parse().unwrap_or(value);
-    let whole = rounded.to_string().parse::<u64>();
-    whole.map_or_else(|_| rounded.into(), Value::from)
 }
 
 fn input(input: &Input) -> (String, Value) {

@@ -10,6 +10,7 @@ use super::plan::{self, Input, Measurement, Plan, Retention, SkewedPartition, So
 use barnabas_base::order::{CollectTree, OrderBy};
 use barnabas_command::output::print_error;
 use barnabas_command::units;
+use barnabas_metadata::names::is_internal_topic;
 use barnabas_os::clock;
 use barnabas_sampling::batches::BatchSample;
 use barnabas_sampling::figure::Figure;
@@ -60,12 +61,14 @@ pub(super) async fn plan(args: &CapacityArgs, bootstrap_servers: &str) -> Result
     observation.plan(args)
 }
 
+fn is_selected(args: &CapacityArgs, name: &str, is_internal: bool) -> bool {
+    let filter = args.topic.as_ref();
+    filter.map_or(!is_internal, |it| it.is_match(name))
+}
+
 fn selected_topics(args: &CapacityArgs, sample: &Sample) -> Result<BTreeSet<String>, String> {
-    let topics = sample.topics.iter().filter(|(name, topic)| {
-        args.topic
-            .as_ref()
-            .map_or(!topic.is_internal, |it| it.is_match(name))
-    });
+    let topics = sample.topics.iter();
+    let topics = topics.filter(|(name, topic)| is_selected(args, name, topic.is_internal));
     let names: BTreeSet<String> = topics.map(|(name, _)| name.clone()).collect_tree();
     if !names.is_empty() {
         return Ok(names);
@@ -96,8 +99,12 @@ impl Observation {
         topics.order_by(|a, b| a.needs.all_copies.descending(b.needs.all_copies));
         self.add_notes(&topics, &mut notes);
 
-        let needs = Needs::total(&topics.iter().map(|it| it.needs).collect::<Vec<_>>());
-        let rate = topics.iter().map(|it| it.load.records_per_second).sum();
+        let mut needs = Needs::total(&topics.iter().map(|it| it.needs).collect::<Vec<_>>());
+        let mut rate: Figure = topics.iter().map(|it| it.load.records_per_second).sum();
+        let mut hidden = self.later.hidden_topics.keys();
+        if hidden.any(|name| is_selected(args, name, is_internal_topic(name))) {
+            (needs, rate) = (Needs::total(&[needs, Needs::UNKNOWN]), rate.or_more());
+        }
         let (group, behind, arriving) = match (args.backlog, args.group_capacity) {
             (None, Some(_)) => self.largest_backlog(&topics),
             (backlog, _) => (None, backlog.into(), rate),
@@ -133,7 +140,7 @@ impl Observation {
     fn readers(&self, selected: &BTreeSet<String>, notes: &mut Gaps) -> Readers<'_> {
         let mut readers = Readers {
             counts: HashMap::new(),
-            are_incomplete: self.later.lacks_groups,
+            are_incomplete: self.later.may_lack_groups(),
         };
         for (name, group) in &self.later.groups {
             readers.are_incomplete |= group.committed.is_none();

@@ -49,6 +49,16 @@ impl Load {
 }
 
 impl Needs {
+    /// The needs of a topic about which nothing is known.
+    pub(super) const UNKNOWN: Self = Self {
+        raw: Figure::UNKNOWN,
+        compressed: Figure::UNKNOWN,
+        replication: Figure::UNKNOWN,
+        to_consumers: Figure::UNKNOWN,
+        one_copy: Figure::UNKNOWN,
+        all_copies: Figure::UNKNOWN,
+    };
+
     pub(super) fn total(parts: &[Self]) -> Self {
         let sum = |term: fn(&Self) -> Figure| parts.iter().map(term).sum();
         Self {

@@ -2,24 +2,15 @@
 
 use std::num::NonZeroU32;
 
-use kafka_protocol::messages::alter_user_scram_credentials_request::{
-    ScramCredentialDeletion, ScramCredentialUpsertion,
-};
-use kafka_protocol::messages::describe_user_scram_credentials_request::UserName;
-use kafka_protocol::messages::{
-    AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest,
-};
-
 use super::changes::Changes;
 use super::failure::{Failure, request_error};
-use crate::names::string;
-use barnabas_client::{Cluster, Target};
-use barnabas_command::exception::Exception;
+use crate::admin::all_succeeded;
+use barnabas_admin::Admin;
+use barnabas_admin::users::{CredentialChange, SaltedPassword};
 use barnabas_command::output::print_line;
 use barnabas_config::broker;
 use barnabas_config::key::ConfigKey;
-use barnabas_protocol::error::ErrorCode;
-use barnabas_security::scram::{ITERATIONS, Mechanism, new_salt};
+use barnabas_security::scram::{ITERATIONS, Mechanism};
 
 /// What is printed in place of a credential.
 const HIDDEN: &str = "[hidden]";
@@ -30,28 +21,15 @@ pub(super) fn is_credential(key: &str) -> bool {
 }
 
 /// Prints the mechanisms and iterations of these users, or of all if there is none.
-pub(super) async fn describe(cluster: &mut Cluster, users: &[String]) -> Result<(), Failure> {
-    let named = |user: &String| UserName::default().with_name(string(user));
-    let users = (!users.is_empty()).then(|| users.iter().map(named).collect());
-    let request = DescribeUserScramCredentialsRequest::default().with_users(users);
-    let response = cluster.call(Target::Any, &request).await?;
-    let outcome = Exception::check(response.error_code, response.error_message.as_deref());
-    outcome.map_err(request_error)?;
-    for result in response.results {
-        if result.error_code == ErrorCode::ResourceNotFound.code() {
-            continue;
-        }
-        let outcome = Exception::check(result.error_code, result.error_message.as_deref());
-        outcome.map_err(request_error)?;
-        let credentials = result.credential_infos.iter().map(|info| {
-            let mut known = [Mechanism::Sha256, Mechanism::Sha512].into_iter();
-            let known = known.find(|mechanism| *mechanism as i8 == info.mechanism);
-            let name = known.map_or("UNKNOWN", Mechanism::name);
+pub(super) async fn describe(admin: &mut Admin, users: &[String]) -> Result<(), Failure> {
+    for user in admin.describe_users(users).await? {
+        let credentials = user.credentials.iter().map(|info| {
+            let name = info.mechanism.map_or("UNKNOWN", Mechanism::name);
             format!("{name}=iterations={}", info.iterations)
         });
         print_line(format_args!(
             "SCRAM credential configs for user-principal '{}' are {}",
-            result.user,
+            user.name,
             credentials.collect::<Vec<_>>().join(", ")
         ));
     }
@@ -59,56 +37,37 @@ pub(super) async fn describe(cluster: &mut Cluster, users: &[String]) -> Result<
 }
 
 /// Sets and removes credentials of a user. The cluster gets salted passwords only.
-pub(super) async fn alter(
-    cluster: &mut Cluster,
-    user: &str,
-    changes: &Changes,
-) -> Result<(), Failure> {
-    let mut request = AlterUserScramCredentialsRequest::default();
+pub(super) async fn alter(admin: &mut Admin, user: &str, changes: &Changes) -> Result<(), Failure> {
+    let change = |mechanism, password| CredentialChange {
+        user: user.to_owned(),
+        mechanism,
+        password,
+    };
     let removed = changes.removed.iter();
-    for mechanism in removed.filter_map(|key| Mechanism::from_name(key)) {
-        let deletion = ScramCredentialDeletion::default().with_name(string(user));
-        request
-            .deletions
-            .push(deletion.with_mechanism(mechanism as i8));
-    }
+    let removed = removed.filter_map(|key| Mechanism::from_name(key));
+    let mut all = Vec::from_iter(removed.map(|mechanism| change(mechanism, None)));
     for (key, value) in &changes.set {
         if let Some(mechanism) = Mechanism::from_name(key) {
-            request.upsertions.push(upsertion(user, mechanism, value)?);
+            all.push(change(mechanism, Some(salt(mechanism, value)?)));
         }
     }
-    for result in cluster.call(Target::Controller, &request).await?.results {
-        let outcome = Exception::check(result.error_code, result.error_message.as_deref());
-        outcome.map_err(request_error)?;
-    }
-    Ok(())
+    all_succeeded(admin.alter_credentials(&all).await).map_err(request_error)
 }
 
-fn upsertion(
-    user: &str,
-    mechanism: Mechanism,
-    text: &str,
-) -> Result<ScramCredentialUpsertion, Failure> {
-    let (name, (least, most)) = (mechanism.name(), ITERATIONS.into_inner());
+fn salt(mechanism: Mechanism, text: &str) -> Result<SaltedPassword, Failure> {
+    let (name, least) = (mechanism.name(), *ITERATIONS.start());
     let (iterations, password) = parse_credential(text).ok_or_else(|| {
         // Kafka's tool prints the name of the constant, and the text.
         let constant = name.replace('-', "_");
         Failure::invalid(format!("Invalid credential property {constant}={HIDDEN}"))
     })?;
     let count = u32::try_from(iterations).ok().filter(|it| *it >= least);
-    // The cluster refuses too many iterations, so their result is not computed.
-    let Some(count) = count.and_then(|count| NonZeroU32::new(count.min(most))) else {
+    let Some(count) = count.and_then(NonZeroU32::new) else {
         return Err(Failure::invalid(format!(
             "Iterations {iterations} is less than the minimum {least} required for {name}"
         )));
     };
-    let salt = new_salt();
-    Ok(ScramCredentialUpsertion::default()
-        .with_name(string(user))
-        .with_mechanism(mechanism as i8)
-        .with_iterations(iterations)
-        .with_salted_password(mechanism.salt_password(password, &salt, count).into())
-        .with_salt(salt.into()))
+    Ok(SaltedPassword::new(mechanism, password, count))
 }
 
 /// Parses `password=P` or `iterations=N,password=P`. The count -1 stands for the default.

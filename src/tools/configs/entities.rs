@@ -1,6 +1,7 @@
 //! The resources that the options of the tool name: one, or a user together with a client.
 
 use super::failure::Failure;
+use barnabas_admin::configs::ResourceType;
 use barnabas_command::options::Options;
 use barnabas_command::session::{BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER};
 use barnabas_os::net;
@@ -61,14 +62,14 @@ impl EntityType {
         &name[..name.len() - 1]
     }
 
-    /// The code of the type in DescribeConfigs, or `None` for a type with quotas.
-    pub(super) fn resource_type(self) -> Option<i8> {
+    /// The type of resource with options, or `None` for a type with quotas.
+    pub(super) fn resource_type(self) -> Option<ResourceType> {
         match self {
-            Self::Topics => Some(2),
-            Self::Brokers => Some(4),
-            Self::BrokerLoggers => Some(8),
-            Self::ClientMetrics => Some(16),
-            Self::Groups => Some(32),
+            Self::Topics => Some(ResourceType::Topic),
+            Self::Brokers => Some(ResourceType::Broker),
+            Self::BrokerLoggers => Some(ResourceType::BrokerLogger),
+            Self::ClientMetrics => Some(ResourceType::ClientMetrics),
+            Self::Groups => Some(ResourceType::Group),
             Self::Clients | Self::Users | Self::Ips => None,
         }
     }

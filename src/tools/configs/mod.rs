@@ -3,7 +3,7 @@
 //!
 //! - `entities`: which resource the options name.
 //! - `changes`: the values to set and to remove.
-//! - `resources`: everything with DescribeConfigs and IncrementalAlterConfigs.
+//! - `resources`: topics, brokers, loggers, groups and client metrics.
 //! - `quotas`: users, clients and IP addresses.
 //! - `credentials`: the SCRAM credentials of users.
 //! - `failure`: why the tool ends without success.
@@ -20,9 +20,10 @@ use std::process::ExitCode;
 use self::changes::Changes;
 use self::entities::Entities;
 use self::failure::Failure;
+use super::admin;
 use barnabas_command::options::{OptionSpec, Options, Syntax};
 use barnabas_command::output::{print_error, print_line};
-use barnabas_command::session::{self, BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG};
+use barnabas_command::session::{BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG};
 use barnabas_command::tool::Tool;
 
 pub(crate) const TOOL: Tool = Tool::with_options(
@@ -128,13 +129,13 @@ async fn execute(options: &Options) -> Result<(), Failure> {
     if options.has("alter") {
         Changes::check_options(options)?;
     }
-    let mut cluster = session::connect(options).await?;
+    let mut admin = admin::connect_with(options).await?;
     if options.has("describe") {
         return match entities.main_type().resource_type() {
             Some(kind) => {
-                resources::describe(&mut cluster, &entities, kind, options.has("all")).await
+                resources::describe(&mut admin, &entities, kind, options.has("all")).await
             }
-            None => quotas::describe(&mut cluster, &entities).await,
+            None => quotas::describe(&mut admin, &entities).await,
         };
     }
 
@@ -142,8 +143,8 @@ async fn execute(options: &Options) -> Result<(), Failure> {
     let changes = Changes::parse(options)?;
     let kind = entities.main_type();
     match kind.resource_type() {
-        Some(resource) => resources::alter(&mut cluster, kind, resource, &name, &changes).await?,
-        None => quotas::alter(&mut cluster, &entities, &changes).await?,
+        Some(resource) => resources::alter(&mut admin, kind, resource, &name, &changes).await?,
+        None => quotas::alter(&mut admin, &entities, &changes).await?,
     }
     if name.is_empty() {
         let kind = kind.name();

@@ -1,29 +1,17 @@
 //! Quotas of users, clients and IP addresses.
 
-use kafka_protocol::messages::alter_client_quotas_request::{
-    EntityData as AlteredEntity, EntryData as Alteration, OpData,
-};
-use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
-use kafka_protocol::messages::describe_client_quotas_response::EntryData;
-use kafka_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
-
 use super::changes::Changes;
 use super::credentials::{self, is_credential};
 use super::entities::{Entities, EntityType};
 use super::failure::{Failure, request_error};
-use crate::names::string;
-use barnabas_client::{Cluster, Target};
-use barnabas_command::exception::Exception;
+use crate::admin::all_succeeded;
+use barnabas_admin::quotas::{Match, QuotaChange, Quotas};
+use barnabas_admin::{Admin, Mode};
 use barnabas_command::output::print_line;
 use barnabas_config::key;
 use barnabas_config::quota::{CLIENT_QUOTA_KEYS, IP_QUOTA_KEYS};
 use barnabas_config::value::print_double;
 use barnabas_security::quota::limits::{CLIENT_ID, IP, USER};
-
-/// How a filter selects entities of a type.
-const MATCH_NAME: i8 = 0;
-const MATCH_DEFAULT: i8 = 1;
-const MATCH_ANY: i8 = 2;
 
 /// The name of a type in requests about quotas, or an empty one if the type has none.
 fn protocol_name(kind: EntityType) -> &'static str {
@@ -40,22 +28,22 @@ fn protocol_name(kind: EntityType) -> &'static str {
 }
 
 /// Prints the quotas of the entities, and the SCRAM credentials if only users are described.
-pub(super) async fn describe(cluster: &mut Cluster, entities: &Entities) -> Result<(), Failure> {
-    for entry in quotas(cluster, entities).await? {
+pub(super) async fn describe(admin: &mut Admin, entities: &Entities) -> Result<(), Failure> {
+    for entry in quotas(admin, entities).await? {
         let names = [USER, CLIENT_ID, IP].iter().filter_map(|kind| {
-            let entity = entry.entity.iter().find(|one| *one.entity_type == **kind)?;
+            let name = entry.entity.get(*kind)?;
             let kind = if *kind == USER {
                 "user-principal"
             } else {
                 kind
             };
-            Some(match &entity.entity_name {
+            Some(match name {
                 Some(name) => format!("{kind} '{name}'"),
                 None => format!("the default {kind}"),
             })
         });
         let values = entry.values.iter();
-        let values = values.map(|quota| format!("{}={}", quota.key, print_double(quota.value)));
+        let values = values.map(|(key, value)| format!("{key}={}", print_double(*value)));
         print_line(format_args!(
             "Quota configs for {} are {}",
             names.collect::<Vec<_>>().join(", "),
@@ -64,54 +52,43 @@ pub(super) async fn describe(cluster: &mut Cluster, entities: &Entities) -> Resu
     }
     let is_default = |name: &String| name.is_empty();
     if entities.types == [EntityType::Users] && !entities.names.iter().any(is_default) {
-        credentials::describe(cluster, &entities.names).await?;
+        credentials::describe(admin, &entities.names).await?;
     }
     Ok(())
 }
 
-async fn quotas(cluster: &mut Cluster, entities: &Entities) -> Result<Vec<EntryData>, Failure> {
+async fn quotas(admin: &mut Admin, entities: &Entities) -> Result<Vec<Quotas>, Failure> {
     if entities.names.len() > entities.types.len() {
         return Err(Failure::invalid(
             "More entity names specified than entity types",
         ));
     }
-    let components = entities.types.iter().enumerate().map(|(position, kind)| {
-        let name = entities.names.get(position);
-        let match_type = match name.map(String::as_str) {
-            None => MATCH_ANY,
-            Some("") => MATCH_DEFAULT,
-            Some(_) => MATCH_NAME,
+    let filter = entities.types.iter().enumerate().map(|(position, kind)| {
+        let selected = match entities.names.get(position).map(String::as_str) {
+            None => Match::Any,
+            Some("") => Match::Default,
+            Some(name) => Match::Name(name),
         };
-        let name = name.filter(|name| !name.is_empty());
-        ComponentData::default()
-            .with_entity_type(string(protocol_name(*kind)))
-            .with_match_type(match_type)
-            .with_match(name.map(|name| string(name)))
+        (protocol_name(*kind), selected)
     });
-    let request = DescribeClientQuotasRequest::default()
-        .with_components(components.collect())
-        .with_strict(true);
-    let response = cluster.call(Target::Any, &request).await?;
-    let outcome = Exception::check(response.error_code, response.error_message.as_deref());
-    outcome.map_err(request_error)?;
-    Ok(response.entries.unwrap_or_default())
+    Ok(admin.describe_quotas(&Vec::from_iter(filter)).await?)
 }
 
 /// Sets and removes quotas, or the credentials of a user.
 pub(super) async fn alter(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     entities: &Entities,
     changes: &Changes,
 ) -> Result<(), Failure> {
     check_keys(entities, changes)?;
     if changes.keys().any(is_credential) {
-        return credentials::alter(cluster, entities.require_names()?, changes).await;
+        return credentials::alter(admin, entities.require_names()?, changes).await;
     }
-    let existing = quotas(cluster, entities).await?;
+    let existing = quotas(admin, entities).await?;
     let existing = existing.first().map(|entry| &entry.values[..]);
     let has_quota = |key: &String| {
         let mut existing = existing.unwrap_or_default().iter();
-        existing.any(|quota| quota.key.as_str() == key)
+        existing.any(|(name, _)| name == key)
     };
     let unknown = changes.removed.iter().filter(|key| !has_quota(key));
     let unknown: Vec<&str> = unknown.map(String::as_str).collect();
@@ -125,32 +102,23 @@ pub(super) async fn alter(
             let message = format!("Cannot parse quota configuration value for {key}: {value}");
             Failure::invalid(message)
         });
-        parsed.map(|value| OpData::default().with_key(string(key)).with_value(value))
+        parsed.map(|value| (key.clone(), Some(value)))
     };
-    let mut operations = changes
+    let mut values = changes
         .set
         .iter()
         .map(parse)
         .collect::<Result<Vec<_>, _>>()?;
     let removed = changes.removed.iter();
-    operations.extend(removed.map(|key| OpData::default().with_key(string(key)).with_remove(true)));
+    values.extend(removed.map(|key| (key.clone(), None)));
     let entity = entities.types.iter().zip(&entities.names);
     let entity = entity.map(|(kind, name)| {
         let name = Some(name).filter(|name| !name.is_empty());
-        AlteredEntity::default()
-            .with_entity_type(string(protocol_name(*kind)))
-            .with_entity_name(name.map(|name| string(name)))
+        (protocol_name(*kind).to_owned(), name.cloned())
     });
-    let alteration = Alteration::default()
-        .with_entity(entity.collect())
-        .with_ops(operations);
-    let request = AlterClientQuotasRequest::default().with_entries(vec![alteration]);
-    let response = cluster.call(Target::Controller, &request).await?;
-    for entry in response.entries {
-        let outcome = Exception::check(entry.error_code, entry.error_message.as_deref());
-        outcome.map_err(request_error)?;
-    }
-    Ok(())
+    let entity = entity.collect();
+    let changes = [QuotaChange { entity, values }];
+    all_succeeded(admin.alter_quotas(&changes, Mode::Execute).await).map_err(request_error)
 }
 
 /// Returns an error unless all changes are quotas of these entities, or all are credentials of a user.

@@ -1,58 +1,31 @@
-//! Options of topics, brokers, loggers, client metrics and groups (DescribeConfigs,
-//! IncrementalAlterConfigs).
+//! Options of topics, brokers, loggers, client metrics and groups.
 
 use std::collections::BTreeSet;
-
-use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
-use kafka_protocol::messages::incremental_alter_configs_request::{
-    AlterConfigsResource, AlterableConfig,
-};
-use kafka_protocol::messages::{
-    DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest,
-    ListGroupsRequest,
-};
-use kafka_protocol::protocol::StrBytes;
 
 use super::changes::Changes;
 use super::entities::{Entities, EntityType};
 use super::failure::{Failure, request_error};
-use crate::names::string;
+use crate::admin::{all_succeeded, exception};
+use barnabas_admin::configs::{ConfigChange, Entry, Keys, Resource, ResourceType, own_source};
+use barnabas_admin::groups::GroupFilter;
+use barnabas_admin::{Admin, Mode, separate};
 use barnabas_base::order::OrderBy;
-use barnabas_client::{Cluster, EndpointType, Target};
-use barnabas_command::exception::Exception;
 use barnabas_command::output::print_line;
+use barnabas_config::describe::ConfigSource;
 use barnabas_metadata::names::validate_topic_name;
 use barnabas_protocol::error::ErrorCode;
 
-/// The names of the sources of a value, by their codes in the protocol.
-const SOURCES: [&str; 9] = [
-    "UNKNOWN",
-    "DYNAMIC_TOPIC_CONFIG",
-    "DYNAMIC_BROKER_CONFIG",
-    "DYNAMIC_DEFAULT_BROKER_CONFIG",
-    "STATIC_BROKER_CONFIG",
-    "DEFAULT_CONFIG",
-    "DYNAMIC_BROKER_LOGGER_CONFIG",
-    "DYNAMIC_CLIENT_METRICS_CONFIG",
-    "DYNAMIC_GROUP_CONFIG",
-];
-
-/// The operations of IncrementalAlterConfigs.
-const SET: i8 = 0;
-const DELETE: i8 = 1;
-
 /// Prints the options of a resource, or of all resources of its type.
 pub(super) async fn describe(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     entities: &Entities,
-    resource_type: i8,
+    resource_type: ResourceType,
     with_defaults: bool,
 ) -> Result<(), Failure> {
     let kind = entities.main_type();
     let names = match entities.names.first() {
         Some(name) => {
-            if !with_defaults && !exists(cluster, kind, name).await? {
+            if !with_defaults && !exists(admin, kind, name).await? {
                 print_line(format_args!(
                     "The {} '{name}' doesn't exist and doesn't have dynamic config.",
                     kind.singular()
@@ -61,7 +34,7 @@ pub(super) async fn describe(
             }
             vec![name.clone()]
         }
-        None => all_names(cluster, kind).await?,
+        None => all_names(admin, kind).await?,
     };
     for name in names {
         if name.is_empty() {
@@ -74,7 +47,7 @@ pub(super) async fn describe(
             let kind = kind.singular();
             print_line(format_args!("{which} configs for {kind} {name} are:"));
         }
-        let configs = configs_of(cluster, kind, resource_type, &name, with_defaults).await?;
+        let configs = configs_of(admin, kind, resource_type, &name, with_defaults).await?;
         for config in configs {
             print_config(&config);
         }
@@ -82,35 +55,37 @@ pub(super) async fn describe(
     Ok(())
 }
 
-fn print_config(config: &DescribeConfigsResourceResult) {
-    let value = |value: &Option<StrBytes>| {
-        let value = value.as_ref().map(ToString::to_string);
-        value.unwrap_or_else(|| "null".to_owned())
-    };
-    let synonyms = config.synonyms.iter().map(|synonym| {
-        let source = source_name(synonym.source);
-        format!("{source}:{}={}", synonym.name, value(&synonym.value))
-    });
+fn print_config(config: &Entry) {
+    let pair = |it: &Entry| format!("{}={}", it.name, it.value.as_deref().unwrap_or("null"));
+    let synonyms = config.synonyms.iter();
+    let synonyms = synonyms.map(|it| format!("{}:{}", source_name(it.source), pair(it)));
     print_line(format_args!(
-        "  {}={} sensitive={} synonyms={{{}}}",
-        config.name,
-        value(&config.value),
+        "  {} sensitive={} synonyms={{{}}}",
+        pair(config),
         config.is_sensitive,
         synonyms.collect::<Vec<_>>().join(", ")
     ));
 }
 
-fn source_name(code: i8) -> &'static str {
-    let index = usize::try_from(code).unwrap_or_default();
-    SOURCES.get(index).unwrap_or(&SOURCES[0])
+fn source_name(source: Option<ConfigSource>) -> &'static str {
+    source.map_or("UNKNOWN", |source| match source {
+        ConfigSource::Topic => "DYNAMIC_TOPIC_CONFIG",
+        ConfigSource::DynamicBroker => "DYNAMIC_BROKER_CONFIG",
+        ConfigSource::DynamicDefaultBroker => "DYNAMIC_DEFAULT_BROKER_CONFIG",
+        ConfigSource::StaticBroker => "STATIC_BROKER_CONFIG",
+        ConfigSource::Default => "DEFAULT_CONFIG",
+        ConfigSource::DynamicBrokerLogger => "DYNAMIC_BROKER_LOGGER_CONFIG",
+        ConfigSource::ClientMetrics => "DYNAMIC_CLIENT_METRICS_CONFIG",
+        ConfigSource::Group => "DYNAMIC_GROUP_CONFIG",
+    })
 }
 
 /// Whether there is a resource with this name, or may be one that the client cannot list.
-async fn exists(cluster: &mut Cluster, kind: EntityType, name: &str) -> Result<bool, Failure> {
+async fn exists(admin: &mut Admin, kind: EntityType, name: &str) -> Result<bool, Failure> {
     check_name(kind, name)?;
-    let names = all_names(cluster, kind).await?;
+    let names = all_names(admin, kind).await?;
     Ok(names.iter().any(|known| known == name)
-        || (kind == EntityType::Groups && names_with_configs(cluster, kind).await?.is_none()))
+        || (kind == EntityType::Groups && names_with_configs(admin, kind).await?.is_none()))
 }
 
 fn check_name(kind: EntityType, name: &str) -> Result<(), Failure> {
@@ -121,28 +96,24 @@ fn check_name(kind: EntityType, name: &str) -> Result<(), Failure> {
 }
 
 /// The names of all resources of a type; an empty one stands for the defaults of all brokers.
-async fn all_names(cluster: &mut Cluster, kind: EntityType) -> Result<Vec<String>, Failure> {
+async fn all_names(admin: &mut Admin, kind: EntityType) -> Result<Vec<String>, Failure> {
     let mut names = BTreeSet::new();
     match kind {
         EntityType::Topics => {
-            let response = cluster.metadata(None).await?;
-            let topics = response.topics.into_iter();
-            names.extend(topics.filter_map(|topic| Some(topic.name?.to_string())));
+            let topics = admin.metadata(None).await?.topics;
+            names.extend(topics.into_iter().map(|topic| topic.name));
         }
         EntityType::Groups => {
-            for response in cluster.call_all(&ListGroupsRequest::default()).await? {
-                Exception::check(response.error_code, None).map_err(request_error)?;
-                let groups = response.groups.into_iter();
-                names.extend(groups.map(|group| group.group_id.to_string()));
-            }
-            names.extend(names_with_configs(cluster, kind).await?.unwrap_or_default());
+            let groups = admin.list_groups(GroupFilter::default()).await?;
+            names.extend(groups.into_iter().map(|group| group.id));
+            names.extend(names_with_configs(admin, kind).await?.unwrap_or_default());
         }
         EntityType::Brokers | EntityType::BrokerLoggers => {
-            let ids = cluster.brokers().keys().map(i32::to_string);
+            let ids = admin.node_ids().into_iter().map(|id| id.to_string());
             return Ok(ids.chain([String::new()]).collect());
         }
         EntityType::ClientMetrics => {
-            names.extend(names_with_configs(cluster, kind).await?.unwrap_or_default())
+            names.extend(names_with_configs(admin, kind).await?.unwrap_or_default())
         }
         EntityType::Clients | EntityType::Users | EntityType::Ips => {}
     }
@@ -151,68 +122,40 @@ async fn all_names(cluster: &mut Cluster, kind: EntityType) -> Result<Vec<String
 
 /// Returns `None` if the client may not list the groups that have options.
 async fn names_with_configs(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     kind: EntityType,
 ) -> Result<Option<Vec<String>>, Failure> {
-    let types = kind.resource_type().into_iter().collect();
-    let request = ListConfigResourcesRequest::default().with_resource_types(types);
-    let response = cluster.call(Target::Any, &request).await?;
-    // A client may have permissions for its own group, and none for the list of all.
-    let is_hidden = response.error_code == ErrorCode::ClusterAuthorizationFailed.code();
-    if is_hidden && kind == EntityType::Groups {
-        return Ok(None);
+    let types = Vec::from_iter(kind.resource_type());
+    match separate(admin.list_config_resources(&types).await)? {
+        Ok(resources) => Ok(Some(resources.into_iter().map(|it| it.name).collect())),
+        // A client may have permissions for its own group, and none for the list of all.
+        Err(refusal)
+            if refusal.code == ErrorCode::ClusterAuthorizationFailed
+                && kind == EntityType::Groups =>
+        {
+            Ok(None)
+        }
+        Err(refusal) => Err(request_error(exception(refusal))),
     }
-    Exception::check(response.error_code, None).map_err(request_error)?;
-    let resources = response.config_resources.into_iter();
-    Ok(Some(
-        resources.map(|one| one.resource_name.to_string()).collect(),
-    ))
-}
-
-/// The broker that must handle requests for a resource.
-fn target(kind: EntityType, name: &str) -> Target {
-    let is_of_broker = matches!(kind, EntityType::Brokers | EntityType::BrokerLoggers);
-    let id = name.parse().ok().filter(|_| is_of_broker);
-    id.map_or(Target::Any, Target::Broker)
 }
 
 /// The options of one resource, sorted by name: those that were set for it, or all.
 async fn configs_of(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     kind: EntityType,
-    resource_type: i8,
+    resource_type: ResourceType,
     name: &str,
     with_defaults: bool,
-) -> Result<Vec<DescribeConfigsResourceResult>, Failure> {
+) -> Result<Vec<Entry>, Failure> {
     if !name.is_empty() {
         check_name(kind, name)?;
     }
-    let own_source = match kind {
-        EntityType::Topics => Some("DYNAMIC_TOPIC_CONFIG"),
-        EntityType::Brokers if name.is_empty() => Some("DYNAMIC_DEFAULT_BROKER_CONFIG"),
-        EntityType::Brokers => Some("DYNAMIC_BROKER_CONFIG"),
-        EntityType::ClientMetrics => Some("DYNAMIC_CLIENT_METRICS_CONFIG"),
-        EntityType::Groups => Some("DYNAMIC_GROUP_CONFIG"),
-        // A logger has one level, wherever it comes from.
-        EntityType::BrokerLoggers => None,
-        EntityType::Clients | EntityType::Users | EntityType::Ips => None,
-    };
-    let resource = DescribeConfigsResource::default()
-        .with_resource_type(resource_type)
-        .with_resource_name(string(name))
-        .with_configuration_keys(None);
-    let request = DescribeConfigsRequest::default()
-        .with_resources(vec![resource])
-        .with_include_synonyms(true);
-    let response = cluster.call(target(kind, name), &request).await?;
-    let mut configs = Vec::new();
-    for result in response.results {
-        let outcome = Exception::check(result.error_code, result.error_message.as_deref());
-        outcome.map_err(request_error)?;
-        configs.extend(result.configs);
-    }
-    if let Some(own_source) = own_source.filter(|_| !with_defaults) {
-        configs.retain(|config| source_name(config.config_source) == own_source);
+    let resources = [Resource::new(resource_type, name)];
+    let described = admin.describe_configs(&resources, Keys::AllWithSynonyms);
+    let configs = described.await?.remove(0);
+    let mut configs = configs.map_err(|refusal| request_error(exception(refusal)))?;
+    if let Some(own) = own_source(&resources[0]).filter(|_| !with_defaults) {
+        configs.retain(|config| config.source == Some(own));
     }
     configs.order_by(|a, b| a.name.cmp(&b.name));
     Ok(configs)
@@ -220,17 +163,17 @@ async fn configs_of(
 
 /// Sets and removes options of one resource.
 pub(super) async fn alter(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     kind: EntityType,
-    resource_type: i8,
+    resource_type: ResourceType,
     name: &str,
     changes: &Changes,
 ) -> Result<(), Failure> {
-    let existing = configs_of(cluster, kind, resource_type, name, false).await?;
+    let existing = configs_of(admin, kind, resource_type, name, false).await?;
     // Since Kafka 4.3, deleting an option that is not set succeeds.
     if kind == EntityType::BrokerLoggers {
         let named = changes.removed.iter().chain(changes.set.keys());
-        let is_missing = |key: &&str| !existing.iter().any(|one| one.name.as_str() == *key);
+        let is_missing = |key: &&str| !existing.iter().any(|one| one.name == *key);
         let unknown: Vec<&str> = named.map(String::as_str).filter(is_missing).collect();
         if !unknown.is_empty() {
             let unknown = unknown.join(",");
@@ -240,30 +183,9 @@ pub(super) async fn alter(
         }
     }
 
-    let operation = |key: &str, operation, value: &str| {
-        AlterableConfig::default()
-            .with_name(string(key))
-            .with_config_operation(operation)
-            .with_value(Some(string(value)))
-    };
-    let removed = changes.removed.iter().map(|key| operation(key, DELETE, ""));
+    let removed = changes.removed.iter().map(|key| (key.as_str(), None));
     let set = changes.set.iter();
-    let set = set.map(|(key, value)| operation(key, SET, value));
-    let resource = AlterConfigsResource::default()
-        .with_resource_type(resource_type)
-        .with_resource_name(string(name))
-        .with_configs(removed.chain(set).collect());
-    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    // Among controllers, only the active one stores options. Each has its own log levels.
-    let is_stored = kind != EntityType::BrokerLoggers;
-    let target = match cluster.endpoint_type() {
-        EndpointType::Controller if is_stored => Target::Controller,
-        EndpointType::Controller | EndpointType::Broker => target(kind, name),
-    };
-    let response = cluster.call(target, &request).await?;
-    for result in response.responses {
-        let outcome = Exception::check(result.error_code, result.error_message.as_deref());
-        outcome.map_err(request_error)?;
-    }
-    Ok(())
+    let set = set.map(|(key, value)| (key.as_str(), Some(value.as_str())));
+    let change = ConfigChange::new(Resource::new(resource_type, name), removed.chain(set));
+    all_succeeded(admin.alter_configs(&[change], Mode::Execute).await).map_err(request_error)
 }

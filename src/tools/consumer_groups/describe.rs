@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use super::super::offsets::{LATEST, Partition};
 use super::failure::{Failure, print_failure};
+use super::groups::{describe_group, without_failed};
 use super::list::selected_groups;
-use super::requests::{Group, Member, committed_offsets, describe_group};
-use super::reset::offsets_at;
+use super::reset::{nested, offsets_at};
+use barnabas_admin::groups::{Group, Member};
+use barnabas_admin::{Admin, Partition};
 use barnabas_base::order::OrderBy;
-use barnabas_client::{Cluster, NextOffset};
+use barnabas_client::{LATEST, NextOffset};
 use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_command::options::Options;
 use barnabas_command::output::Width::{Fit, Fixed};
@@ -17,11 +18,11 @@ use barnabas_command::output::{print_error, print_line, print_table};
 /// What stands in a cell without a value.
 const MISSING: &str = "-";
 
-pub(super) async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
+pub(super) async fn describe(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
     let is_verbose = options.has("verbose");
     let mut groups = Vec::new();
-    for id in selected_groups(cluster, options).await? {
-        let group = describe_group(cluster, &id).await;
+    for id in selected_groups(admin, options).await? {
+        let group = describe_group(admin, &id).await;
         groups.push(group.map_err(|error| error.wrap(EXECUTION_EXCEPTION))?);
     }
     if options.has("members") {
@@ -30,13 +31,13 @@ pub(super) async fn describe(cluster: &mut Cluster, options: &Options) -> Result
         }
     } else if options.has("state") {
         for group in &groups {
-            let address = coordinator_address(cluster, &group.id).await?;
+            let address = coordinator_address(admin, &group.id).await?;
             print_state(group, address, is_verbose)?;
         }
     } else {
         let mut tables = Vec::new();
         for group in &groups {
-            tables.push(offset_rows(cluster, group).await?);
+            tables.push(offset_rows(admin, group).await?);
         }
         for (group, rows) in groups.iter().zip(tables) {
             print_offsets(group, rows, is_verbose)?;
@@ -48,7 +49,7 @@ pub(super) async fn describe(cluster: &mut Cluster, options: &Options) -> Result
 /// Prints what the state of a group means for its table. Returns whether the group exists.
 fn announce_state(group: &Group) -> Result<bool, Exception> {
     let id = &group.id;
-    match group.state {
+    match group.state.as_str() {
         "Dead" => print_failure(format_args!("Consumer group '{id}' does not exist.")),
         "Empty" => print_error(format_args!(
             "\nConsumer group '{id}' has no active members."
@@ -75,17 +76,14 @@ pub(crate) fn cell(value: Option<impl ToString>) -> String {
 
 /// The rows of assigned partitions, those of the member with most partitions first, and then those
 /// of other partitions with an offset. The column of leader epochs is included.
-async fn offset_rows(cluster: &mut Cluster, group: &Group) -> Result<Vec<Vec<String>>, Exception> {
-    let committed = committed_offsets(cluster, &group.id).await;
-    let mut committed = committed.map_err(|error| {
-        let cause = error.wrap(EXECUTION_EXCEPTION);
-        cause.wrap("java.lang.RuntimeException")
-    })?;
+async fn offset_rows(admin: &mut Admin, group: &Group) -> Result<Vec<Vec<String>>, Exception> {
+    let committed = admin.committed_offsets(&group.id).await;
+    let mut committed = without_failed(committed.map_err(|error| nested(&error.into()))?);
     let assigned = group.members.iter().flat_map(|member| &member.assignment);
     let mut partitions: Vec<Partition> = assigned.chain(committed.keys()).cloned().collect();
     partitions.sort();
     partitions.dedup();
-    let ends = offsets_at(cluster, &partitions, LATEST).await?;
+    let ends = offsets_at(admin, &partitions, LATEST).await?;
     let mut members: Vec<&Member> = group.members.iter().collect();
     members.order_by_key(|member| std::cmp::Reverse(member.assignment.len()));
     let mut rows = Vec::new();
@@ -243,13 +241,9 @@ pub(crate) fn assignment_text(partitions: &[Partition]) -> String {
 }
 
 /// The address and the id of the broker that coordinates a group.
-pub(crate) async fn coordinator_address(
-    cluster: &mut Cluster,
-    id: &str,
-) -> Result<String, Exception> {
-    let node_id = cluster.group_coordinator(id).await?;
-    let node_id = node_id.map_err(|code| Exception::from_code(code.code(), None))?;
-    let broker = cluster.brokers().get(&node_id);
+pub(crate) async fn coordinator_address(admin: &mut Admin, id: &str) -> Result<String, Exception> {
+    let node_id = admin.group_coordinator(id).await?;
+    let broker = admin.nodes().into_iter().find(|node| node.id == node_id);
     let address = broker.map(|broker| format!("{}:{}", broker.host, broker.port));
     Ok(format!("{}  ({node_id})", address.unwrap_or_default()))
 }
@@ -263,7 +257,7 @@ fn print_state(group: &Group, coordinator: String, is_verbose: bool) -> Result<(
         ("GROUP", Fit(15), group.id.clone()),
         ("COORDINATOR (ID)", Fit(25), coordinator),
         ("ASSIGNMENT-STRATEGY", Fixed(20), cell(assignor)),
-        ("STATE", Fixed(20), group.state.to_owned()),
+        ("STATE", Fixed(20), group.state.clone()),
         (
             "GROUP-EPOCH",
             Fixed(15),

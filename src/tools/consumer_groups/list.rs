@@ -1,8 +1,8 @@
 //! `--list`: the ids of all groups, or a table with their types and states.
 
 use super::failure::Failure;
-use super::requests::{GROUP_TYPES, ListedGroup, STATES, list_groups};
-use barnabas_client::Cluster;
+use super::groups::{GROUP_TYPES, STATES, list_groups};
+use barnabas_admin::Admin;
 use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_command::options::Options;
 use barnabas_command::output::Width::Fixed;
@@ -12,17 +12,17 @@ use barnabas_command::output::{print_line, print_table};
 const ID_WIDTH_MIN: usize = 15;
 const ID_SPACE: usize = 10;
 
-pub(super) async fn list(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
+pub(super) async fn list(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
     let (has_type, has_state) = (options.has("type"), options.has("state"));
     if !has_type && !has_state {
-        for id in group_ids(cluster).await? {
+        for id in group_ids(admin).await? {
             print_line(id);
         }
         return Ok(());
     }
     let types = parse_filter(options.value("type"), "types", &GROUP_TYPES)?;
     let states = parse_filter(options.value("state"), "state", &STATES)?;
-    let groups = list_groups(cluster, &states, &types).await;
+    let groups = list_groups(admin, &states, &types).await;
     let groups = groups.map_err(|error| error.wrap(EXECUTION_EXCEPTION))?;
     let cells = |id: &str, kind: &str, state: &str| {
         let cells = [(true, id), (has_type, kind), (has_state, state)].into_iter();
@@ -34,7 +34,7 @@ pub(super) async fn list(cluster: &mut Cluster, options: &Options) -> Result<(),
     let header = cells("GROUP", "TYPE", "STATE");
     let rows = groups
         .iter()
-        .map(|group: &ListedGroup| cells(&group.id, group.kind, group.state));
+        .map(|group| cells(&group.id, &group.kind, &group.state));
     let longest = groups.iter().map(|group| group.id.chars().count()).max();
     let id_width = longest.unwrap_or_default().max(ID_WIDTH_MIN) + ID_SPACE;
     print_table(
@@ -45,8 +45,8 @@ pub(super) async fn list(cluster: &mut Cluster, options: &Options) -> Result<(),
 }
 
 /// The ids of all groups of consumers.
-pub(super) async fn group_ids(cluster: &mut Cluster) -> Result<Vec<String>, Exception> {
-    let groups = list_groups(cluster, &[], &GROUP_TYPES).await;
+pub(super) async fn group_ids(admin: &mut Admin) -> Result<Vec<String>, Exception> {
+    let groups = list_groups(admin, &[], &GROUP_TYPES).await;
     let groups = groups.map_err(|error| {
         let cause = error.wrap(EXECUTION_EXCEPTION);
         cause.wrap("java.lang.RuntimeException")
@@ -79,11 +79,11 @@ pub(crate) fn parse_filter(
 
 /// The ids of the groups that `--group` and `--all-groups` select, sorted.
 pub(super) async fn selected_groups(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     options: &Options,
 ) -> Result<Vec<String>, Exception> {
     let mut ids: Vec<String> = match options.has("all-groups") {
-        true => group_ids(cluster).await?,
+        true => group_ids(admin).await?,
         false => options.values("group").map(str::to_owned).collect(),
     };
     ids.sort();

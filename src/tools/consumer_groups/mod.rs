@@ -1,7 +1,7 @@
 //! `barnabas consumer-groups`: lists, describes and deletes consumer groups and resets their offsets,
 //! as `kafka-consumer-groups.sh`. `share_groups` uses the parts that both of Kafka's tools have.
 //!
-//! - `requests`: what brokers are asked.
+//! - `groups`: groups and their offsets as the tool sees them.
 //! - `partitions`: the partitions that `--topic` selects.
 //! - `specs`: the options that `share-groups` has too.
 //! - `arguments`: the options that must or must not be given together.
@@ -17,10 +17,10 @@ pub(super) mod arguments;
 pub(super) mod delete;
 pub(super) mod describe;
 pub(super) mod failure;
+pub(super) mod groups;
 pub(super) mod list;
 pub(super) mod partitions;
 pub(super) mod plan;
-pub(super) mod requests;
 pub(super) mod reset;
 pub(super) mod specs;
 mod time;
@@ -29,9 +29,8 @@ use std::process::ExitCode;
 
 use self::arguments::{check, number};
 use self::failure::{Failure, print_failure};
-pub(super) use self::requests::list_groups_of_all_brokers;
+use barnabas_admin::Admin;
 use barnabas_base::re2::TopicRegex;
-use barnabas_client::Cluster;
 use barnabas_command::options::{OptionSpec, Options, Syntax};
 use barnabas_command::output::{print_error, print_line};
 use barnabas_command::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
@@ -137,26 +136,27 @@ pub(super) fn exit_code(kind: &str, options: &Options, result: Result<(), Failur
     }
 }
 
-pub(super) async fn connect(options: &Options) -> Result<Cluster, Failure> {
+pub(super) async fn connect(options: &Options) -> Result<Admin, Failure> {
     let timeout_ms = number(options, "timeout")?.unwrap_or(TIMEOUT_MS);
     let mut properties = ClientProperties::read(options.value(COMMAND_CONFIG.name))?;
     properties.set("default.api.timeout.ms", &timeout_ms.to_string());
     let servers = options.value(BOOTSTRAP_SERVER.name).unwrap_or_default();
-    Ok(properties.connect(servers, "adminclient-1").await?)
+    let cluster = properties.connect(servers, "adminclient-1").await?;
+    Ok(Admin::new(cluster))
 }
 
 async fn execute(options: &Options) -> Result<(), Failure> {
-    let mut cluster = connect(options).await?;
+    let mut admin = connect(options).await?;
     if options.has("list") {
-        list::list(&mut cluster, options).await
+        list::list(&mut admin, options).await
     } else if options.has("describe") {
-        describe::describe(&mut cluster, options).await
+        describe::describe(&mut admin, options).await
     } else if options.has("delete") {
-        delete::delete_groups(&mut cluster, options).await
+        delete::delete_groups(&mut admin, options).await
     } else if options.has("delete-offsets") {
-        delete::delete_offsets(&mut cluster, options).await
+        delete::delete_offsets(&mut admin, options).await
     } else {
-        reset::reset_offsets(&mut cluster, options).await
+        reset::reset_offsets(&mut admin, options).await
     }
 }
 

@@ -1,9 +1,10 @@
 //! The partitions that the option `--topic` selects: whole topics, or partitions as `topic:0,1`.
 
-use super::super::offsets::Partition;
 use super::failure::Failure;
-use barnabas_client::Cluster;
+use crate::admin::exception;
+use barnabas_admin::{Admin, Partition};
 use barnabas_command::exception::Exception;
+use barnabas_protocol::error::ErrorCode;
 
 /// The values of `--topic`.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -49,21 +50,21 @@ fn parse_partitions(value: &str) -> Result<Vec<Partition>, Failure> {
 
 /// The partitions of each topic, or why they are not known.
 pub(crate) async fn partitions_of<'a>(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     topics: &[&'a str],
 ) -> Result<Vec<(&'a str, Result<Vec<Partition>, Exception>)>, Exception> {
-    let response = cluster.metadata(Some(topics)).await?;
+    let described = admin.metadata(Some(topics)).await?.topics;
     let partitions = topics.iter().map(|name| {
-        let mut described = response.topics.iter();
-        let found =
-            described.find(|topic| topic.name.as_ref().is_some_and(|one| one.as_str() == *name));
-        let found = found.cloned().unwrap_or_default();
-        let checked = Exception::check(found.error_code, None).map(|()| {
-            let partitions = found.partitions.iter();
-            let partitions = partitions.map(|one| ((*name).to_owned(), one.partition_index));
-            partitions.collect()
+        let found = described.iter().find(|topic| topic.name == *name);
+        let found = found.ok_or(ErrorCode::UnknownTopicOrPartition);
+        let found = found.and_then(|topic| topic.error.map_or(Ok(topic), Err));
+        let partitions = found.map_err(exception).map(|topic| {
+            let partitions = topic.partitions.iter();
+            partitions
+                .map(|it| (topic.name.clone(), it.index))
+                .collect()
         });
-        (*name, checked)
+        (*name, partitions)
     });
     Ok(partitions.collect())
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use super::super::offsets::Partition;
+use barnabas_admin::Partition;
 use barnabas_command::exception::Exception;
 use barnabas_os::disk::Disk;
 

@@ -3,23 +3,24 @@
 
 use std::collections::BTreeMap;
 
-use super::super::offsets::{EARLIEST, LATEST, Partition, list_offsets};
 use super::arguments::{SCENARIOS, number};
 use super::failure::{Failure, print_failure};
+use super::groups::{all_known, describe_group, first_failure};
 use super::list::selected_groups;
 use super::partitions::{Selection, partitions_of};
 use super::plan::{self, PlannedOffset};
-use super::requests::{commit_offsets, committed_offsets, describe_group};
 use super::time;
+use crate::admin::exception;
+use barnabas_admin::{Admin, Partition};
 use barnabas_base::logging::warn;
 use barnabas_base::order::CollectTree;
-use barnabas_client::Cluster;
+use barnabas_client::{EARLIEST, LATEST};
 use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_command::options::Options;
 use barnabas_command::output::Width::Fixed;
 use barnabas_command::output::{print_line, print_table};
 use barnabas_os::clock;
-use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 const LOGGER: &str = "barnabas::tools::consumer_groups::reset";
 
@@ -70,7 +71,7 @@ impl Scenario {
     }
 }
 
-pub(super) async fn reset_offsets(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
+pub(super) async fn reset_offsets(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
     let has_scope = ["all-topics", "topic", "from-file"]
         .iter()
         .any(|scope| options.has(scope));
@@ -81,9 +82,9 @@ pub(super) async fn reset_offsets(cluster: &mut Cluster, options: &Options) -> R
     }
     let scenario = Scenario::parse(options)?;
     let mut resets: Vec<(String, Offsets)> = Vec::new();
-    for id in selected_groups(cluster, options).await? {
-        let offsets = match state_with_members(cluster, &id).await? {
-            None => reset_group(cluster, options, &id, &scenario).await?,
+    for id in selected_groups(admin, options).await? {
+        let offsets = match state_with_members(admin, &id).await? {
+            None => reset_group(admin, options, &id, &scenario).await?,
             Some(state) => {
                 print_failure(format_args!(
                     "Assignments can only be reset if the group '{id}' is inactive, but the current \
@@ -105,12 +106,11 @@ pub(super) async fn reset_offsets(cluster: &mut Cluster, options: &Options) -> R
 }
 
 /// The state of a group with members. A group that does not exist yet has none.
-async fn state_with_members(
-    cluster: &mut Cluster,
-    id: &str,
-) -> Result<Option<&'static str>, Exception> {
-    match describe_group(cluster, id).await {
-        Ok(group) => Ok(Some(group.state).filter(|state| !["Empty", "Dead"].contains(state))),
+async fn state_with_members(admin: &mut Admin, id: &str) -> Result<Option<String>, Exception> {
+    match describe_group(admin, id).await {
+        Ok(group) => {
+            Ok(Some(group.state).filter(|state| !["Empty", "Dead"].contains(&state.as_str())))
+        }
         Err(error) if error.is(ErrorCode::GroupIdNotFound) => Ok(None),
         Err(error) => Err(nested(&error)),
     }
@@ -123,15 +123,15 @@ pub(crate) fn nested(error: &Exception) -> Exception {
 }
 
 async fn reset_group(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     options: &Options,
     id: &str,
     scenario: &Scenario,
 ) -> Result<Offsets, Failure> {
     let mut committed = Offsets::new();
     if options.has("all-topics") || matches!(scenario, Scenario::Current | Scenario::Shift(_)) {
-        let found = committed_offsets(cluster, id).await;
-        let found = found.map_err(|error| nested(&error))?.into_iter();
+        let found = admin.committed_offsets(id).await;
+        let found = all_known(found.map_err(|error| nested(&error.into()))?)?.into_iter();
         committed.extend(found.map(|(partition, next)| (partition, next.offset)));
     }
     // A plan has its own partitions.
@@ -140,22 +140,28 @@ async fn reset_group(
     } else if options.has("all-topics") {
         committed.keys().cloned().collect()
     } else {
-        selected_partitions(cluster, options).await?
+        selected_partitions(admin, options).await?
     };
-    let offsets = new_offsets(cluster, id, &partitions, &committed, scenario).await?;
+    let offsets = new_offsets(admin, id, &partitions, &committed, scenario).await?;
     if options.has("execute") && !offsets.is_empty() {
-        commit_offsets(cluster, id, &offsets).await?;
+        let results = admin.commit_offsets(id, &offsets).await?;
+        if let Some((first, names)) = first_failure(&results) {
+            let message = format!(
+                "Failed altering consumer group offsets for the following partitions: [{names}]"
+            );
+            return Err(exception(Refusal::new(first.code, message)).into());
+        }
     }
     Ok(offsets)
 }
 
 pub(crate) async fn selected_partitions(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     options: &Options,
 ) -> Result<Vec<Partition>, Failure> {
     let selection = Selection::parse(options.values("topic"))?;
     let mut partitions = selection.partitions;
-    for (_, found) in partitions_of(cluster, &selection.whole_topics).await? {
+    for (_, found) in partitions_of(admin, &selection.whole_topics).await? {
         partitions.extend(found?);
     }
     partitions.sort();
@@ -165,7 +171,7 @@ pub(crate) async fn selected_partitions(
 
 /// The offsets that a scenario gives to partitions. `committed` has the current offsets of the group.
 pub(crate) async fn new_offsets(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     id: &str,
     partitions: &[Partition],
     committed: &Offsets,
@@ -174,12 +180,12 @@ pub(crate) async fn new_offsets(
     let with_offset = |offset: i64| partitions.iter().map(move |one| (one.clone(), offset));
     match scenario {
         Scenario::Offset(offset) => {
-            Ok(within_log(cluster, with_offset(*offset).collect_tree()).await?)
+            Ok(within_log(admin, with_offset(*offset).collect_tree()).await?)
         }
-        Scenario::Earliest => Ok(offsets_at(cluster, partitions, EARLIEST).await?),
-        Scenario::Latest => Ok(offsets_at(cluster, partitions, LATEST).await?),
+        Scenario::Earliest => Ok(offsets_at(admin, partitions, EARLIEST).await?),
+        Scenario::Latest => Ok(offsets_at(admin, partitions, LATEST).await?),
         Scenario::Timestamp(timestamp) => {
-            let mut offsets = offsets_at(cluster, partitions, *timestamp).await?;
+            let mut offsets = offsets_at(admin, partitions, *timestamp).await?;
             let none = offsets.iter().filter(|(_, offset)| **offset < 0);
             let none: Vec<Partition> = none.map(|(partition, _)| partition.clone()).collect();
             for (topic, index) in &none {
@@ -188,7 +194,7 @@ pub(crate) async fn new_offsets(
                      known offset."
                 ));
             }
-            offsets.extend(offsets_at(cluster, &none, LATEST).await?);
+            offsets.extend(offsets_at(admin, &none, LATEST).await?);
             Ok(offsets)
         }
         Scenario::Shift(count) => {
@@ -203,14 +209,14 @@ pub(crate) async fn new_offsets(
                 Ok((partition.clone(), current.saturating_add(*count)))
             });
             let shifted = shifted.collect::<Result<_, Failure>>()?;
-            Ok(within_log(cluster, shifted).await?)
+            Ok(within_log(admin, shifted).await?)
         }
         Scenario::Current => {
             let (known, unknown): (Vec<Partition>, Vec<Partition>) = partitions
                 .iter()
                 .cloned()
                 .partition(|partition| committed.contains_key(partition));
-            let mut offsets = offsets_at(cluster, &unknown, LATEST).await?;
+            let mut offsets = offsets_at(admin, &unknown, LATEST).await?;
             offsets.extend(known.into_iter().map(|partition| {
                 let offset = committed[&partition];
                 (partition, offset)
@@ -225,32 +231,32 @@ pub(crate) async fn new_offsets(
             if planned.is_empty() {
                 print_failure(format_args!("No reset plan for group {id} found"));
             }
-            Ok(within_log(cluster, planned).await?)
+            Ok(within_log(admin, planned).await?)
         }
     }
 }
 
 /// The offset of each partition at a timestamp, `EARLIEST` or `LATEST`; -1 if no record is that new.
 pub(super) async fn offsets_at(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     partitions: &[Partition],
     timestamp: i64,
 ) -> Result<Offsets, Exception> {
-    let offsets = list_offsets(cluster, partitions, timestamp).await;
-    let offsets = offsets.and_then(|offsets| {
+    let offsets = admin.list_offsets(partitions, timestamp).await;
+    let offsets = offsets.map_err(Exception::from).and_then(|offsets| {
         let offsets = offsets.into_iter();
         offsets
-            .map(|(partition, offset)| Ok((partition, offset?)))
+            .map(|(partition, offset)| Ok((partition, offset.map_err(exception)?)))
             .collect()
     });
     offsets.map_err(|error: Exception| nested(&error))
 }
 
 /// Replaces offsets before the first record or after the end of a partition by these limits.
-async fn within_log(cluster: &mut Cluster, offsets: Offsets) -> Result<Offsets, Exception> {
+async fn within_log(admin: &mut Admin, offsets: Offsets) -> Result<Offsets, Exception> {
     let partitions: Vec<Partition> = offsets.keys().cloned().collect();
-    let starts = offsets_at(cluster, &partitions, EARLIEST).await?;
-    let ends = offsets_at(cluster, &partitions, LATEST).await?;
+    let starts = offsets_at(admin, &partitions, EARLIEST).await?;
+    let ends = offsets_at(admin, &partitions, LATEST).await?;
     let limited = offsets.into_iter().map(|(partition, offset)| {
         let (start, end) = (starts[&partition], ends[&partition]);
         let (topic, index) = &partition;

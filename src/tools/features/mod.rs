@@ -7,8 +7,7 @@ pub mod releases;
 mod update;
 
 use super::admin::{self, request_error};
-use barnabas_base::order::OrderBy;
-use barnabas_client::{Target, api_versions_request};
+use barnabas_client::Target;
 use barnabas_command::exception::Exception;
 use barnabas_command::output::print_line;
 use barnabas_command::session::ClientProperties;
@@ -113,22 +112,13 @@ async fn describe(call: &Call, properties: &ClientProperties) -> Result<(), Exce
         Some(id) => Target::Broker(id),
         None => Target::Any,
     };
-    let mut cluster = admin::connect(call, properties).await?;
-    let response = cluster.call(target, &api_versions_request()).await;
-    let mut response = response.map_err(request_error)?;
-    admin::check(response.error_code, None)?;
-    let epoch = match response.finalized_features_epoch {
-        ..0 => "-".to_owned(),
-        epoch => epoch.to_string(),
-    };
-    let supported = &mut response.supported_features;
-    supported.order_by(|a, b| a.name.cmp(&b.name));
-    for feature in supported {
-        let name = feature.name.as_str();
-        let mut finalized = response.finalized_features.iter();
-        let finalized = finalized.find(|it| it.name == feature.name);
-        let finalized = finalized.map_or(0, |it| it.max_version_level);
-        let levels = [feature.min_version, feature.max_version, finalized];
+    let mut admin = admin::connect(call, properties).await?;
+    let versions = admin.versions(target).await.map_err(request_error)?;
+    let epoch = versions.finalized_epoch;
+    let epoch = epoch.map_or_else(|| "-".to_owned(), |epoch| epoch.to_string());
+    for (name, supported) in &versions.supported {
+        let finalized = versions.finalized.get(name).copied().unwrap_or(0);
+        let levels = [*supported.start(), *supported.end(), finalized];
         let [min, max, finalized] = levels.map(|level| level_name(name, level));
         print_line(format_args!(
             "Feature: {name}\tSupportedMinVersion: {min}\tSupportedMaxVersion: {max}\t\

@@ -1,12 +1,10 @@
-//! Upgrades, downgrades and disables features (UpdateFeatures).
+//! Upgrades, downgrades and disables features.
 
 use std::collections::BTreeMap;
 
-use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
-use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
-
-use crate::admin::{self, ClientFailure};
-use crate::names::string;
+use crate::admin::{self, ClientFailure, exception};
+use barnabas_admin::features::Update;
+use barnabas_admin::{Mode, Outcome};
 use barnabas_base::order::CollectTree;
 use barnabas_command::exception::Exception;
 use barnabas_command::output::print_line;
@@ -41,19 +39,14 @@ pub(super) const UNSAFE: Argument = Argument::flag(
 pub(super) const DRY_RUN: Argument =
     Argument::flag("--dry-run", "", "Check the change without making it.");
 
-/// The types of an update in the protocol.
-const UPGRADE: i8 = 1;
-const SAFE_DOWNGRADE: i8 = 2;
-const UNSAFE_DOWNGRADE: i8 = 3;
-
 type Levels<'a> = BTreeMap<&'a str, i16>;
 
 /// Runs `upgrade`, `downgrade` or `disable`, and prints the result for each feature.
 pub(super) async fn run(call: &Call, properties: &ClientProperties) -> Result<(), Exception> {
     let levels = wanted_levels(call).map_err(Exception::terse)?;
-    let response = match send(call, properties, &levels).await {
-        Ok(response) => Ok(response),
-        Err(ClientFailure::Request(error)) => Err(error),
+    let outcomes = match send(call, properties, &levels).await {
+        Ok(outcomes) => Vec::from_iter(outcomes.into_iter().map(|it| it.map_err(exception))),
+        Err(ClientFailure::Request(error)) => vec![Err(error); levels.len()],
         Err(ClientFailure::Options(error)) => return Err(error),
     };
     let verb = call.command.name;
@@ -62,13 +55,11 @@ pub(super) async fn run(call: &Call, properties: &ClientProperties) -> Result<()
         false => ("was", "Could not"),
     };
     let mut failures = 0;
-    for (name, level) in &levels {
+    for ((name, level), outcome) in levels.iter().zip(outcomes) {
         let target = match verb {
             "disable" => String::new(),
             _ => format!(" to {level}"),
         };
-        let response = response.as_ref().map_err(Exception::clone);
-        let outcome = response.and_then(|response| outcome_of(response, name));
         failures += usize::from(outcome.is_err());
         print_line(match outcome {
             Ok(()) => format!("{name} {done} {verb}d{target}."),
@@ -88,35 +79,19 @@ async fn send(
     call: &Call,
     properties: &ClientProperties,
     levels: &Levels<'_>,
-) -> Result<UpdateFeaturesResponse, ClientFailure> {
-    let upgrade_type = match call.command.name {
-        "upgrade" => UPGRADE,
-        _ if call.has(UNSAFE.long) => UNSAFE_DOWNGRADE,
-        _ => SAFE_DOWNGRADE,
+) -> Result<Vec<Outcome>, ClientFailure> {
+    let update = match call.command.name {
+        "upgrade" => Update::Upgrade,
+        _ if call.has(UNSAFE.long) => Update::UnsafeDowngrade,
+        _ => Update::SafeDowngrade,
     };
-    let updates = levels.iter().map(|(name, level)| {
-        FeatureUpdateKey::default()
-            .with_feature(string(name))
-            .with_max_version_level(*level)
-            .with_upgrade_type(upgrade_type)
-    });
-    let mut cluster = admin::connect(call, properties).await?;
-    let request = UpdateFeaturesRequest::default()
-        .with_timeout_ms(admin::timeout_ms(&cluster))
-        .with_feature_updates(updates.collect())
-        .with_validate_only(call.has(DRY_RUN.long));
-    let response = admin::call_controller(&mut cluster, &request, |it| it.error_code).await;
+    let mode = match call.has(DRY_RUN.long) {
+        true => Mode::Validate,
+        false => Mode::Execute,
+    };
+    let mut admin = admin::connect(call, properties).await?;
+    let response = admin.update_features(levels, update, mode).await;
     response.map_err(|error| ClientFailure::Request(error.into()))
-}
-
-/// From version 2 on, a response has one result for all features.
-fn outcome_of(response: &UpdateFeaturesResponse, name: &str) -> Result<(), Exception> {
-    Exception::check(response.error_code, response.error_message.as_deref())?;
-    let mut results = response.results.iter();
-    let own = results.find(|result| result.feature.as_str() == name);
-    own.map_or(Ok(()), |own| {
-        Exception::check(own.error_code, own.error_message.as_deref())
-    })
 }
 
 fn wanted_levels(call: &Call) -> Result<Levels<'_>, String> {

@@ -1,20 +1,17 @@
-//! The state of the quorum as its leader describes it (DescribeQuorum).
+//! The state of the quorum as its leader describes it.
 
-use kafka_protocol::messages::describe_quorum_request::{self, TopicData};
-use kafka_protocol::messages::describe_quorum_response::{Node, PartitionData, ReplicaState};
-use kafka_protocol::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
+use std::slice;
 
 use crate::admin::{self, request_error};
-use crate::names::topic_name;
+use crate::lists::join;
+use barnabas_admin::quorum::{Quorum, Replica};
 use barnabas_base::Uuid;
-use barnabas_client::Cluster;
 use barnabas_command::exception::Exception;
 use barnabas_command::output::{print_line, print_tab_table};
 use barnabas_command::session::ClientProperties;
 use barnabas_command::subcommands::{Argument, Call};
-use barnabas_config::listeners::{Endpoint, print_endpoints};
+use barnabas_config::listeners::print_endpoints;
 use barnabas_os::clock;
-use barnabas_protocol::error::ErrorCode;
 
 const STATUS: Argument = Argument::flag("--status", "", "Print the leader, voters and observers.");
 const REPLICATION: Argument = Argument::flag(
@@ -32,21 +29,16 @@ pub(super) const ARGUMENTS: &[Argument] = &[STATUS, REPLICATION, HUMAN_READABLE]
 /// The timestamp of an event that has not happened.
 const NEVER: i64 = -1;
 
-struct Quorum {
-    log: PartitionData,
-    leader: ReplicaState,
-    nodes: Vec<Node>,
-}
-
 pub(super) async fn run(call: &Call, properties: &ClientProperties) -> Result<(), Exception> {
     check_arguments(call).map_err(Exception::terse)?;
-    let mut cluster = admin::connect(call, properties).await?;
+    let mut admin = admin::connect(call, properties).await?;
     if call.has(STATUS.long) {
-        let described = admin::describe_cluster(&mut cluster, false).await?;
-        print_line(request(&mut cluster).await?.status(&described.cluster_id));
+        let cluster = admin.describe_cluster(false).await.map_err(request_error)?;
+        let quorum = admin.describe_quorum().await.map_err(request_error)?;
+        print_line(status(&quorum, &cluster.id));
         return Ok(());
     }
-    let quorum = request(&mut cluster).await?;
+    let quorum = admin.describe_quorum().await.map_err(request_error)?;
     let now_ms = call.has(HUMAN_READABLE.long).then(clock::wall_ms);
     let header = [
         "NodeId",
@@ -57,7 +49,7 @@ pub(super) async fn run(call: &Call, properties: &ClientProperties) -> Result<()
         "LastCaughtUpTimestamp",
         "Status",
     ];
-    print_tab_table(header, quorum.replication(now_ms));
+    print_tab_table(header, replication(&quorum, now_ms));
     Ok(())
 }
 
@@ -76,159 +68,111 @@ fn check_arguments(call: &Call) -> Result<(), &'static str> {
     }
 }
 
-async fn request(cluster: &mut Cluster) -> Result<Quorum, Exception> {
-    let topic = TopicData::default()
-        .with_topic_name(topic_name("__cluster_metadata"))
-        .with_partitions(vec![describe_quorum_request::PartitionData::default()]);
-    let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-    let error_code = |response: &DescribeQuorumResponse| {
-        log_of(response).map_or(response.error_code, |log| log.error_code)
+fn status(quorum: &Quorum, cluster_id: &str) -> String {
+    let slowest = quorum.voters.iter().min_by_key(|it| it.log_end_offset);
+    let slowest = slowest.unwrap_or(&quorum.leader);
+    let lag_ms = match [&quorum.leader, slowest].map(|it| it.last_caught_up_ms) {
+        _ if *slowest == quorum.leader => 0,
+        [None, _] | [_, None] => -1,
+        [Some(leader), Some(follower)] => leader.saturating_sub(follower),
     };
-    let response = admin::call_controller(cluster, &request, error_code).await;
-    let response = response.map_err(request_error)?;
-    admin::check(response.error_code, response.error_message.as_ref())?;
-    let lacks = |what: &str| {
-        let message = format!("The description of the quorum lacks {what}.");
-        Exception::from_code(ErrorCode::UnknownServerError.code(), Some(&message))
-    };
-    let log = log_of(&response).ok_or_else(|| lacks("the metadata log"))?;
-    admin::check(log.error_code, log.error_message.as_ref())?;
-    // A leader that is being removed is an observer until the removal is committed.
-    let mut replicas = log.current_voters.iter().chain(&log.observers);
-    let leader = replicas.find(|replica| replica.replica_id == log.leader_id);
-    Ok(Quorum {
-        leader: leader.ok_or_else(|| lacks("its leader"))?.clone(),
-        log: log.clone(),
-        nodes: response.nodes,
-    })
+    let list = |replicas: &[Replica]| format!("[{}]", join(replicas.iter().map(object), ", "));
+    let lines = [
+        ("ClusterId:", cluster_id.to_owned()),
+        ("LeaderId:", quorum.leader.id.to_string()),
+        ("LeaderEpoch:", quorum.leader_epoch.to_string()),
+        ("HighWatermark:", quorum.high_watermark.to_string()),
+        ("MaxFollowerLag:", lag(quorum, slowest).to_string()),
+        ("MaxFollowerLagTimeMs:", lag_ms.to_string()),
+        ("CurrentVoters:", list(&quorum.voters)),
+        ("CurrentObservers:", list(&quorum.observers)),
+    ];
+    let lines = lines.map(|(name, value)| format!("{name:24}{value}"));
+    lines.join("\n")
 }
 
-fn log_of(response: &DescribeQuorumResponse) -> Option<&PartitionData> {
-    response.topics.first()?.partitions.first()
+fn lag(quorum: &Quorum, replica: &Replica) -> i64 {
+    let end = quorum.leader.log_end_offset;
+    end.saturating_sub(replica.log_end_offset)
 }
 
-impl Quorum {
-    fn status(&self, cluster_id: &str) -> String {
-        let voters = self.log.current_voters.iter();
-        let slowest = voters.min_by_key(|voter| voter.log_end_offset);
-        let slowest = slowest.unwrap_or(&self.leader);
-        let caught_up = [&self.leader, slowest].map(|it| it.last_caught_up_timestamp);
-        let lag_ms = match caught_up {
-            _ if *slowest == self.leader => 0,
-            [NEVER, _] | [_, NEVER] => -1,
-            [leader, follower] => leader.saturating_sub(follower),
-        };
-        let lines = [
-            ("ClusterId:", cluster_id.to_owned()),
-            ("LeaderId:", self.log.leader_id.0.to_string()),
-            ("LeaderEpoch:", self.log.leader_epoch.to_string()),
-            ("HighWatermark:", self.log.high_watermark.to_string()),
-            ("MaxFollowerLag:", self.lag(slowest).to_string()),
-            ("MaxFollowerLagTimeMs:", lag_ms.to_string()),
-            ("CurrentVoters:", self.list(&self.log.current_voters)),
-            ("CurrentObservers:", self.list(&self.log.observers)),
-        ];
-        let lines = lines.map(|(name, value)| format!("{name:24}{value}"));
-        lines.join("\n")
+fn object(replica: &Replica) -> String {
+    let mut fields = vec![format!("\"id\": {}", replica.id)];
+    if replica.directory != Uuid::ZERO {
+        fields.push(format!("\"directoryId\": \"{}\"", replica.directory));
     }
+    if !replica.endpoints.is_empty() {
+        let endpoints = replica.endpoints.iter().map(slice::from_ref);
+        let endpoints = endpoints.map(|it| format!("\"{}\"", print_endpoints(it)));
+        fields.push(format!("\"endpoints\": [{}]", join(endpoints, ", ")));
+    }
+    format!("{{{}}}", fields.join(", "))
+}
 
-    fn lag(&self, replica: &ReplicaState) -> i64 {
-        let end = self.leader.log_end_offset;
-        end.saturating_sub(replica.log_end_offset)
-    }
-
-    fn list(&self, replicas: &[ReplicaState]) -> String {
-        let objects: Vec<String> = replicas.iter().map(|it| self.object(it)).collect();
-        format!("[{}]", objects.join(", "))
-    }
-
-    fn object(&self, replica: &ReplicaState) -> String {
-        let mut fields = vec![format!("\"id\": {}", replica.replica_id.0)];
-        let directory = Uuid::from(replica.replica_directory_id);
-        if directory != Uuid::ZERO {
-            fields.push(format!("\"directoryId\": \"{directory}\""));
-        }
-        let node = self
-            .nodes
-            .iter()
-            .find(|it| it.node_id == replica.replica_id);
-        let listeners = node.into_iter().flat_map(|node| &node.listeners);
-        let endpoints = listeners.map(|listener| {
-            let endpoint = Endpoint {
-                listener: listener.name.to_string(),
-                host: listener.host.to_string(),
-                port: listener.port,
-            };
-            format!("\"{}\"", print_endpoints(&[endpoint]))
-        });
-        let endpoints: Vec<String> = endpoints.collect();
-        if !endpoints.is_empty() {
-            fields.push(format!("\"endpoints\": [{}]", endpoints.join(", ")));
-        }
-        format!("{{{}}}", fields.join(", "))
-    }
-
-    /// A row for each node, with ages instead of timestamps if the time is given.
-    fn replication(&self, now_ms: Option<i64>) -> Vec<[String; 7]> {
-        let time = |timestamp: i64| match now_ms.filter(|_| timestamp != NEVER) {
-            // The clock of the leader may be ahead of this one.
-            Some(now_ms) => format!("{} ms ago", now_ms.saturating_sub(timestamp).max(0)),
-            None => timestamp.to_string(),
-        };
-        let followers = self.log.current_voters.iter().map(|it| (it, "Follower"));
-        let observers = self.log.observers.iter().map(|it| (it, "Observer"));
-        let others = followers.chain(observers);
-        let others = others.filter(|(replica, _)| **replica != self.leader);
-        let all = [(&self.leader, "Leader")].into_iter().chain(others);
-        let rows = all.map(|(replica, status)| {
-            [
-                replica.replica_id.0.to_string(),
-                Uuid::from(replica.replica_directory_id).to_string(),
-                replica.log_end_offset.to_string(),
-                self.lag(replica).to_string(),
-                time(replica.last_fetch_timestamp),
-                time(replica.last_caught_up_timestamp),
-                status.to_owned(),
-            ]
-        });
-        rows.collect()
-    }
+/// A row for each node, with ages instead of timestamps if the time is given.
+fn replication(quorum: &Quorum, now_ms: Option<i64>) -> Vec<[String; 7]> {
+    let time = |timestamp: Option<i64>| match now_ms.zip(timestamp) {
+        // The clock of the leader may be ahead of this one.
+        Some((now_ms, at)) => format!("{} ms ago", now_ms.saturating_sub(at).max(0)),
+        None => timestamp.unwrap_or(NEVER).to_string(),
+    };
+    let followers = quorum.voters.iter().map(|it| (it, "Follower"));
+    let observers = quorum.observers.iter().map(|it| (it, "Observer"));
+    let others = followers.chain(observers);
+    let others = others.filter(|(replica, _)| **replica != quorum.leader);
+    let all = [(&quorum.leader, "Leader")].into_iter().chain(others);
+    let rows = all.map(|(replica, status)| {
+        [
+            replica.id.to_string(),
+            replica.directory.to_string(),
+            replica.log_end_offset.to_string(),
+            lag(quorum, replica).to_string(),
+            time(replica.last_fetch_ms),
+            time(replica.last_caught_up_ms),
+            status.to_owned(),
+        ]
+    });
+    rows.collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use kafka_protocol::messages::BrokerId;
-
     use super::*;
 
     /// Node 2 leads. Each pair is the end of a voter's log and the time when it was caught up.
     fn quorum(voters: [(i64, i64); 3]) -> Quorum {
-        let voters = (1..).zip(voters).map(|(id, (end, caught_up))| {
-            ReplicaState::default()
-                .with_replica_id(BrokerId(id))
-                .with_log_end_offset(end)
-                .with_last_fetch_timestamp(caught_up)
-                .with_last_caught_up_timestamp(caught_up)
+        let voters = (1..).zip(voters).map(|(id, (log_end_offset, caught_up))| {
+            let caught_up = Some(caught_up).filter(|it| *it != NEVER);
+            Replica {
+                id,
+                directory: Uuid::ZERO,
+                log_end_offset,
+                last_fetch_ms: caught_up,
+                last_caught_up_ms: caught_up,
+                endpoints: Vec::new(),
+            }
         });
-        let log = PartitionData::default().with_current_voters(voters.collect());
+        let voters = Vec::from_iter(voters);
         Quorum {
-            leader: log.current_voters[1].clone(),
-            log,
-            nodes: Vec::new(),
+            leader: voters[1].clone(),
+            leader_epoch: 0,
+            high_watermark: 0,
+            voters,
+            observers: Vec::new(),
         }
     }
 
     #[test]
     fn the_status_has_the_lag_of_the_slowest_voter() {
-        let status = quorum([(9, 100), (10, 900), (4, 700)]).status("c");
-        assert!(status.contains("MaxFollowerLag:         6\nMaxFollowerLagTimeMs:   200\n"));
-        let status = quorum([(-1, NEVER), (10, 900), (4, 700)]).status("c");
-        assert!(status.contains("MaxFollowerLag:         11\nMaxFollowerLagTimeMs:   -1\n"));
+        let text = status(&quorum([(9, 100), (10, 900), (4, 700)]), "c");
+        assert!(text.contains("MaxFollowerLag:         6\nMaxFollowerLagTimeMs:   200\n"));
+        let text = status(&quorum([(-1, NEVER), (10, 900), (4, 700)]), "c");
+        assert!(text.contains("MaxFollowerLag:         11\nMaxFollowerLagTimeMs:   -1\n"));
     }
 
     #[test]
     fn the_leader_comes_first_and_an_age_is_never_negative() {
-        let rows = quorum([(-1, NEVER), (10, 900), (4, 700)]).replication(Some(800));
+        let rows = replication(&quorum([(-1, NEVER), (10, 900), (4, 700)]), Some(800));
         let shown = |row: &[String; 7]| format!("{}: {}", row[0], row[2..].join("|"));
         assert_eq!(
             rows.iter().map(shown).collect::<Vec<_>>(),

@@ -1,13 +1,9 @@
-//! Adds and removes a voter (AddRaftVoter and RemoveRaftVoter, KIP-853).
+//! Adds and removes a voter (KIP-853).
 
 use std::path::Path;
 use std::slice;
 
-use kafka_protocol::messages::add_raft_voter_request::Listener;
-use kafka_protocol::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
-
 use crate::admin::{self, request_error};
-use crate::names::string;
 use barnabas_base::Uuid;
 use barnabas_command::exception::Exception;
 use barnabas_command::output::print_line;
@@ -44,22 +40,9 @@ pub(super) async fn add(call: &Call, properties: &ClientProperties) -> Result<()
     let endpoints = controller_endpoints(properties)?;
     let mut done = "DRY RUN of adding";
     if !call.has(DRY_RUN.long) {
-        let mut cluster = admin::connect(call, properties).await?;
-        let listeners = endpoints.iter().map(|endpoint| {
-            Listener::default()
-                .with_name(string(&endpoint.listener))
-                .with_host(string(&endpoint.host))
-                .with_port(endpoint.port)
-        });
-        let request = AddRaftVoterRequest::default()
-            .with_cluster_id(None)
-            .with_timeout_ms(admin::timeout_ms(&cluster))
-            .with_voter_id(id)
-            .with_voter_directory_id(directory.into())
-            .with_listeners(listeners.collect());
-        let response = admin::call_controller(&mut cluster, &request, |it| it.error_code).await;
-        let response = response.map_err(request_error)?;
-        admin::check(response.error_code, response.error_message.as_ref())?;
+        let mut admin = admin::connect(call, properties).await?;
+        let added = admin.add_voter(id, directory, &endpoints).await;
+        added.map_err(request_error)?;
         done = "Added";
     }
     let endpoints = endpoints.iter().map(slice::from_ref).map(print_endpoints);
@@ -84,14 +67,9 @@ pub(super) async fn remove(call: &Call, properties: &ClientProperties) -> Result
     })?;
     let mut done = "DRY RUN of removing";
     if !call.has(DRY_RUN.long) {
-        let mut cluster = admin::connect(call, properties).await?;
-        let request = RemoveRaftVoterRequest::default()
-            .with_cluster_id(None)
-            .with_voter_id(id)
-            .with_voter_directory_id(directory.into());
-        let response = admin::call_controller(&mut cluster, &request, |it| it.error_code).await;
-        let response = response.map_err(request_error)?;
-        let removed = Exception::check(response.error_code, response.error_message.as_deref());
+        let mut admin = admin::connect(call, properties).await?;
+        let removed = admin.remove_voter(id, directory).await;
+        let removed = removed.map_err(Exception::from);
         removed.map_err(|error| {
             let is_no_voter =
                 error.is(ErrorCode::UnsupportedVersion) || error.is(ErrorCode::VoterNotFound);
@@ -115,9 +93,10 @@ pub(super) async fn remove(call: &Call, properties: &ClientProperties) -> Result
 async fn unregister(call: &Call, properties: &ClientProperties, id: i32) -> Result<(), Exception> {
     let mut done = "DRY RUN of unregistering";
     if !call.has(DRY_RUN.long) {
-        let mut cluster = admin::connect(call, properties).await?;
-        let unregistered = admin::unregister_controller(&mut cluster, id).await;
-        unregistered.map_err(|error| still_registered("unregister controller", id, &error))?;
+        let mut admin = admin::connect(call, properties).await?;
+        let unregistered = admin.unregister_controller(id).await;
+        unregistered
+            .map_err(|error| still_registered("unregister controller", id, &error.into()))?;
         done = "Unregistered";
     }
     print_line(format_args!("{done} KRaft controller {id}"));

@@ -4,23 +4,22 @@ use std::collections::BTreeMap;
 
 use super::arguments::Settings;
 use super::directories;
-use super::requests::{self, MissingTopic};
+use super::replicas::{self, MissingTopic};
 use super::throttles;
-use crate::admin;
 use crate::lists::{join, plural};
 use crate::plan_file::{self, Assignment, Directories, Plan};
+use barnabas_admin::Admin;
 use barnabas_base::TopicPartition;
 use barnabas_base::order::CollectTree;
-use barnabas_client::Cluster;
 use barnabas_command::exception::Exception;
 use barnabas_command::output::{print_line, print_text};
 
 pub(super) async fn execute(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     plan: &Plan,
     settings: &Settings,
 ) -> Result<(), Exception> {
-    let ongoing = requests::list(cluster).await?;
+    let ongoing = replicas::list(admin).await?;
     if !settings.is_additional && !ongoing.is_empty() {
         return Err(Exception::terse(
             "Cannot execute because there is an existing partition assignment.  Use --additional to \
@@ -29,8 +28,8 @@ pub(super) async fn execute(
              current reassignment.",
         ));
     }
-    check_brokers(cluster, plan).await?;
-    let current = current_replicas(cluster, plan).await?;
+    check_brokers(admin, plan).await?;
+    let current = current_replicas(admin, plan).await?;
     print_line(format_args!(
         "Current partition replica assignment\n\n{}\n\n\
          Save this to use as the --reassignment-json-file option during rollback",
@@ -44,34 +43,34 @@ pub(super) async fn execute(
     }
     if let Some(rate) = settings.rate {
         let moves = throttles::moves(&ongoing, &current, &plan.partitions);
-        throttles::limit_moves(cluster, &moves, rate).await?;
+        throttles::limit_moves(admin, &moves, rate).await?;
         print_line(format_args!(
             "The inter-broker throttle limit was set to {rate} B/s"
         ));
     }
     if let Some(rate) = settings.directory_rate {
         let brokers = plan.directories.keys().map(|it| it.broker).collect();
-        throttles::limit_directory_moves(cluster, &brokers, rate).await?;
+        throttles::limit_directory_moves(admin, &brokers, rate).await?;
         print_line(format_args!(
             "The replica-alter-dir throttle limit was set to {rate} B/s"
         ));
     }
     let targets = plan.partitions.iter();
     let targets: Vec<_> = targets.map(|(it, to)| (it, Some(&to[..]))).collect();
-    let failed = requests::alter(cluster, &targets, settings.may_change_factor).await;
+    let failed = replicas::alter(admin, &targets, settings.may_change_factor).await;
     refuse_failed("Error reassigning partition(s):", &failed)?;
     print_line(format_args!(
         "Successfully started partition reassignment{} for {}",
         plural(targets.len()),
         join(plan.partitions.keys(), ",")
     ));
-    directories::start_moves(cluster, plan.directories.clone(), settings.timeout).await
+    directories::start_moves(admin, plan.directories.clone(), settings.timeout).await
 }
 
 /// A broker that is stopped or fenced counts as unknown, since a move to it would never end.
-async fn check_brokers(cluster: &mut Cluster, plan: &Plan) -> Result<(), Exception> {
-    let nodes = admin::describe_cluster(cluster, false).await?.brokers;
-    let is_unknown = |id: &i32| !nodes.iter().any(|node| node.broker_id.0 == *id);
+async fn check_brokers(admin: &mut Admin, plan: &Plan) -> Result<(), Exception> {
+    let nodes = replicas::live_brokers(admin).await?;
+    let is_unknown = |id: &i32| !nodes.iter().any(|node| node.id == *id);
     match plan.brokers().into_iter().find(is_unknown) {
         Some(id) => Err(Exception::operation_failed(format!(
             "Unknown broker id {id}"
@@ -80,15 +79,15 @@ async fn check_brokers(cluster: &mut Cluster, plan: &Plan) -> Result<(), Excepti
     }
 }
 
-async fn current_replicas(cluster: &mut Cluster, plan: &Plan) -> Result<Assignment, Exception> {
-    let mut current = requests::replicas(cluster, &plan.topics(), MissingTopic::Fails).await?;
+async fn current_replicas(admin: &mut Admin, plan: &Plan) -> Result<Assignment, Exception> {
+    let mut current = replicas::current(admin, &plan.topics(), MissingTopic::Fails).await?;
     current.retain(|partition, _| plan.partitions.contains_key(partition));
     if current.len() == plan.partitions.len() {
         return Ok(current);
     }
     let missing = plan.partitions.keys();
     let missing = join(missing.filter(|it| !current.contains_key(it)), ", ");
-    Err(requests::not_found(&format!(
+    Err(replicas::not_found(&format!(
         "Unable to find partition: {missing}"
     )))
 }
@@ -108,12 +107,12 @@ fn refuse_failed(
 
 /// The throttles stay while any partition moves, also one of another plan.
 pub(super) async fn verify(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     plan: &Plan,
     settings: &Settings,
 ) -> Result<(), Exception> {
-    let ongoing = requests::list(cluster).await?;
-    let current = requests::replicas(cluster, &plan.topics(), MissingTopic::IsLeftOut).await?;
+    let ongoing = replicas::list(admin).await?;
+    let current = replicas::current(admin, &plan.topics(), MissingTopic::IsLeftOut).await?;
     print_line("Status of partition reassignment:");
     for (partition, target) in &plan.partitions {
         let replicas = current.get(partition).map_or(&[][..], Vec::as_slice);
@@ -130,29 +129,29 @@ pub(super) async fn verify(
             )
         });
     }
-    let places = directories::find(cluster, &plan.directories).await?;
+    let places = directories::find(admin, &plan.directories).await?;
     let lines = places.iter();
     let lines = lines.map(|(replica, place)| place.describe(replica, &plan.directories[replica]));
     print_line(join(lines, "\n"));
     let is_done = ongoing.is_empty() && places.values().all(|place| place.future.is_none());
     match is_done && !settings.preserves_throttles {
-        true => clear_throttles(cluster, plan).await,
+        true => clear_throttles(admin, plan).await,
         false => Ok(()),
     }
 }
 
 pub(super) async fn cancel(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     plan: &Plan,
     settings: &Settings,
 ) -> Result<(), Exception> {
-    let mut ongoing = requests::list(cluster).await?;
+    let mut ongoing = replicas::list(admin).await?;
     ongoing.retain(|partition, _| plan.partitions.contains_key(partition));
     if ongoing.is_empty() {
         print_line("None of the specified partition reassignments are active.");
     } else {
         let targets: Vec<_> = ongoing.keys().map(|partition| (partition, None)).collect();
-        let failed = requests::alter(cluster, &targets, true).await;
+        let failed = replicas::alter(admin, &targets, true).await;
         let ending = plural(failed.len());
         let heading = format!("Error cancelling partition reassignment{ending} for:");
         refuse_failed(&heading, &failed)?;
@@ -163,7 +162,7 @@ pub(super) async fn cancel(
         ));
     }
     // A move to the directory in which a replica is cancels its move to another one.
-    let places = directories::find(cluster, &plan.directories).await?;
+    let places = directories::find(admin, &plan.directories).await?;
     let moving = places.into_iter().filter(|(_, it)| it.future.is_some());
     let back = moving.filter_map(|(replica, place)| Some((replica, place.current?)));
     let back: Directories = back.collect_tree();
@@ -171,36 +170,36 @@ pub(super) async fn cancel(
         // Kafka's tool ends no line here.
         print_text("None of the specified partition moves are active.");
     }
-    directories::start_moves(cluster, back, settings.timeout).await?;
+    directories::start_moves(admin, back, settings.timeout).await?;
     match settings.preserves_throttles {
         true => Ok(()),
-        false => clear_throttles(cluster, plan).await,
+        false => clear_throttles(admin, plan).await,
     }
 }
 
 /// A broker that is down keeps its throttles and fails the tool, but the others and the topics lose
 /// theirs.
-async fn clear_throttles(cluster: &mut Cluster, plan: &Plan) -> Result<(), Exception> {
+async fn clear_throttles(admin: &mut Admin, plan: &Plan) -> Result<(), Exception> {
     let mut brokers = plan.brokers();
-    let nodes = admin::describe_cluster(cluster, false).await?.brokers;
-    brokers.extend(nodes.iter().map(|node| node.broker_id.0));
+    let nodes = replicas::live_brokers(admin).await?;
+    brokers.extend(nodes.iter().map(|node| node.id));
     print_line(format_args!(
         "Clearing broker-level throttles on broker{} {}",
         plural(brokers.len()),
         join(&brokers, ",")
     ));
-    let of_brokers = throttles::clear_brokers(cluster, &brokers).await;
+    let of_brokers = throttles::clear_brokers(admin, &brokers).await;
     let topics = plan.topics();
     print_line(format_args!(
         "Clearing topic-level throttles on topic{} {}",
         plural(topics.len()),
         join(&topics, ",")
     ));
-    of_brokers.and(throttles::clear_topics(cluster, &topics).await)
+    of_brokers.and(throttles::clear_topics(admin, &topics).await)
 }
 
-pub(super) async fn list(cluster: &mut Cluster) -> Result<(), Exception> {
-    let ongoing = requests::list(cluster).await?;
+pub(super) async fn list(admin: &mut Admin) -> Result<(), Exception> {
+    let ongoing = replicas::list(admin).await?;
     print_line(match ongoing.is_empty() {
         true => "No partition reassignments found.",
         false => "Current partition reassignments:",

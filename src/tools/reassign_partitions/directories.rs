@@ -1,22 +1,15 @@
-//! Moves of replicas between the log directories of their broker (DescribeLogDirs,
-//! AlterReplicaLogDirs).
+//! Moves of replicas between the log directories of their broker.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kafka_protocol::messages::alter_replica_log_dirs_request::{
-    AlterReplicaLogDir, AlterReplicaLogDirTopic,
-};
-use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
-use kafka_protocol::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest};
-
-use crate::admin::{self, request_error};
-use crate::lists::{by_topic, join, plural};
-use crate::names::{string, topic_name};
+use crate::admin::{exception, request_error};
+use crate::lists::{join, key_of, plural};
 use crate::plan_file::{Directories, Replica};
+use barnabas_admin::{Admin, Partition};
 use barnabas_base::TopicPartition;
 use barnabas_base::order::CollectTree;
-use barnabas_client::{Cluster, Target};
+use barnabas_client::Target;
 use barnabas_command::exception::Exception;
 use barnabas_command::output::print_line;
 use barnabas_os::clock;
@@ -59,45 +52,34 @@ impl Place {
     }
 }
 
-/// The partitions of each broker by their directory.
-fn by_broker(moves: &Directories) -> BTreeMap<i32, BTreeMap<&str, Vec<&TopicPartition>>> {
-    let mut brokers: BTreeMap<_, BTreeMap<&str, Vec<_>>> = BTreeMap::new();
+/// The partitions of each broker with their directories.
+fn by_broker(moves: &Directories) -> BTreeMap<i32, Vec<(Partition, String)>> {
+    let mut brokers: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (replica, directory) in moves {
-        let directories = brokers.entry(replica.broker).or_default();
-        let partitions = directories.entry(directory).or_default();
-        partitions.push(&replica.partition);
+        let of_broker = brokers.entry(replica.broker).or_default();
+        of_broker.push((key_of(&replica.partition), directory.clone()));
     }
     brokers
 }
 
 /// Asks the brokers where these replicas are.
 pub(super) async fn find(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     moves: &Directories,
 ) -> Result<BTreeMap<Replica, Place>, Exception> {
     let places = moves.keys().map(|it| (it.clone(), Place::default()));
     let mut places: BTreeMap<Replica, Place> = places.collect_tree();
     for (broker, directories) in by_broker(moves) {
-        let topics = by_topic(directories.into_values().flatten()).into_iter();
-        let topics = topics.map(|(topic, indexes)| {
-            DescribableLogDirTopic::default()
-                .with_topic(topic_name(topic))
-                .with_partitions(indexes)
-        });
-        let request = DescribeLogDirsRequest::default().with_topics(Some(topics.collect()));
-        let response = cluster.call(Target::Broker(broker), &request).await;
-        let response = response.map_err(request_error)?;
-        admin::check(response.error_code, None)?;
-        for directory in &response.results {
-            let topics = directory.topics.iter();
-            let logs = topics.flat_map(|it| it.partitions.iter().map(move |log| (it, log)));
-            for (topic, log) in logs {
-                let partition = TopicPartition::new(topic.name.as_str(), log.partition_index);
+        let partitions = Vec::from_iter(directories.into_iter().map(|it| it.0));
+        let described = admin.describe_log_dirs(Target::Broker(broker), Some(&partitions));
+        for directory in described.await.map_err(request_error)? {
+            for log in directory.logs {
+                let partition = TopicPartition::new(log.partition.0, log.partition.1);
                 let Some(place) = places.get_mut(&Replica { broker, partition }) else {
                     continue;
                 };
-                let path = Some(directory.log_dir.to_string());
-                match log.is_future_key {
+                let path = Some(directory.path.clone());
+                match log.is_future {
                     true => place.future = path,
                     false => place.current = path,
                 }
@@ -109,7 +91,7 @@ pub(super) async fn find(
 
 /// Starts moves. A broker that is about to get a replica accepts its move once it has created it.
 pub(super) async fn start_moves(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     mut pending: Directories,
     timeout: Duration,
 ) -> Result<(), Exception> {
@@ -117,7 +99,7 @@ pub(super) async fn start_moves(
     loop {
         let mut started = Vec::new();
         for (broker, directories) in by_broker(&pending) {
-            started.extend(request_moves(cluster, broker, directories).await?);
+            started.extend(request_moves(admin, broker, &directories).await?);
         }
         started.sort();
         for replica in started {
@@ -145,36 +127,23 @@ pub(super) async fn start_moves(
 
 /// Returns the replicas whose move has started.
 async fn request_moves(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     broker: i32,
-    directories: BTreeMap<&str, Vec<&TopicPartition>>,
+    moves: &[(Partition, String)],
 ) -> Result<Vec<Replica>, Exception> {
-    let directories = directories.into_iter().map(|(path, partitions)| {
-        let topics = by_topic(partitions).into_iter().map(|(topic, indexes)| {
-            AlterReplicaLogDirTopic::default()
-                .with_name(topic_name(topic))
-                .with_partitions(indexes)
-        });
-        AlterReplicaLogDir::default()
-            .with_path(string(path))
-            .with_topics(topics.collect())
-    });
-    let request = AlterReplicaLogDirsRequest::default().with_dirs(directories.collect());
-    let response = cluster.call(Target::Broker(broker), &request).await;
+    let results = admin.move_replicas(broker, moves).await;
     let mut started = Vec::new();
-    for topic in response.map_err(request_error)?.results {
-        for result in &topic.partitions {
-            let partition = TopicPartition::new(topic.topic_name.as_str(), result.partition_index);
-            let replica = Replica { broker, partition };
-            match Exception::check(result.error_code, None) {
-                Ok(()) => started.push(replica),
-                Err(error) if error.is(ErrorCode::ReplicaNotAvailable) => {}
-                // Kafka's tool has the cause in its stack trace.
-                Err(error) => {
-                    return Err(Exception::operation_failed(format!(
-                        "Failed to alter dir for {replica}\nCaused by: {error}"
-                    )));
-                }
+    for ((topic, index), result) in results.map_err(request_error)? {
+        let partition = TopicPartition::new(topic, index);
+        let replica = Replica { broker, partition };
+        match result.map_err(exception) {
+            Ok(()) => started.push(replica),
+            Err(error) if error.is(ErrorCode::ReplicaNotAvailable) => {}
+            // Kafka's tool has the cause in its stack trace.
+            Err(error) => {
+                return Err(Exception::operation_failed(format!(
+                    "Failed to alter dir for {replica}\nCaused by: {error}"
+                )));
             }
         }
     }

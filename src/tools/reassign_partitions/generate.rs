@@ -3,16 +3,14 @@
 
 use std::collections::BTreeSet;
 
-use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
-
 use super::arguments::{BROKER_LIST, IGNORE_RACKS, TOPICS_FILE};
-use super::requests::{self, MissingTopic};
+use super::replicas::{self, MissingTopic};
+use crate::json_file;
 use crate::lists::{by_topic, duplicates, join};
 use crate::plan_file::{self, Assignment};
-use crate::{admin, json_file};
+use barnabas_admin::{Admin, Node};
 use barnabas_base::order::CollectTree;
 use barnabas_base::{NodeId, TopicPartition};
-use barnabas_client::Cluster;
 use barnabas_command::exception::Exception;
 use barnabas_command::options::Options;
 use barnabas_command::output::print_line;
@@ -48,14 +46,11 @@ impl Request {
     }
 
     /// Leaves out brokers that the cluster does not list, as Kafka's tool does.
-    fn usable<'a>(
-        &self,
-        nodes: &'a [DescribeClusterBroker],
-    ) -> Result<Vec<UsableBroker<'a>>, Exception> {
+    fn usable<'a>(&self, nodes: &'a [Node]) -> Result<Vec<UsableBroker<'a>>, Exception> {
         let chosen = nodes.iter();
-        let chosen = chosen.filter(|node| self.brokers.contains(&node.broker_id.0));
+        let chosen = chosen.filter(|node| self.brokers.contains(&node.id));
         let usable = chosen.map(|node| UsableBroker {
-            id: NodeId(node.broker_id.0),
+            id: NodeId(node.id),
             rack: node.rack.as_deref().filter(|_| self.uses_racks),
             fenced: false,
         });
@@ -81,10 +76,10 @@ fn refuse_duplicates<T: Ord + std::fmt::Display>(list: &str, items: &[T]) -> Res
     Err(Exception::operation_failed(message))
 }
 
-pub(super) async fn run(cluster: &mut Cluster, request: &Request) -> Result<(), Exception> {
+pub(super) async fn run(admin: &mut Admin, request: &Request) -> Result<(), Exception> {
     let topics: BTreeSet<&str> = request.topics.iter().map(String::as_str).collect_tree();
-    let current = requests::replicas(cluster, &topics, MissingTopic::Fails).await?;
-    let nodes = admin::describe_cluster(cluster, false).await?.brokers;
+    let current = replicas::current(admin, &topics, MissingTopic::Fails).await?;
+    let nodes = replicas::live_brokers(admin).await?;
     let proposed = propose(&current, &request.usable(&nodes)?)?;
     print_line(format_args!(
         "Current partition replica assignment\n{}\n\n\

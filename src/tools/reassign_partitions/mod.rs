@@ -4,7 +4,7 @@
 //! - `arguments`: the options, and which of them each action takes.
 //! - `generate`: proposes a plan.
 //! - `actions`: executes, verifies, cancels and lists.
-//! - `requests`: the replicas of partitions and their reassignments.
+//! - `replicas`: the replicas of partitions and their reassignments.
 //! - `directories`: moves between the log directories of a broker.
 //! - `throttles`: sets and removes the options that limit the rate of moves.
 
@@ -12,7 +12,7 @@ mod actions;
 mod arguments;
 mod directories;
 mod generate;
-mod requests;
+mod replicas;
 mod throttles;
 
 use std::process::ExitCode;

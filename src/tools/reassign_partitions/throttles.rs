@@ -1,18 +1,16 @@
-//! Sets and removes the options that limit the rate of moves (IncrementalAlterConfigs).
+//! Sets and removes the options that limit the rate of moves.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
-use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
-
-use super::requests::Reassignments;
-use crate::admin::{self, request_error};
+use super::replicas::Reassignments;
+use crate::admin::{all_succeeded, request_error};
 use crate::lists::join;
-use crate::moves::{BROKER, LISTS, RATES, TOPIC, option_changes};
+use crate::moves::{LISTS, RATES};
 use crate::plan_file::Assignment;
+use barnabas_admin::configs::{ConfigChange, Resource, ResourceType};
+use barnabas_admin::{Admin, Mode};
 use barnabas_base::TopicPartition;
 use barnabas_base::order::CollectTree;
-use barnabas_client::{Cluster, EndpointType, Target};
 use barnabas_command::exception::Exception;
 
 const DIRECTORY_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
@@ -69,99 +67,75 @@ fn replica_lists(moves: &Moves) -> BTreeMap<&str, [String; 2]> {
 
 /// Limits what each broker sends and receives for these moves to a rate in bytes per second.
 pub(super) async fn limit_moves(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     moves: &Moves,
     rate: u64,
 ) -> Result<(), Exception> {
     let topics = replica_lists(moves).into_iter();
     let topics = topics.map(|(topic, lists)| {
         let values = lists.iter().map(|list| Some(list.as_str()));
-        option_changes(TOPIC, topic, LISTS.into_iter().zip(values))
+        ConfigChange::new(Resource::topic(topic), LISTS.into_iter().zip(values))
     });
-    alter(cluster, Target::Controller, topics.collect()).await?;
+    alter(admin, &Vec::from_iter(topics)).await?;
     let brokers = moves.values();
     let brokers = brokers.flat_map(|one| one.sources.union(&one.destinations));
     let rate = rate.to_string();
     let options = RATES.map(|name| (name, Some(&*rate)));
-    alter_brokers(cluster, &brokers.copied().collect(), &options).await
+    alter_brokers(admin, &brokers.copied().collect(), &options).await
 }
 
 /// Limits what each broker copies between its log directories to a rate in bytes per second.
 pub(super) async fn limit_directory_moves(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     brokers: &BTreeSet<i32>,
     rate: u64,
 ) -> Result<(), Exception> {
     let rate = rate.to_string();
-    alter_brokers(cluster, brokers, &[(DIRECTORY_RATE, Some(&rate))]).await
+    alter_brokers(admin, brokers, &[(DIRECTORY_RATE, Some(&rate))]).await
 }
 
 pub(super) async fn clear_brokers(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     brokers: &BTreeSet<i32>,
 ) -> Result<(), Exception> {
     let options = [RATES[0], RATES[1], DIRECTORY_RATE].map(|name| (name, None));
-    alter_brokers(cluster, brokers, &options).await
+    alter_brokers(admin, brokers, &options).await
 }
 
 pub(super) async fn clear_topics(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     topics: &BTreeSet<&str>,
 ) -> Result<(), Exception> {
     let options = LISTS.map(|name| (name, None));
     let topics = topics
         .iter()
-        .map(|topic| option_changes(TOPIC, topic, options));
-    alter(cluster, Target::Controller, topics.collect()).await
+        .map(|topic| ConfigChange::new(Resource::topic(*topic), options));
+    alter(admin, &Vec::from_iter(topics)).await
 }
 
 /// Changes all brokers that can be changed, and returns the first error.
 async fn alter_brokers(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     brokers: &BTreeSet<i32>,
     options: &[(&str, Option<&str>)],
 ) -> Result<(), Exception> {
     let mut outcome = Ok(());
     for id in brokers {
-        // A broker accepts only changes of its own options.
-        let target = match cluster.endpoint_type() {
-            EndpointType::Broker => Target::Broker(*id),
-            EndpointType::Controller => Target::Controller,
-        };
-        let resources = vec![option_changes(
-            BROKER,
-            &id.to_string(),
-            options.iter().copied(),
-        )];
-        outcome = outcome.and(alter(cluster, target, resources).await);
+        let broker = Resource::new(ResourceType::Broker, id.to_string());
+        let change = ConfigChange::new(broker, options.iter().copied());
+        outcome = outcome.and(alter(admin, &[change]).await);
     }
     outcome
 }
 
-async fn alter(
-    cluster: &mut Cluster,
-    target: Target,
-    resources: Vec<AlterConfigsResource>,
-) -> Result<(), Exception> {
-    let request = IncrementalAlterConfigsRequest::default().with_resources(resources);
-    let first_error = |response: &IncrementalAlterConfigsResponse| {
-        let mut codes = response.responses.iter().map(|result| result.error_code);
-        codes.find(|code| *code != 0).unwrap_or_default()
-    };
-    let response = match target {
-        Target::Broker(_) => cluster.call(target, &request).await,
-        Target::Any | Target::Controller => {
-            admin::call_controller(cluster, &request, first_error).await
-        }
-    };
-    let mut results = response.map_err(request_error)?.responses.into_iter();
-    results.try_for_each(|it| admin::check(it.error_code, it.error_message.as_ref()))
+async fn alter(admin: &mut Admin, changes: &[ConfigChange]) -> Result<(), Exception> {
+    all_succeeded(admin.alter_configs(changes, Mode::Execute).await).map_err(request_error)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::requests::Reassignment;
     use super::*;
+    use barnabas_admin::reassignments::Reassignment;
 
     #[test]
     fn the_lists_of_a_topic_keep_the_moves_in_progress() {

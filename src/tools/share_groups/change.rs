@@ -2,25 +2,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::describe::print_columns;
-use super::requests::{self, alter_offsets, describe_group, list_groups, start_offsets};
-use crate::consumer_groups::delete::{delete_group, print_deletions};
+use super::describe::{list_groups, print_columns};
+use crate::admin::exception;
+use crate::consumer_groups::delete::print_deletions;
 use crate::consumer_groups::failure::{Failure, print_failure};
+use crate::consumer_groups::groups::{all_known, first_failure};
 use crate::consumer_groups::partitions::partitions_of;
 use crate::consumer_groups::plan;
 use crate::consumer_groups::reset::{Offsets, Scenario, nested, new_offsets, selected_partitions};
-use crate::offsets::Partition;
+use barnabas_admin::{Admin, Partition};
 use barnabas_base::order::CollectTree;
-use barnabas_client::Cluster;
 use barnabas_command::exception::Exception;
 use barnabas_command::options::Options;
 use barnabas_command::output::Width::{Fit, Fixed};
 use barnabas_command::output::print_line;
-use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// DeleteGroups deletes groups of any type, so the list of share groups is checked first.
-pub(super) async fn delete_groups(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
-    let states = list_groups(cluster, &[]).await?;
+pub(super) async fn delete_groups(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
+    let states = list_groups(admin, &[]).await?;
     let ids: BTreeSet<&str> = match options.has("all-groups") {
         true => states.keys().map(String::as_str).collect_tree(),
         false => options.values("group").collect_tree(),
@@ -29,7 +29,7 @@ pub(super) async fn delete_groups(cluster: &mut Cluster, options: &Options) -> R
     let mut results = Vec::new();
     for id in ids {
         let result = match states.get(id).map(String::as_str) {
-            Some("Empty") => delete_group(cluster, id).await,
+            Some("Empty") => admin.delete_group(id).await.map_err(Exception::from),
             Some(_) => refusal(
                 ErrorCode::NonEmptyGroup,
                 format!("Share group '{id}' is not EMPTY."),
@@ -45,16 +45,13 @@ pub(super) async fn delete_groups(cluster: &mut Cluster, options: &Options) -> R
     Ok(())
 }
 
-pub(super) async fn delete_offsets(cluster: &mut Cluster, id: &str, options: &Options) {
-    let topics = BTreeSet::from_iter(options.values("topic"));
-    let results = requests::delete_offsets(cluster, id, topics.iter().copied()).await;
-    let results = results.unwrap_or_else(|error| {
-        let failed = topics
-            .iter()
-            .map(|it| ((*it).to_owned(), Err(error.clone())));
-        BTreeMap::from_iter(failed)
-    });
-    if let Some(error) = results.values().find_map(|it| it.as_ref().err()) {
+pub(super) async fn delete_offsets(admin: &mut Admin, id: &str, options: &Options) {
+    let topics = Vec::from_iter(BTreeSet::from_iter(options.values("topic")));
+    let results = match admin.delete_share_offsets(id, &topics).await {
+        Ok(outcomes) => Vec::from_iter(outcomes.into_iter().map(|it| it.map_err(exception))),
+        Err(error) => vec![Err(error.into()); topics.len()],
+    };
+    if let Some(error) = results.iter().find_map(|it| it.as_ref().err()) {
         let is_one_of = |codes: &[ErrorCode]| codes.iter().any(|code| error.is(*code));
         if is_one_of(&ERRORS_OF_GROUP) {
             print_failure(error.message());
@@ -62,7 +59,8 @@ pub(super) async fn delete_offsets(cluster: &mut Cluster, id: &str, options: &Op
             print_failure(format_args!("Encounter some unknown error: {error}"));
         }
     }
-    let rows = results.into_iter().map(|(topic, result)| match result {
+    let topics = topics.into_iter().map(str::to_owned);
+    let rows = topics.zip(results).map(|(topic, result)| match result {
         Ok(()) => [topic, "Successful".to_owned()],
         Err(error) => [topic, format!("Error: {}", error.message())],
     });
@@ -82,8 +80,12 @@ const ERRORS_OF_TOPIC: [ErrorCode; 2] = [
 ];
 
 /// Returns why the offsets of a group cannot be reset. A reset creates a missing group.
-pub(super) async fn check_inactive(cluster: &mut Cluster, id: &str) -> Result<(), String> {
-    match describe_group(cluster, id).await {
+pub(super) async fn check_inactive(admin: &mut Admin, id: &str) -> Result<(), String> {
+    match admin
+        .describe_share_group(id)
+        .await
+        .map_err(Exception::from)
+    {
         Ok(group) if group.members.is_empty() => Ok(()),
         Ok(_) => Err(format!("Share group '{id}' is not empty.")),
         Err(error) if error.is(ErrorCode::GroupIdNotFound) => Ok(()),
@@ -92,21 +94,21 @@ pub(super) async fn check_inactive(cluster: &mut Cluster, id: &str) -> Result<()
 }
 
 pub(super) async fn reset_offsets(
-    cluster: &mut Cluster,
+    admin: &mut Admin,
     id: &str,
     options: &Options,
 ) -> Result<(), Failure> {
     let scenario = Scenario::parse(options)?;
     let mut stored = BTreeMap::new();
     if options.has("all-topics") || matches!(scenario, Scenario::Current) {
-        stored = start_offsets(cluster, id).await?;
+        stored = all_known(admin.share_offsets(id).await?)?;
     }
     let partitions = match options.has("topic") {
-        true => selected_partitions(cluster, options).await?,
+        true => selected_partitions(admin, options).await?,
         false => stored.keys().cloned().collect(),
     };
-    check_existence(cluster, &partitions).await?;
-    let is_unknown = |at: &&Partition| stored.get(*at).is_some_and(|it| it.start_offset < 0);
+    check_existence(admin, &partitions).await?;
+    let is_unknown = |at: &&Partition| stored.get(*at).is_some_and(|it| it.start.is_none());
     if matches!(scenario, Scenario::Current)
         && let Some((topic, index)) = partitions.iter().find(is_unknown)
     {
@@ -115,11 +117,20 @@ pub(super) async fn reset_offsets(
         let message = format!("The current start offset of {topic}-{index} is not known.");
         return Err(Exception::new("java.lang.IllegalStateException", message).into());
     }
-    let current = stored.into_iter().map(|(at, it)| (at, it.start_offset));
+    let current = stored
+        .into_iter()
+        .filter_map(|(at, it)| Some((at, it.start?)));
     let current: Offsets = current.collect_tree();
-    let offsets = new_offsets(cluster, id, &partitions, &current, &scenario).await?;
+    let offsets = new_offsets(admin, id, &partitions, &current, &scenario).await?;
     if options.has("execute") && !offsets.is_empty() {
-        alter_offsets(cluster, id, &offsets).await?;
+        let results = admin.alter_share_offsets(id, &offsets).await?;
+        if let Some((first, names)) = first_failure(&results) {
+            let message = format!(
+                "{} Failed altering group offsets for the following partitions: [{names}]",
+                first.message_or_default()
+            );
+            return Err(exception(Refusal::new(first.code, message)).into());
+        }
     }
     if options.has("export") {
         print_line(plan::write(&[(id.to_owned(), offsets)], true));
@@ -140,11 +151,11 @@ pub(super) async fn reset_offsets(
     Ok(())
 }
 
-async fn check_existence(cluster: &mut Cluster, partitions: &[Partition]) -> Result<(), Exception> {
+async fn check_existence(admin: &mut Admin, partitions: &[Partition]) -> Result<(), Exception> {
     let mut topics: Vec<_> = partitions.iter().map(|(topic, _)| topic.as_str()).collect();
     topics.dedup();
     let mut existing = BTreeSet::new();
-    for (_, found) in partitions_of(cluster, &topics).await? {
+    for (_, found) in partitions_of(admin, &topics).await? {
         existing.extend(found.map_err(|error| nested(&error))?);
     }
     let missing = partitions.iter().filter(|it| !existing.contains(*it));

@@ -2,15 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kafka_protocol::messages::share_group_describe_response::DescribedGroup;
-
-use super::requests::{describe_group, list_groups, start_offsets};
+use crate::admin::request_error;
 use crate::consumer_groups::describe::{assignment_text, cell, coordinator_address};
 use crate::consumer_groups::failure::Failure;
+use crate::consumer_groups::groups::without_failed;
 use crate::consumer_groups::list::parse_filter;
-use crate::consumer_groups::requests::sorted;
+use barnabas_admin::Admin;
+use barnabas_admin::groups::{Group, GroupFilter};
 use barnabas_base::order::CollectTree;
-use barnabas_client::Cluster;
 use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_command::options::Options;
 use barnabas_command::output::Width::{self, Fit, Fixed};
@@ -18,15 +17,28 @@ use barnabas_command::output::{print_error, print_line, print_table};
 
 const STATES: [&str; 3] = ["Stable", "Dead", "Empty"];
 
-pub(super) async fn list(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
+/// The states of the share groups by id. An empty filter selects all states.
+pub(super) async fn list_groups(
+    admin: &mut Admin,
+    states: &[&str],
+) -> Result<BTreeMap<String, String>, Exception> {
+    let types = &["Share"];
+    let groups = admin.list_groups(GroupFilter { states, types }).await?;
+    Ok(groups
+        .into_iter()
+        .map(|it| (it.id, it.state))
+        .collect_tree())
+}
+
+pub(super) async fn list(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
     if !options.has("state") {
-        for id in list_groups(cluster, &[]).await?.keys() {
+        for id in list_groups(admin, &[]).await?.keys() {
             print_line(id);
         }
         return Ok(());
     }
     let states = parse_filter(options.value("state"), "state", &STATES)?;
-    let groups = list_groups(cluster, &states).await;
+    let groups = list_groups(admin, &states).await;
     let groups = groups.map_err(|error| error.wrap(EXECUTION_EXCEPTION))?;
     let mut rows = vec![vec!["GROUP".to_owned(), "STATE".to_owned()]];
     rows.extend(groups.into_iter().map(|(id, state)| vec![id, state]));
@@ -34,27 +46,27 @@ pub(super) async fn list(cluster: &mut Cluster, options: &Options) -> Result<(),
     Ok(())
 }
 
-pub(super) async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
+pub(super) async fn describe(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
     let ids: BTreeSet<String> = match options.has("all-groups") {
-        true => list_groups(cluster, &[]).await?.into_keys().collect_tree(),
+        true => list_groups(admin, &[]).await?.into_keys().collect_tree(),
         false => options.values("group").map(str::to_owned).collect_tree(),
     };
     let mut groups = BTreeMap::new();
     for id in &ids {
-        let group = describe_group(cluster, id).await;
-        groups.insert(id, group.map_err(|error| error.wrap(EXECUTION_EXCEPTION))?);
+        let group = admin.describe_share_group(id).await;
+        groups.insert(id, group.map_err(request_error)?);
     }
     let is_verbose = options.has("verbose");
     for (id, group) in groups {
         if !options.has("members") && !options.has("state") {
-            print_offsets(cluster, id, is_verbose).await?;
+            print_offsets(admin, id, is_verbose).await?;
             continue;
         }
         if group.members.is_empty() {
             print_error(format_args!("\nShare group '{id}' has no active members."));
         }
         if options.has("state") {
-            let coordinator = coordinator_address(cluster, id).await?;
+            let coordinator = coordinator_address(admin, id).await?;
             print_state(&group, coordinator, is_verbose);
         } else if !group.members.is_empty() {
             print_members(&group, is_verbose);
@@ -79,8 +91,8 @@ pub(super) fn print_columns<const N: usize>(
     print_table(&widths, rows.collect());
 }
 
-async fn print_offsets(cluster: &mut Cluster, id: &str, is_verbose: bool) -> Result<(), Exception> {
-    let offsets = start_offsets(cluster, id).await?;
+async fn print_offsets(admin: &mut Admin, id: &str, is_verbose: bool) -> Result<(), Exception> {
+    let offsets = without_failed(admin.share_offsets(id).await?);
     if offsets.is_empty() {
         print_line(format_args!(
             "\nShare group '{id}' has no offset information."
@@ -96,23 +108,21 @@ async fn print_offsets(cluster: &mut Cluster, id: &str, is_verbose: bool) -> Res
         ("LAG", Fixed(0)),
     ];
     let rows = offsets.into_iter().map(|((topic, index), found)| {
-        let known = |value: i64| cell((value >= 0 && found.start_offset >= 0).then_some(value));
-        let [epoch, start, lag] = [found.leader_epoch.into(), found.start_offset, found.lag];
         let index = index.to_string();
         [
             id.to_owned(),
             topic,
             index,
-            known(epoch),
-            known(start),
-            known(lag),
+            cell(found.leader_epoch),
+            cell(found.start),
+            cell(found.lag),
         ]
     });
     print_columns(columns, rows, is_verbose);
     Ok(())
 }
 
-fn print_state(group: &DescribedGroup, coordinator: String, is_verbose: bool) {
+fn print_state(group: &Group, coordinator: String, is_verbose: bool) {
     let columns = [
         ("GROUP", Fit(15)),
         ("COORDINATOR (ID)", Fit(25)),
@@ -122,17 +132,17 @@ fn print_state(group: &DescribedGroup, coordinator: String, is_verbose: bool) {
         ("#MEMBERS", Fixed(0)),
     ];
     let row = [
-        group.group_id.to_string(),
+        group.id.clone(),
         coordinator,
-        group.group_state.to_string(),
-        group.group_epoch.to_string(),
-        group.assignment_epoch.to_string(),
+        group.state.clone(),
+        cell(group.epochs.map(|(group_epoch, _)| group_epoch)),
+        cell(group.epochs.map(|(_, assignment_epoch)| assignment_epoch)),
         group.members.len().to_string(),
     ];
     print_columns(columns, [row], is_verbose);
 }
 
-fn print_members(group: &DescribedGroup, is_verbose: bool) {
+fn print_members(group: &Group, is_verbose: bool) {
     let columns = [
         ("GROUP", Fit(15)),
         ("CONSUMER-ID", Fit(15)),
@@ -143,18 +153,17 @@ fn print_members(group: &DescribedGroup, is_verbose: bool) {
         ("ASSIGNMENT", Fixed(0)),
     ];
     let rows = group.members.iter().map(|member| {
-        let topics = member.assignment.topic_partitions.iter();
-        let assigned = sorted(topics.map(|it| (it.topic_name.to_string(), it.partitions.clone())));
+        let assigned = &member.assignment;
         [
-            group.group_id.to_string(),
-            member.member_id.to_string(),
-            member.client_host.to_string(),
-            member.client_id.to_string(),
+            group.id.clone(),
+            member.id.clone(),
+            member.host.clone(),
+            member.client_id.clone(),
             assigned.len().to_string(),
-            member.member_epoch.to_string(),
+            cell(member.epoch),
             match assigned.is_empty() {
                 true => String::new(),
-                false => assignment_text(&assigned),
+                false => assignment_text(assigned),
             },
         ]
     });

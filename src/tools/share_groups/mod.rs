@@ -2,14 +2,12 @@
 //! as `kafka-share-groups.sh` of Kafka 4.4.
 //!
 //! - `arguments`: the options that must or must not be given together.
-//! - `requests`: what brokers are asked.
 //! - `describe`: lists groups, and describes their offsets, members and states.
 //! - `change`: deletes groups, and deletes and resets offsets.
 
 mod arguments;
 mod change;
 mod describe;
-mod requests;
 
 use std::process::ExitCode;
 
@@ -85,21 +83,21 @@ async fn run(options: Options) -> ExitCode {
 
 /// Returns why a group cannot be reset, which Kafka's tool reports in another way than failures.
 async fn execute(options: &Options) -> Result<Option<String>, Failure> {
-    let cluster = &mut connect(options).await?;
+    let admin = &mut connect(options).await?;
     if options.has("list") {
-        describe::list(cluster, options).await?;
+        describe::list(admin, options).await?;
     } else if options.has("describe") {
-        describe::describe(cluster, options).await?;
+        describe::describe(admin, options).await?;
     } else if options.has("delete") {
-        change::delete_groups(cluster, options).await?;
+        change::delete_groups(admin, options).await?;
     } else {
         let id = arguments::single_group(options)?;
         if options.has("delete-offsets") {
-            change::delete_offsets(cluster, id, options).await;
-        } else if let Err(refusal) = change::check_inactive(cluster, id).await {
+            change::delete_offsets(admin, id, options).await;
+        } else if let Err(refusal) = change::check_inactive(admin, id).await {
             return Ok(Some(refusal));
         } else {
-            change::reset_offsets(cluster, id, options).await?;
+            change::reset_offsets(admin, id, options).await?;
         }
     }
     Ok(None)

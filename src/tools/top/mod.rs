@@ -4,7 +4,7 @@
 //! - `trend`: how the lag of a group changes.
 //! - `problems`: what is out of sync.
 //! - `tables`: the cells of the four tables.
-//! - `snapshot`: the tables as plain text.
+//! - `snapshot`, `json`: one sample as plain text, and as JSON.
 //! - `controls`: what the keys have selected.
 //! - `screen`: the lines of a terminal of any size.
 //! - `shorten`: names in narrow columns.
@@ -14,6 +14,7 @@
 //! Only `terminal` and `live` do I/O.
 
 mod controls;
+mod json;
 mod live;
 mod monitor;
 mod problems;
@@ -71,6 +72,9 @@ pub struct TopArgs {
     /// Print one plain snapshot, as when the output is no terminal.
     #[arg(long)]
     once: bool,
+    /// Print one snapshot as JSON, with all rows, in bytes and seconds.
+    #[arg(long, conflicts_with_all = ["rows", "sort"])]
+    json: bool,
     /// The rows of each table in a snapshot: a number, or "all".
     #[arg(
         long,
@@ -113,13 +117,14 @@ async fn show(args: &TopArgs) -> Result<ExitCode, String> {
         has_internal_topics: args.internal,
     };
     let mut monitor = Monitor::new(printable(&args.bootstrap_server));
-    if !args.once && Terminal::is_available() {
+    if !args.once && !args.json && Terminal::is_available() {
         return live::run(sampler, args.interval, monitor, Controls::new(selection)).await;
     }
     monitor.update(Ok(sampler.sample().await?));
     clock::sleep(args.interval).await;
     monitor.update(Ok(sampler.sample().await?));
-    Ok(print_result(Ok(snapshot::format(
-        &monitor, selection, args.rows,
-    ))))
+    Ok(print_result(Ok(match args.json {
+        true => json::format(&monitor, args.internal),
+        false => snapshot::format(&monitor, selection, args.rows),
+    })))
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::trend::{LagHistory, Trend};
+use barnabas_metadata::names::is_internal_topic;
 use barnabas_sampling::figure::Figure;
 use barnabas_sampling::sample::{Group, Sample};
 use barnabas_sampling::traffic::{self, Traffic};
@@ -38,6 +39,23 @@ impl Monitor {
         }
     }
 
+    /// The records and the bytes a second of all topics, with or without the internal ones.
+    pub(super) fn totals(&self, sample: &Sample, has_internal_topics: bool) -> [Figure; 2] {
+        let topics = sample.topics.iter();
+        let topics = topics.filter(|(_, it)| has_internal_topics || !it.is_internal);
+        let traffic = topics.map(|(name, _)| &self.traffic[name]);
+        let sums: [Figure; 2] = [
+            traffic.clone().map(|it| it.records_per_second()).sum(),
+            traffic.map(|it| it.bytes_per_second()).sum(),
+        ];
+        let mut hidden = sample.hidden_topics.keys();
+        let is_partial = hidden.any(|name| has_internal_topics || !is_internal_topic(name));
+        match is_partial || sample.is_restricted {
+            true => sums.map(Figure::or_more),
+            false => sums,
+        }
+    }
+
     /// The sample, unless the cluster has been unreachable since.
     pub(super) fn current(&self) -> Option<&Sample> {
         self.sample.as_ref().filter(|_| self.failure.is_none())
@@ -56,7 +74,7 @@ impl Monitor {
                 sample.groups.entry(name).or_insert_with(|| Group {
                     state: "?".to_owned(),
                     committed: None,
-                    read_at: group.read_at,
+                    ..group
                 });
             }
         }

@@ -157,22 +157,23 @@ impl Overview {
             .into_iter()
             .map(|it| Line::new(it, Tone::Warning));
         Self {
-            summary: summary(monitor, sample, &topics),
-            status: [status(&problems)].into_iter().chain(gaps).collect(),
+            summary: summary(monitor, sample, selection),
+            status: [status(sample, &problems)]
+                .into_iter()
+                .chain(gaps)
+                .collect(),
             tables: vec![
                 partition_table(monitor, &topics, selection.sort),
                 topic_table(monitor, &topics, selection.sort),
                 group_table(monitor, sample, selection.sort),
-                problem_table(problems),
+                problem_table(sample, problems),
             ],
         }
     }
 }
 
-fn summary(monitor: &Monitor, sample: &Sample, topics: &[(&String, &Topic)]) -> Vec<String> {
-    let traffic = || topics.iter().map(|(name, _)| &monitor.traffic[*name]);
-    let records: Figure = traffic().map(|it| it.records_per_second()).sum();
-    let bytes: Figure = traffic().map(|it| it.bytes_per_second()).sum();
+fn summary(monitor: &Monitor, sample: &Sample, selection: Selection) -> Vec<String> {
+    let [records, bytes] = monitor.totals(sample, selection.has_internal_topics);
     let reachable = sample
         .brokers
         .values()
@@ -194,9 +195,16 @@ fn summary(monitor: &Monitor, sample: &Sample, topics: &[(&String, &Topic)]) -> 
     ]
 }
 
-fn status(problems: &[Problem]) -> Line {
+fn status(sample: &Sample, problems: &[Problem]) -> Line {
     let Some(gravest) = problems.first() else {
-        return Line::new("All replicas are in sync.", Tone::Good);
+        let unknown = match sample.topics.is_empty() {
+            _ if !sample.may_lack_topics() => {
+                return Line::new("All replicas are in sync.", Tone::Good);
+            }
+            true => "Whether replicas are in sync is unknown: no topic is visible.",
+            false => "The visible topics are in sync; the state of others is unknown.",
+        };
+        return Line::new(unknown, Tone::Warning);
     };
     let mut last_noun = "";
     let counts = problems.chunk_by(|a, b| a.kind == b.kind).map(|same| {
@@ -388,7 +396,7 @@ fn lag_cells(lag: &GroupLag) -> [String; 3] {
     [total.show(units::number), trend, drains]
 }
 
-fn problem_table(problems: Vec<Problem>) -> Table {
+fn problem_table(sample: &Sample, problems: Vec<Problem>) -> Table {
     let rows = problems.into_iter().map(|problem| Row {
         name: printable(&problem.name),
         tone: problem_tone(&problem),
@@ -405,7 +413,10 @@ fn problem_table(problems: Vec<Problem>) -> Table {
         title: "OUT OF SYNC",
         columns: PROBLEM_COLUMNS,
         rows: rows.collect(),
-        when_empty: "nothing",
+        when_empty: match sample.may_lack_topics() {
+            true => "nothing that is visible",
+            false => "nothing",
+        },
     }
 }
 

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
+use serde_json::{Value, json};
 
 use super::controls::{Controls, Request, Scrolling};
+use super::json;
 use super::monitor::Monitor;
 use super::screen::{self, Frame, Size};
 use super::snapshot;
@@ -265,4 +267,31 @@ fn old_figures_are_not_shown_as_present_ones() {
         &printed(&monitor),
         &["orders 1 2 10 10 B 100 kB ##########"],
     );
+}
+
+#[test]
+fn json_has_the_figures_and_null_for_what_is_unknown() {
+    let parsed = |monitor: Monitor| -> Value {
+        serde_json::from_str(&json::format(&monitor, false)).unwrap()
+    };
+    let out = parsed(shop(|_| {}).1);
+    let billing = &out["groups"][1];
+    let figures = [
+        &out["records_per_second"],
+        &billing["lag"],
+        &billing["drain_seconds"],
+    ];
+    assert_eq!(figures, [5002, 48_000, 48].map(Value::from).each_ref());
+    assert_eq!(
+        (
+            &out["in_sync"],
+            &out["topics"][0]["hot_partition"]["partition"]
+        ),
+        (&json!(true), &json!(2))
+    );
+
+    let out = parsed(shop(|story| _ = story.lose_broker(1)).1);
+    assert_eq!(out["records_per_second"], json!({ "at_least": 4002 }));
+    assert!(out["topics"][0]["partitions"][0]["size_bytes"].is_null());
+    assert!(out["groups"][1]["lag"].is_null() && out["has_all_groups"] == false);
 }

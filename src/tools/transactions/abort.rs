@@ -2,37 +2,39 @@
 //! `forceTerminateTransaction` at its coordinator.
 
 use super::arguments::{connect, partition};
-use super::coordinators::fence;
-use super::partitions::{AbortMarker, describe_producers};
+use super::describe::describe_producers;
 use super::report::failed;
-use barnabas_client::Cluster;
+use barnabas_admin::Admin;
+use barnabas_admin::transactions::AbortMarker;
 use barnabas_command::subcommands::Call;
 
 pub(super) async fn abort(call: &Call) -> Result<(), String> {
     let (marker, connected) = match call.number("--start-offset") {
         Some(offset) => {
-            let (marker, cluster) = marker_at_offset(call, offset).await?;
-            (marker, Some(cluster))
+            let (marker, admin) = marker_at_offset(call, offset).await?;
+            (marker, Some(admin))
         }
         None => (marker_of_arguments(call)?, None),
     };
     let action = &format!("abort transaction {marker}");
-    let mut cluster = match connected {
-        Some(cluster) => cluster,
+    let mut admin = match connected {
+        Some(admin) => admin,
         None => connect(call, action).await?,
     };
-    marker.write(&mut cluster).await.map_err(failed(action))
+    admin
+        .abort_transaction(&marker)
+        .await
+        .map_err(failed(action))
 }
 
 /// Asks the leader for the producer whose open transaction begins at an offset.
-async fn marker_at_offset(call: &Call, offset: i64) -> Result<(AbortMarker, Cluster), String> {
+async fn marker_at_offset(call: &Call, offset: i64) -> Result<(AbortMarker, Admin), String> {
     let (topic, index) = partition(call);
     let action = &format!("validate producer state for partition {topic}-{index}");
-    let mut cluster = connect(call, action).await?;
-    let described = describe_producers(&mut cluster, &[partition(call)], None).await;
+    let mut admin = connect(call, action).await?;
+    let described = describe_producers(&mut admin, &[partition(call)], None).await;
     let mut producers = described.map_err(failed(action))?.into_values().flatten();
-    // A producer without an open transaction has the offset -1.
-    let found = producers.find(|it| offset >= 0 && it.current_txn_start_offset == offset);
+    let found = producers.find(|it| it.transaction_start == Some(offset));
     let producer = found.ok_or_else(|| {
         format!(
             "Could not find any open transactions starting at offset {offset} on partition \
@@ -41,11 +43,11 @@ async fn marker_at_offset(call: &Call, offset: i64) -> Result<(AbortMarker, Clus
     })?;
     let marker = AbortMarker {
         partition: (topic, index),
-        producer_id: producer.producer_id.0,
-        producer_epoch: producer.producer_epoch.try_into().unwrap_or(-1),
+        producer_id: producer.id,
+        producer_epoch: producer.epoch.try_into().unwrap_or(-1),
         coordinator_epoch: producer.coordinator_epoch.max(0),
     };
-    Ok((marker, cluster))
+    Ok((marker, admin))
 }
 
 fn marker_of_arguments(call: &Call) -> Result<AbortMarker, String> {
@@ -70,6 +72,6 @@ fn marker_of_arguments(call: &Call) -> Result<AbortMarker, String> {
 pub(super) async fn terminate(call: &Call) -> Result<(), String> {
     let id = call.value("--transactionalId").unwrap_or_default();
     let action = &format!("force terminate transactionalId `{id}`");
-    let cluster = &mut connect(call, action).await?;
-    fence(cluster, id).await.map_err(failed(action))
+    let admin = &mut connect(call, action).await?;
+    admin.fence_producer(id).await.map_err(failed(action))
 }

@@ -1,8 +1,7 @@
 //! The sub-commands of the tool with their arguments, and the cluster that these name.
 
 use super::report::failed;
-use crate::leaders::Partition;
-use barnabas_client::Cluster;
+use barnabas_admin::{Admin, Partition};
 use barnabas_command::session::ClientProperties;
 use barnabas_command::subcommands::{Argument, Call, Command, Parser, VERSION};
 
@@ -126,13 +125,15 @@ pub(super) fn partition(call: &Call) -> Partition {
 
 /// Connects to the cluster. Kafka's tool connects with its first request, so an unreachable cluster
 /// is a failure of that `action`.
-pub(super) async fn connect(call: &Call, action: &str) -> Result<Cluster, String> {
+pub(super) async fn connect(call: &Call, action: &str) -> Result<Admin, String> {
     let properties = ClientProperties::read(call.value("--command-config"))
         .map_err(failed("load admin client properties"))?;
     let servers = call.value("--bootstrap-server").unwrap_or_default();
     let connected = properties.connect(servers, "adminclient-1").await;
-    connected.map_err(|error| match error.is_of_request() {
-        true => failed(action)(error),
-        false => error.to_string(),
-    })
+    connected
+        .map(Admin::new)
+        .map_err(|error| match error.is_of_request() {
+            true => failed(action)(error),
+            false => error.to_string(),
+        })
 }

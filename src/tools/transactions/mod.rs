@@ -2,8 +2,6 @@
 //! transactions, as `kafka-transactions.sh`.
 //!
 //! - `arguments`: the sub-commands and their arguments.
-//! - `coordinators`: requests to transaction coordinators.
-//! - `partitions`: requests to the replicas of partitions.
 //! - `report`: tables, and the messages of failures.
 //! - `describe`: `list`, `describe` and `describe-producers`.
 //! - `hanging`: `find-hanging`.
@@ -11,10 +9,8 @@
 
 mod abort;
 mod arguments;
-mod coordinators;
 mod describe;
 mod hanging;
-mod partitions;
 mod report;
 
 use std::process::ExitCode;

@@ -5,10 +5,10 @@
 //!
 //! - `task`: the change of one partition.
 //! - `throttles`: the four options.
-//! - `admin`: the requests.
+//! - `calls`: the calls of the admin client.
 //! - `progress`: the bar and the lines.
 
-mod admin;
+mod calls;
 mod progress;
 mod task;
 mod throttles;
@@ -16,7 +16,7 @@ mod throttles;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
-use self::admin::{Admin, Failure};
+use self::calls::{Calls, Failure};
 use self::progress::{Progress, Status};
 use self::task::{Key, Seen, Step, Task};
 use self::throttles::Throttles;
@@ -54,7 +54,7 @@ pub(super) struct Settings {
 }
 
 pub(super) struct Executor {
-    admin: Admin,
+    calls: Calls,
     throttles: Throttles,
     progress: Progress,
     settings: Settings,
@@ -80,16 +80,16 @@ impl Executor {
         let mut options = access.options()?;
         // The executor repeats requests itself, and reports failures meanwhile.
         options.api_timeout = options.request_timeout;
-        let mut admin = Admin::connect(options)
+        let mut calls = Calls::connect(options)
             .await
             .map_err(|why| why.to_string())?;
         let throttles = persist(settings.timeout, async || {
-            Throttles::take_over(&mut admin).await
+            Throttles::take_over(&mut calls).await
         })
         .await?;
         let progress = Progress::new();
         Ok(Self {
-            admin,
+            calls,
             throttles,
             progress,
             settings,
@@ -119,19 +119,31 @@ impl Executor {
     /// Cancels the moves that an earlier run has started, and removes its throttles.
     pub(super) async fn cancel(mut self) -> Result<String, String> {
         let cancelled = persist(self.settings.timeout, async || {
-            let running = self.admin.reassignments().await?;
+            let running = self.calls.reassignments().await?;
             let own = running.keys().filter(|key| self.throttles.covers(key));
             let own: Vec<_> = own.map(|key| (key, None)).collect();
-            self.admin.reassign(&own).await.map(|()| own.len())
+            self.calls.reassign(&own).await?;
+            let visible = self.calls.topic_names().await?;
+            let hidden = running.keys().filter(|key| !visible.contains(&key.0));
+            Ok((own.len(), hidden.count()))
         });
-        let cancelled = cancelled.await?;
+        let (cancelled, hidden) = cancelled.await?;
+        if hidden > 0 {
+            // The rates of the brokers stay too, since these moves may need them.
+            return Err(format!(
+                "cancelled {}, but the throttles stay: {} may belong to an earlier run, and the \
+                 permission Describe on their topics is missing",
+                counted(cancelled, "move"),
+                counted(hidden, "other move")
+            ));
+        }
         self.release(self.settings.timeout).await?;
         Ok(format!("Cancelled {}.\n", counted(cancelled, "move")))
     }
 
     async fn release(&mut self, limit: Duration) -> Result<(), String> {
         let notes = persist(limit, async || {
-            self.throttles.release(&mut self.admin).await
+            self.throttles.release(&mut self.calls).await
         })
         .await;
         let notes = notes.map_err(|why| format!("the throttles are not removed: {why}"))?;
@@ -168,9 +180,9 @@ impl Executor {
     /// Looks at the active partitions once, and takes the next step of each.
     async fn advance(&mut self, run: &mut Run) -> Result<(), Failure> {
         let keys: Vec<&Key> = run.active.iter().map(|it| &it.key).collect();
-        let mut seen = self.admin.partitions(&keys).await?;
+        let mut seen = self.calls.partitions(&keys).await?;
         self.add_sizes(&run.active, &mut seen).await;
-        let (live, now) = (self.admin.live_brokers(), clock::now());
+        let (live, now) = (self.calls.live_brokers(), clock::now());
         let mut steps = Vec::new();
         for mut task in std::mem::take(&mut run.active) {
             let seen = seen.get(&task.key);
@@ -207,14 +219,14 @@ impl Executor {
         let rate = self.settings.throttle;
         let notes = self
             .throttles
-            .apply(&mut self.admin, rate, &copying, &run.finished)
+            .apply(&mut self.calls, rate, &copying, &run.finished)
             .await?;
         notes.iter().for_each(|note| self.progress.note(note));
         run.finished.clear();
         let elected: Vec<&Key> = with(Step::Elect).map(|it| &it.key).collect();
-        self.admin.elect(&elected).await?;
+        self.calls.elect(&elected).await?;
         let targets = with(Step::Reassign).map(|it| (&it.key, Some(&it.replicas[..])));
-        self.admin.reassign(&targets.collect::<Vec<_>>()).await?;
+        self.calls.reassign(&targets.collect::<Vec<_>>()).await?;
         for (task, step) in run.active.iter_mut().zip(steps) {
             task.is_started |= *step == Step::Reassign;
         }
@@ -236,10 +248,10 @@ impl Executor {
                 }
             }
         }
-        let live = self.admin.live_brokers();
+        let live = self.calls.live_brokers();
         for (id, keys) in questions.into_iter().filter(|(id, _)| live.contains(id)) {
             // Sizes only show the progress. A broker that has failed is reported once it is fenced.
-            for (key, bytes) in self.admin.sizes(id, &keys).await.unwrap_or_default() {
+            for (key, bytes) in self.calls.sizes(id, &keys).await.unwrap_or_default() {
                 if let Some(partition) = seen.get_mut(&key) {
                     partition.sizes.insert(id, bytes);
                 }

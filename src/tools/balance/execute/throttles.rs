@@ -7,8 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::super::moves::{LISTS, RATES};
-use super::admin::{Admin, Failure, Owner};
+use super::calls::{Calls, Failure};
 use super::task::{Key, Task};
+use barnabas_admin::configs::ResourceType;
 use barnabas_base::order::CollectTree;
 use barnabas_command::units::short_bytes;
 
@@ -29,9 +30,9 @@ pub(super) struct Throttles {
 
 impl Throttles {
     /// Finds the entries that an earlier run has left.
-    pub(super) async fn take_over(admin: &mut Admin) -> Result<Self, Failure> {
-        let topics = admin.topic_names().await?;
-        let options = admin.options(Owner::Topics, &topics, LISTS).await?;
+    pub(super) async fn take_over(calls: &mut Calls) -> Result<Self, Failure> {
+        let topics = calls.topic_names().await?;
+        let options = calls.options(ResourceType::Topic, &topics, LISTS).await?;
         let mut wildcards = BTreeSet::new();
         for (topic, values) in &options {
             if values.iter().all(|it| entries(it.as_deref()).eq(["*"])) {
@@ -63,7 +64,7 @@ impl Throttles {
     /// `finished`. Returns a note for each rate that another client has set.
     pub(super) async fn apply(
         &mut self,
-        admin: &mut Admin,
+        calls: &mut Calls,
         rate: f64,
         tasks: &[&Task],
         finished: &BTreeSet<Key>,
@@ -78,12 +79,12 @@ impl Throttles {
                 brokers.extend(ids);
             }
         }
-        self.write_lists(admin, wanted).await?;
+        self.write_lists(calls, wanted).await?;
         let mut notes = Vec::new();
-        for id in brokers.intersection(&admin.live_brokers()) {
+        for id in brokers.intersection(&calls.live_brokers()) {
             if self.rated.get(id) != Some(&true) {
                 self.rated.insert(*id, false);
-                notes.extend(write_rates(admin, *id, Some(rate), true).await?);
+                notes.extend(write_rates(calls, *id, Some(rate), true).await?);
                 self.rated.insert(*id, true);
             }
         }
@@ -91,9 +92,9 @@ impl Throttles {
     }
 
     /// Removes all throttles but those of running reassignments. Returns a note for what stays.
-    pub(super) async fn release(&mut self, admin: &mut Admin) -> Result<Vec<String>, Failure> {
-        let running = admin.reassignments().await?;
-        self.write_lists(admin, self.lists_where(|key| running.contains_key(key)))
+    pub(super) async fn release(&mut self, calls: &mut Calls) -> Result<Vec<String>, Failure> {
+        let running = calls.reassignments().await?;
+        self.write_lists(calls, self.lists_where(|key| running.contains_key(key)))
             .await?;
         let needs_rates = running.keys().any(|key| self.wildcards.contains(&key.0));
         if needs_rates || !self.lists.is_empty() {
@@ -102,10 +103,10 @@ impl Throttles {
             ]);
         }
         // The request also renews the list of brokers.
-        admin.partitions(&[]).await?;
-        let live = admin.live_brokers();
+        calls.partitions(&[]).await?;
+        let live = calls.live_brokers();
         for id in &live {
-            write_rates(admin, *id, None, self.rated.contains_key(id)).await?;
+            write_rates(calls, *id, None, self.rated.contains_key(id)).await?;
             self.rated.remove(id);
         }
         let note = |id| {
@@ -130,7 +131,7 @@ impl Throttles {
     /// Replaces the entries of this command. `wanted` has each topic of `self.lists`.
     async fn write_lists(
         &mut self,
-        admin: &mut Admin,
+        calls: &mut Calls,
         wanted: BTreeMap<String, Lists>,
     ) -> Result<(), Failure> {
         let changed = wanted
@@ -143,14 +144,14 @@ impl Throttles {
             return Ok(());
         }
         let topics: Vec<String> = self.uncertain.iter().cloned().collect();
-        let present = admin.options(Owner::Topics, &topics, LISTS).await?;
+        let present = calls.options(ResourceType::Topic, &topics, LISTS).await?;
         let changes = present.into_iter().filter_map(|(topic, values)| {
             let own = self.lists.get(&topic)?;
             let values = [0, 1].map(|at| (LISTS[at], merge(values[at].as_deref(), &own[at])));
             Some((topic, values.to_vec()))
         });
-        admin
-            .set_options(Owner::Topics, &changes.collect_tree())
+        calls
+            .set_options(ResourceType::Topic, &changes.collect_tree())
             .await?;
         self.uncertain.clear();
         self.lists.retain(|_, lists| *lists != Lists::default());
@@ -161,14 +162,14 @@ impl Throttles {
 /// Sets or deletes the rates of a broker, except those of other clients, for which it returns notes.
 /// `includes_unset` covers a rate that was just set, and that the broker may not show yet.
 async fn write_rates(
-    admin: &mut Admin,
+    calls: &mut Calls,
     id: i32,
     rate: Option<f64>,
     includes_unset: bool,
 ) -> Result<Vec<String>, Failure> {
-    let (owner, resource) = (Owner::Broker(id), id.to_string());
-    let mut present = admin
-        .options(owner, std::slice::from_ref(&resource), RATES)
+    let (kind, resource) = (ResourceType::Broker, id.to_string());
+    let mut present = calls
+        .options(kind, std::slice::from_ref(&resource), RATES)
         .await?;
     let (mut changes, mut notes) = (Vec::new(), Vec::new());
     for (name, value) in RATES
@@ -190,8 +191,8 @@ async fn write_rates(
             Some(_) | None => changes.push((name, rate.map(|rate| format!("0{rate:.0}")))),
         }
     }
-    admin
-        .set_options(owner, &[(resource, changes)].into())
+    calls
+        .set_options(kind, &[(resource, changes)].into())
         .await?;
     Ok(notes)
 }

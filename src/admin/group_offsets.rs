@@ -1,0 +1,142 @@
+//! Reads, commits and deletes the offsets of consumer groups and streams groups.
+
+use std::collections::BTreeMap;
+
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::offset_delete_request::{
+    OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
+};
+use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
+use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
+use kafka_protocol::messages::{OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest};
+use kafka_protocol::protocol::StrBytes;
+
+use super::client::Admin;
+use super::groups::{NEWEST_WITH_NAMES, group_id};
+use super::outcome::{Outcome, Results, complete, first_error, in_order, only, outcome, refused};
+use super::partitions::{Partition, by_topic};
+use super::retry::Role;
+use super::transport::Transport;
+pub use barnabas_client::NextOffset;
+use barnabas_client::{ClientError, Target};
+
+impl<T: Transport> Admin<T> {
+    /// The committed offsets of a group, in the topics that the client may describe.
+    pub async fn committed_offsets(
+        &mut self,
+        id: &str,
+    ) -> Result<Results<NextOffset>, ClientError> {
+        let request = fetch_request(&[id]);
+        let called = self.call_group(id, &request, |it| {
+            first_error(it.groups.iter().map(|it| it.error_code))
+        });
+        committed(&only(called.await?.groups)?).map_err(refused)
+    }
+
+    /// The same for several groups, with one request to the broker that has listed them.
+    pub async fn committed_offsets_at(
+        &mut self,
+        coordinator: Target,
+        ids: &[&str],
+    ) -> Result<Vec<Outcome<Results<NextOffset>>>, ClientError> {
+        if ids.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (role, request) = (Role::Coordinator, fetch_request(ids));
+        let called = self.call_as(role, coordinator, &request, NEWEST_WITH_NAMES, |_| 0);
+        let groups = called.await?.groups;
+        let results = groups
+            .iter()
+            .map(|it| (it.group_id.as_str(), committed(it)));
+        Ok(in_order(ids.iter().copied(), results))
+    }
+
+    /// Commits offsets for a group without members.
+    pub async fn commit_offsets(
+        &mut self,
+        id: &str,
+        offsets: &BTreeMap<Partition, i64>,
+    ) -> Result<Results, ClientError> {
+        let entries = offsets.iter().map(|(partition, offset)| {
+            let entry = OffsetCommitRequestPartition::default()
+                .with_partition_index(partition.1)
+                .with_committed_offset(*offset)
+                .with_committed_metadata(Some(StrBytes::default()));
+            (partition, entry)
+        });
+        let topics = by_topic(entries).map(|(name, partitions)| {
+            OffsetCommitRequestTopic::default()
+                .with_name(name)
+                .with_partitions(partitions)
+        });
+        let request = OffsetCommitRequest::default()
+            .with_group_id(group_id(id))
+            .with_topics(topics.collect());
+        let called = self.call_group(id, &request, |it| {
+            let partitions = it.topics.iter().flat_map(|topic| &topic.partitions);
+            first_error(partitions.map(|it| it.error_code))
+        });
+        let mut results = Results::new();
+        for topic in called.await?.topics {
+            for it in topic.partitions {
+                let partition = (topic.name.to_string(), it.partition_index);
+                results.insert(partition, outcome(it.error_code, None));
+            }
+        }
+        Ok(complete(results, offsets.keys(), &Ok(())))
+    }
+
+    /// Returns the outcome for the group, whose error all partitions share, and that of each.
+    pub async fn delete_offsets(
+        &mut self,
+        id: &str,
+        partitions: &[Partition],
+    ) -> Result<(Outcome, Results), ClientError> {
+        let entry = |index| OffsetDeleteRequestPartition::default().with_partition_index(index);
+        let topics = by_topic(partitions.iter().map(|it| (it, entry(it.1))));
+        let topics = topics.map(|(name, partitions)| {
+            OffsetDeleteRequestTopic::default()
+                .with_name(name)
+                .with_partitions(partitions)
+        });
+        let request = OffsetDeleteRequest::default()
+            .with_group_id(group_id(id))
+            .with_topics(topics.collect());
+        let response = self.call_group(id, &request, |it| it.error_code).await?;
+        let mut results = Results::new();
+        for topic in response.topics {
+            for it in topic.partitions {
+                let partition = (topic.name.to_string(), it.partition_index);
+                results.insert(partition, outcome(it.error_code, None));
+            }
+        }
+        let of_group = outcome(response.error_code, None);
+        let results = complete(results, partitions.iter(), &of_group);
+        Ok((of_group, results))
+    }
+}
+
+fn fetch_request(ids: &[&str]) -> OffsetFetchRequest {
+    let groups = ids.iter().map(|id| {
+        OffsetFetchRequestGroup::default()
+            .with_group_id(group_id(id))
+            .with_topics(None)
+    });
+    OffsetFetchRequest::default().with_groups(groups.collect())
+}
+
+fn committed(group: &OffsetFetchResponseGroup) -> Outcome<Results<NextOffset>> {
+    outcome(group.error_code, None)?;
+    let mut results = Results::new();
+    for topic in &group.topics {
+        for it in &topic.partitions {
+            let next = NextOffset::new(it.committed_offset, it.committed_leader_epoch);
+            if let Some(result) = outcome(it.error_code, None).map(|()| next).transpose() {
+                results.insert((topic.name.to_string(), it.partition_index), result);
+            }
+        }
+    }
+    Ok(results)
+}

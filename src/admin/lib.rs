@@ -1,0 +1,46 @@
+//! The client that administers a cluster: typed calls, with one rule for retries, over sockets or
+//! within the process of a broker. Its errors have the messages of Java's admin client.
+//!
+//! A call fails as a whole with a `ClientError`, and a call about several things also has an
+//! [`Outcome`] for each. A thing that the response omits has failed.
+//!
+//! - `transport`: the ways to the nodes.
+//! - `retry`: the errors after which a request is repeated.
+//! - `client`: sends a request to a node, a coordinator or all brokers.
+//! - `leaders`: sends requests to the leaders of partitions.
+//! - `outcome`: the errors in responses.
+//! - `partitions`: partitions and brokers in requests.
+//! - `testkit`: a transport with prepared responses.
+//! - The other modules have the calls and the types of one subject each.
+
+pub mod acls;
+mod client;
+#[cfg(test)]
+mod client_test;
+pub mod cluster;
+pub mod configs;
+pub mod features;
+pub mod group_offsets;
+pub mod groups;
+mod leaders;
+pub mod log_dirs;
+mod outcome;
+mod partitions;
+pub mod quorum;
+pub mod quotas;
+pub mod reassignments;
+pub mod records;
+mod retry;
+pub mod share_offsets;
+#[cfg(any(test, feature = "sim"))]
+pub mod testkit;
+pub mod topics;
+pub mod transactions;
+mod transport;
+pub mod users;
+
+pub use client::{Admin, Mode};
+pub use outcome::{Outcome, Results, refused, separate};
+pub use partitions::Partition;
+pub use retry::{Attempts, is_outage};
+pub use transport::{Node, Sent, Transport};

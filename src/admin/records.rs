@@ -1,0 +1,165 @@
+//! Finds the offsets of records, reads their batches, and deletes them.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use kafka_protocol::messages::delete_records_request::{
+    DeleteRecordsPartition, DeleteRecordsTopic,
+};
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{
+    BrokerId, DeleteRecordsRequest, DeleteRecordsResponse, FetchRequest, ListOffsetsRequest,
+};
+
+use super::client::Admin;
+use super::outcome::{Results, check, complete, outcome};
+use super::partitions::{Partition, by_topic};
+use super::retry::Role;
+use super::transport::Transport;
+use barnabas_client::names::topic_name;
+use barnabas_client::{ClientError, Target};
+use barnabas_protocol::newer::list_offsets as newer;
+
+/// The id that clients send in place of a replica's.
+const NO_REPLICA: BrokerId = BrokerId(-1);
+
+/// The last version of Fetch with the names of topics.
+const FETCH_WITH_NAMES: i16 = 12;
+
+/// The most bytes of one response, and of each partition in it. A first batch may exceed them.
+#[derive(Clone, Copy, Debug)]
+pub struct FetchLimits {
+    pub response_bytes: i32,
+    pub partition_bytes: i32,
+}
+
+impl<T: Transport> Admin<T> {
+    /// The offset of each partition for a timestamp, `EARLIEST` or `LATEST`; -1 if no record is
+    /// that new.
+    pub async fn list_offsets(
+        &mut self,
+        partitions: &[Partition],
+        timestamp: i64,
+    ) -> Result<Results<i64>, ClientError> {
+        let timeout_ms = self.timeout_ms();
+        let request = |partitions: &[Partition]| offsets_request(partitions, timestamp, timeout_ms);
+        self.call_leaders(partitions, None, request, offsets).await
+    }
+
+    /// The same with one request to the broker that the caller takes for the leader.
+    pub async fn list_offsets_at(
+        &mut self,
+        leader: Target,
+        partitions: &[Partition],
+        timestamp: i64,
+    ) -> Result<Results<i64>, ClientError> {
+        let request = offsets_request(partitions, timestamp, self.timeout_ms());
+        let results = offsets(self.ask(leader, &request).await?);
+        Ok(complete(results, partitions.iter(), &Ok(())))
+    }
+
+    /// Reads batches of partitions from these offsets on. The leader fills its response in this
+    /// order, so later partitions may get no bytes.
+    pub async fn fetch_at(
+        &mut self,
+        leader: Target,
+        offsets: &[(Partition, i64)],
+        limits: FetchLimits,
+    ) -> Result<Results<Bytes>, ClientError> {
+        let request = fetch_request(offsets, limits);
+        let called = self.call_as(Role::Replica, leader, &request, FETCH_WITH_NAMES, |_| 0);
+        let response = called.await?;
+        check(response.error_code, None)?;
+        let mut results = Results::new();
+        for topic in response.responses {
+            for it in topic.partitions {
+                let batches = outcome(it.error_code, None).map(|()| it.records.unwrap_or_default());
+                results.insert((topic.topic.to_string(), it.partition_index), batches);
+            }
+        }
+        Ok(results)
+    }
+
+    /// Deletes the records of partitions below an offset, or all for -1. Returns the new starts.
+    pub async fn delete_records(
+        &mut self,
+        offsets: &BTreeMap<Partition, i64>,
+    ) -> Result<Results<i64>, ClientError> {
+        let timeout_ms = self.timeout_ms();
+        let request = |partitions: &[Partition]| {
+            let entries = partitions.iter().map(|it| {
+                let entry = DeleteRecordsPartition::default().with_partition_index(it.1);
+                (it, entry.with_offset(offsets[it]))
+            });
+            let topics = by_topic(entries).map(|(name, partitions)| {
+                DeleteRecordsTopic::default()
+                    .with_name(name)
+                    .with_partitions(partitions)
+            });
+            DeleteRecordsRequest::default()
+                .with_topics(topics.collect())
+                .with_timeout_ms(timeout_ms)
+        };
+        let partitions = Vec::from_iter(offsets.keys().cloned());
+        self.call_leaders(&partitions, None, request, low_watermarks)
+            .await
+    }
+}
+
+fn offsets_request(
+    partitions: &[Partition],
+    timestamp: i64,
+    timeout_ms: i32,
+) -> newer::ListOffsetsRequest {
+    let entries = partitions.iter().map(|it| {
+        let entry = ListOffsetsPartition::default().with_partition_index(it.1);
+        (it, entry.with_timestamp(timestamp))
+    });
+    let topics = by_topic(entries).map(|(name, partitions)| {
+        ListOffsetsTopic::default()
+            .with_name(name)
+            .with_partitions(partitions)
+    });
+    let request = ListOffsetsRequest::default()
+        .with_replica_id(NO_REPLICA)
+        .with_topics(topics.collect());
+    newer::ListOffsetsRequest(request.with_timeout_ms(timeout_ms))
+}
+
+fn offsets(response: newer::ListOffsetsResponse) -> Results<i64> {
+    let mut results = Results::new();
+    for topic in response.0.topics {
+        for it in topic.partitions {
+            let offset = outcome(it.error_code, None).map(|()| it.offset);
+            results.insert((topic.name.to_string(), it.partition_index), offset);
+        }
+    }
+    results
+}
+
+fn fetch_request(offsets: &[(Partition, i64)], limits: FetchLimits) -> FetchRequest {
+    let topics = offsets.iter().map(|((topic, index), offset)| {
+        let partition = FetchPartition::default()
+            .with_partition(*index)
+            .with_fetch_offset(*offset)
+            .with_partition_max_bytes(limits.partition_bytes);
+        FetchTopic::default()
+            .with_topic(topic_name(topic))
+            .with_partitions(vec![partition])
+    });
+    FetchRequest::default()
+        .with_max_bytes(limits.response_bytes)
+        .with_topics(topics.collect())
+}
+
+fn low_watermarks(response: DeleteRecordsResponse) -> Results<i64> {
+    let mut results = Results::new();
+    for topic in response.topics {
+        for it in topic.partitions {
+            let start = outcome(it.error_code, None).map(|()| it.low_watermark);
+            results.insert((topic.name.to_string(), it.partition_index), start);
+        }
+    }
+    results
+}

@@ -1,0 +1,114 @@
+//! A snapshot as JSON, with all rows in the order of their names. Figures are in bytes and seconds.
+
+use serde_json::{Value, json};
+
+use super::monitor::{GroupLag, Monitor};
+use super::problems::{self, Problem};
+use super::trend::Trend;
+use crate::json_figures::{figure, number};
+use barnabas_sampling::figure::Figure;
+use barnabas_sampling::sample::{BrokerState, Group, GroupKind, Sample, Topic};
+use barnabas_sampling::traffic::TopicTraffic;
+
+/// The text is `null` for a monitor without a sample.
+pub(super) fn format(monitor: &Monitor, has_internal_topics: bool) -> String {
+    let out = monitor.current();
+    let out = out.map_or(Value::Null, |it| cluster(monitor, it, has_internal_topics));
+    format!("{out:#}\n")
+}
+
+fn cluster(monitor: &Monitor, sample: &Sample, has_internal_topics: bool) -> Value {
+    let [records, bytes] = monitor.totals(sample, has_internal_topics);
+    let problems = problems::find(sample);
+    let is_in_sync = match problems.is_empty() {
+        true => (!sample.may_lack_topics()).then_some(true),
+        false => Some(false),
+    };
+    let topics = sample.topics.iter();
+    let topics = topics.filter(|(_, it)| has_internal_topics || !it.is_internal);
+    let topics = topics.map(|(name, it)| topic(name, it, &monitor.traffic[name]));
+    let groups = sample.groups.iter();
+    let groups = groups.map(|(name, it)| group(sample, name, it, &monitor.lags[name]));
+    json!({
+        "in_sync": is_in_sync,
+        "records_per_second": figure(records),
+        "bytes_per_second": figure(bytes),
+        "brokers": Vec::from_iter(sample.brokers.iter().map(|(id, it)| broker(sample, *id, it))),
+        "topics": Vec::from_iter(topics),
+        "has_all_topics": !sample.may_lack_topics(),
+        "groups": Vec::from_iter(groups),
+        "has_all_groups": !sample.may_lack_groups(),
+        "problems": Vec::from_iter(problems.iter().map(problem)),
+        "notes": sample.gaps.lines(),
+    })
+}
+
+fn broker(sample: &Sample, id: i32, state: &BrokerState) -> Value {
+    let state = match state {
+        BrokerState::Reachable => "reachable",
+        BrokerState::Unreachable(_) => "unreachable",
+        BrokerState::Missing => "missing",
+    };
+    json!({ "id": id, "rack": sample.racks.get(&id), "state": state })
+}
+
+fn topic(name: &str, topic: &Topic, traffic: &TopicTraffic) -> Value {
+    let partitions = topic.partitions.iter().map(|(index, it)| {
+        json!({
+            "partition": index,
+            "leader": it.leader,
+            "replicas": it.replicas,
+            "isr": it.isr,
+            "records_per_second": figure(traffic.0[index].records_per_second),
+            "bytes_per_second": figure(traffic.0[index].bytes_per_second),
+            "size_bytes": figure(it.size.into()),
+        })
+    });
+    let hot = traffic.hot_partition();
+    json!({
+        "name": name,
+        "records_per_second": figure(traffic.records_per_second()),
+        "bytes_per_second": figure(traffic.bytes_per_second()),
+        "size_bytes": figure(topic.size()),
+        "hot_partition": hot.map(|it| json!({ "partition": it.index, "share": number(it.share) })),
+        "partitions": Vec::from_iter(partitions),
+    })
+}
+
+fn group(sample: &Sample, name: &str, group: &Group, lag: &GroupLag) -> Value {
+    let kind = match group.kind {
+        GroupKind::Consumer => "consumer",
+        GroupKind::Share => "share",
+        GroupKind::Streams => "streams",
+    };
+    let total = lag.total.unwrap_or_default();
+    let (trend, drain_seconds) = match lag.trend {
+        Trend::Unknown => (Value::Null, Value::Null),
+        Trend::Steady if total.complete() == Some(0.0) => (json!(0), json!(0)),
+        Trend::Steady => (json!(0), json!("never")),
+        Trend::Growing(rate) => (number(rate), json!("never")),
+        Trend::Shrinking(rate) => (number(-rate), figure(total / Figure::exact(rate))),
+    };
+    let partitions = sample.lags(group);
+    let partitions = partitions.map(
+        |(topic, index, lag)| json!({ "topic": topic, "partition": index, "lag": figure(lag) }),
+    );
+    json!({
+        "name": name,
+        "type": kind,
+        "state": Some(&group.state).filter(|state| *state != "?"),
+        "lag": figure(total),
+        "lag_per_second": trend,
+        "drain_seconds": drain_seconds,
+        "partitions": group.committed.is_some().then(|| Vec::from_iter(partitions)),
+    })
+}
+
+fn problem(problem: &Problem) -> Value {
+    json!({
+        "name": problem.name,
+        "partition": problem.partition,
+        "problem": problem.kind.name(),
+        "detail": problem.detail,
+    })
+}
