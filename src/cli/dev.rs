@@ -46,7 +46,7 @@ pub(super) struct DevArgs {
     /// A name with dots by which the control API is reached; can be repeated.
     #[arg(long, value_name = "NAME", value_parser = parse_host)]
     allow_host: Vec<String>,
-    /// A YAML file with the topics, users, ACLs and quotas that the start and each reset create.
+    /// A YAML file with the topics, groups, users, ACLs and quotas that the start and each reset create.
     #[arg(long, value_name = "FILE")]
     resources: Option<String>,
     /// Keep the data in this directory. Otherwise it is temporary, and removed at the exit.

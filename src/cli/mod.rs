@@ -1,5 +1,7 @@
 //! The command line: commands and their options.
 //!
+//! - `catalog`: all commands with their options, for completion and suggestions
+//! - `start`: the flags for the most common options of a node
 //! - `settings`: the options of a node at its start
 //! - `logging`: the format and the levels of the log
 //! - `logger_aliases`: the former paths of modules in its filter
@@ -13,6 +15,7 @@
 //! - `storage`: formats and describes log directories
 //! - `quorum`: compares copies of the metadata, and rebuilds a quorum
 
+mod catalog;
 mod check;
 mod dev;
 mod health;
@@ -24,19 +27,20 @@ mod server_stop;
 mod settings;
 mod setup;
 mod signals;
+mod start;
 mod storage;
 
 use std::ffi::OsString;
 use std::io::Write;
 use std::process::ExitCode;
 
-use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
 
 use self::logging::Stream;
 use self::scripts::Script;
-use self::settings::StartArgs;
 use self::signals::StopSignals;
+use self::start::NodeArgs;
+use barnabas_command::defaults::Invocation;
 use barnabas_config::BrokerConfig;
 use barnabas_config::markdown::options_as_markdown;
 use barnabas_http::metrics_as_markdown;
@@ -56,7 +60,7 @@ const VERSION: &str = concat!(
 /// Without a command, a single node starts on localhost:9092 and keeps its data in ./barnabas-data.
 #[derive(Debug, Parser)]
 #[command(name = "barnabas", version = VERSION)]
-#[command(max_term_width = 100, after_help = barnabas_tools::list())]
+#[command(max_term_width = 100, after_help = catalog::list())]
 struct Cli {
     #[command(subcommand)]
     command: Option<Command>,
@@ -65,7 +69,7 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Start a node. An empty data directory is formatted.
-    Start(StartArgs),
+    Start(NodeArgs),
     /// Run a cluster for tests in one process, with temporary data and an HTTP API that controls it.
     ///
     /// When the cluster is ready, standard output gets the lines BOOTSTRAP_SERVERS=... and
@@ -94,7 +98,7 @@ enum Command {
     ///
     /// The command prints a plan. Without --execute it changes nothing.
     Balance(Box<barnabas_tools::balance::BalanceArgs>),
-    /// Create and adjust the topics, users, ACLs and quotas of a YAML file in a running cluster.
+    /// Create and adjust the topics, groups, users, ACLs and quotas of a YAML file in a running cluster.
     ///
     /// The command prints each change, and never deletes anything.
     Apply(barnabas_tools::apply::ApplyArgs),
@@ -104,6 +108,8 @@ enum Command {
     Metrics,
     /// List the scripts of Apache Kafka, and the commands that take their place.
     Scripts,
+    /// Print the script with which a shell completes commands and options.
+    Completion { shell: clap_complete::Shell },
     /// One of Kafka's tools, by the name of its script, with or without `kafka-` and `.sh`.
     #[command(external_subcommand)]
     Tool(Vec<String>),
@@ -119,6 +125,10 @@ pub(crate) fn run() -> ExitCode {
         };
     }
     let cli = Cli::parse_from(words);
+    // The warnings of a failed connection would disturb the screen of `top`, which shows them itself.
+    if matches!(cli.command, Some(Command::Balance(_) | Command::Apply(_))) {
+        logging::initialize_for_tools();
+    }
     let start = match cli.command {
         Some(Command::Dev(args)) => return run_dev(*args),
         Some(Command::Setup(args)) => return set_up(&args),
@@ -132,12 +142,15 @@ pub(crate) fn run() -> ExitCode {
         Some(Command::Options) => return print_page(&options_as_markdown()),
         Some(Command::Metrics) => return print_page(&metrics_as_markdown()),
         Some(Command::Scripts) => return print_page(&scripts::list()),
+        Some(Command::Completion { shell }) => {
+            return print_page(&catalog::completion(shell, Cli::command()));
+        }
         Some(Command::Tool(words)) => return run_tool(&words),
         Some(Command::Start(start)) => start,
-        None => StartArgs::default(),
+        None => NodeArgs::default(),
     };
     let _log = logging::initialize(Stream::Stdout);
-    let config = match settings::load_config(&start) {
+    let config = match start.shortcuts.load_config(&start.options) {
         Ok(config) => config,
         Err(why) => return fail(&why),
     };
@@ -189,17 +202,21 @@ fn run_tool(words: &[String]) -> ExitCode {
         "format" => (Script::find("storage"), words),
         name => (Script::find(name), arguments),
     };
-    match script {
-        Some(script) => script
-            .run(arguments)
-            .unwrap_or_else(|why| print_failure(&why)),
-        None => Cli::command()
-            .error(
-                ErrorKind::InvalidSubcommand,
-                format!("unrecognized subcommand '{name}'"),
-            )
-            .exit(),
-    }
+    let Some(script) = script else {
+        // This parser knows the tools too, and so can suggest one.
+        let stem = name.trim_start_matches("kafka-").trim_end_matches(".sh");
+        catalog::with_tools(Cli::command()).get_matches_from(["barnabas", stem]);
+        return print_failure(&format!(
+            "error: unrecognized subcommand '{name}'; write '{stem}'"
+        ));
+    };
+    let invocation = match name.starts_with("kafka-") || name.ends_with(".sh") {
+        true => Invocation::Script,
+        false => Invocation::Command,
+    };
+    script
+        .run(arguments, invocation)
+        .unwrap_or_else(|why| print_failure(&why))
 }
 
 /// Removes the options of a Java virtual machine after `start`. Scripts that start Kafka append them,

@@ -4,6 +4,7 @@
 use std::process::ExitCode;
 
 use super::{logging, server_stop, storage};
+use barnabas_command::defaults::Invocation;
 
 /// The files in `bin` of Kafka 4.1, without `.sh`.
 const SCRIPTS: [&str; 43] = [
@@ -83,10 +84,14 @@ impl Script {
     }
 
     /// Runs the command that takes the place of the script. The error says what to use instead.
-    pub(super) fn run(self, arguments: &[String]) -> Result<ExitCode, String> {
+    pub(super) fn run(
+        self,
+        arguments: &[String],
+        invocation: Invocation,
+    ) -> Result<ExitCode, String> {
         logging::initialize_for_tools();
         match self.tool() {
-            Some(tool) => Ok(tool.run(arguments)),
+            Some(tool) => Ok(tool.run(arguments, invocation)),
             None if self.is_storage() => Ok(storage::run(arguments)),
             None if self.is_server_stop() => server_stop::run(arguments),
             None => Err(self.why_missing()),

@@ -32,8 +32,12 @@ struct StopArgs {
     node_id: Option<i32>,
 }
 
+pub(super) fn command() -> clap::Command {
+    StopArgs::command()
+}
+
 pub(super) fn help() -> String {
-    StopArgs::command().render_long_help().to_string()
+    command().render_long_help().to_string()
 }
 
 pub(super) fn run(words: &[String]) -> Result<ExitCode, String> {

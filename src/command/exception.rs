@@ -101,6 +101,11 @@ impl Exception {
         Self::new("java.lang.IllegalArgumentException", message)
     }
 
+    /// Creates the exception for options of a client that cannot be used.
+    pub fn config(message: impl Into<String>) -> Self {
+        Self::new("org.apache.kafka.common.config.ConfigException", message)
+    }
+
     /// Creates the exception whose message is all that a tool prints.
     pub fn terse(message: impl Into<String>) -> Self {
         Self::new(TERSE_EXCEPTION, message)
@@ -214,6 +219,8 @@ impl fmt::Display for Exception {
         write!(f, "{}: {}", self.class, self.message)
     }
 }
+
+impl std::error::Error for Exception {}
 
 impl From<ClientError> for Exception {
     fn from(error: ClientError) -> Self {

@@ -4,15 +4,21 @@
 //! - `options`: parses and describes options.
 //! - `subcommands`: the same for tools with sub-commands, whose parser in Kafka has other rules.
 //! - `session`: connects to the cluster.
+//! - `defaults`: the cluster and the client's file, if the command line names none.
+//! - `client_options`: the options of Kafka's clients.
 //! - `exception`: errors with the names and messages that Kafka's tools print.
 //! - `output`: lines and tables on standard output.
 //! - `columns`, `units`: names, tables and numbers as text.
+//! - `time`: dates and durations in options.
 
+pub mod client_options;
 pub mod columns;
+pub mod defaults;
 pub mod exception;
 pub mod options;
 pub mod output;
 pub mod session;
 pub mod subcommands;
+pub mod time;
 pub mod tool;
 pub mod units;

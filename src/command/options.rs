@@ -1,11 +1,28 @@
 //! The options of Kafka's tools, with the rules of the parser that they use (joptsimple): an option
-//! is written as `--name value` or `--name=value`, and can be repeated if the tool allows it.
+//! is written as `--name value` or `--name=value`, also with one dash, and is never abbreviated. It can be
+//! repeated only if it is declared so. Where Kafka's tools ignore a word, a warning names it.
 
 use std::fmt::Write as _;
 use std::process::ExitCode;
 
+use crate::defaults::{self, Invocation};
 use crate::exception::Exception;
 use crate::output::{print_error, print_line};
+use barnabas_base::logging::warn;
+
+const LOGGER: &str = "barnabas::tools::options";
+
+/// The names under which tools take the file with the options of their client.
+const CLIENT_FILE_OPTIONS: [&str; 5] = [
+    "command-config",
+    "admin.config",
+    "producer.config",
+    "consumer.config",
+    "consumer-config",
+];
+
+const HELP: OptionSpec = OptionSpec::flag("help", "Print usage information.");
+const VERSION: OptionSpec = OptionSpec::flag("version", "Display Kafka version.");
 
 /// The width of the help text in characters.
 const HELP_WIDTH: usize = 80;
@@ -28,6 +45,7 @@ pub struct OptionSpec {
     pub value: Option<&'static str>,
     /// Whether the option may be given without its value.
     pub(crate) is_value_optional: bool,
+    is_repeatable: bool,
     pub support: Support,
 }
 
@@ -37,6 +55,8 @@ pub enum Support {
     Works(&'static str),
     /// Kafka's tool has the option, this one does not.
     Missing,
+    /// Kafka 4 has removed this name of another option, but public scripts still use it.
+    FormerNameOf(&'static str),
 }
 
 impl OptionSpec {
@@ -46,6 +66,7 @@ impl OptionSpec {
             name,
             value: None,
             is_value_optional: false,
+            is_repeatable: false,
             support: Support::Works(text),
         }
     }
@@ -53,10 +74,8 @@ impl OptionSpec {
     /// An option with a value, which `value` names in the help text.
     pub const fn with_value(name: &'static str, value: &'static str, text: &'static str) -> Self {
         Self {
-            name,
             value: Some(value),
-            is_value_optional: false,
-            support: Support::Works(text),
+            ..Self::flag(name, text)
         }
     }
 
@@ -75,10 +94,31 @@ impl OptionSpec {
     /// An option that only Kafka's tool has. Using it ends the tool with a message that names it.
     pub const fn missing(name: &'static str) -> Self {
         Self {
-            name,
-            value: None,
-            is_value_optional: false,
             support: Support::Missing,
+            ..Self::flag(name, "")
+        }
+    }
+
+    /// A name that stands for the option `current`, and that the help text omits.
+    pub const fn former_name(name: &'static str, current: &'static str) -> Self {
+        Self {
+            support: Support::FormerNameOf(current),
+            ..Self::flag(name, "")
+        }
+    }
+
+    /// Allows several values. The tool must read all of them.
+    pub const fn repeatable(mut self) -> Self {
+        self.is_repeatable = true;
+        self
+    }
+
+    /// Whether the next word is the optional value of this option.
+    fn takes(&self, word: &str) -> bool {
+        let is_number = |value: &str| value.starts_with("Integer") || value.starts_with("Long");
+        match self.value.is_some_and(is_number) {
+            true => word.parse::<i64>().is_ok(),
+            false => word == "-" || !word.starts_with('-'),
         }
     }
 }
@@ -87,83 +127,85 @@ impl OptionSpec {
 pub struct Options {
     syntax: &'static Syntax,
     given: Vec<(&'static str, Option<String>)>,
+    invocation: Invocation,
 }
 
 impl Syntax {
     /// Parses arguments. Prints the help text or an error and returns the exit code if the tool must
     /// not run.
-    pub fn parse(&'static self, arguments: &[String]) -> Result<Options, ExitCode> {
+    pub fn parse(
+        &'static self,
+        arguments: &[String],
+        invocation: Invocation,
+    ) -> Result<Options, ExitCode> {
         let mut options = Options {
             syntax: self,
             given: Vec::new(),
+            invocation,
         };
-        if arguments.is_empty() || arguments.iter().any(|argument| argument == "--help") {
+        let read = options.read(arguments);
+        let is_connection =
+            |it: &OptionSpec| matches!(it.name, "bootstrap-server" | "command-config");
+        let is_complete =
+            invocation == Invocation::Command && self.options.iter().all(is_connection);
+        if (arguments.is_empty() && !is_complete)
+            || options.has(HELP.name)
+            || (read.is_err() && arguments.iter().any(|it| it == "--help"))
+        {
             return Err(options.reject(self.purpose));
         }
-        if arguments.iter().any(|argument| argument == "--version") {
+        if let Err(why) = read {
+            print_error(why);
+            return Err(ExitCode::FAILURE);
+        }
+        if options.has(VERSION.name) {
             print_line(KAFKA_VERSION);
             return Err(ExitCode::SUCCESS);
         }
-        let mut arguments = arguments.iter().peekable();
-        while let Some(argument) = arguments.next() {
-            let Some(text) = argument.strip_prefix("--") else {
-                // Kafka's tools ignore words that belong to no option.
-                continue;
-            };
-            let (name, inline) = match text.split_once('=') {
-                Some((name, value)) => (name, Some(value.to_owned())),
-                None => (text, None),
-            };
-            let Some(spec) = self.options.iter().find(|known| known.name == name) else {
-                print_error(format_args!("{name} is not a recognized option"));
-                return Err(ExitCode::FAILURE);
-            };
-            if matches!(spec.support, Support::Missing) {
-                print_error(format_args!(
-                    "--{name} is not supported by this tool; Apache Kafka's own tool has it and works \
-                     with this broker"
-                ));
-                return Err(ExitCode::FAILURE);
-            }
-            let value = match spec.value {
-                None => None,
-                Some(_)
-                    if spec.is_value_optional
-                        && inline.is_none()
-                        && arguments.peek().is_none_or(|next| next.starts_with('-')) =>
-                {
-                    None
-                }
-                Some(_) => match inline.or_else(|| arguments.next().cloned()) {
-                    Some(value) => Some(value),
-                    None => {
-                        print_error(format_args!("Option {name} requires an argument"));
-                        return Err(ExitCode::FAILURE);
-                    }
-                },
-            };
-            options.given.push((spec.name, value));
+        if invocation == Invocation::Command {
+            options.add_defaults();
         }
         Ok(options)
+    }
+
+    fn find(&'static self, name: &str) -> Result<&'static OptionSpec, String> {
+        let mut all = self.options.iter().chain([&HELP, &VERSION]);
+        let Some(spec) = all.find(|known| known.name == name) else {
+            let remedy = match name {
+                "zookeeper" => {
+                    "\nThere is no ZooKeeper: write --bootstrap-server HOST:PORT of a broker."
+                }
+                _ => "",
+            };
+            return Err(format!("{name} is not a recognized option{remedy}"));
+        };
+        match spec.support {
+            Support::Works(_) => Ok(spec),
+            Support::FormerNameOf(current) => self.find(current),
+            Support::Missing => Err(format!(
+                "--{name} is not supported by this tool; Apache Kafka's own tool has it and works \
+                 with this broker"
+            )),
+        }
+    }
+
+    /// The options that the help text lists, each with its description.
+    pub fn described(&self) -> impl Iterator<Item = (&OptionSpec, &'static str)> {
+        let all = self.options.iter().chain([&HELP, &VERSION]);
+        all.filter_map(|option| match option.support {
+            Support::Works(text) => Some((option, text)),
+            Support::Missing | Support::FormerNameOf(_) => None,
+        })
     }
 
     /// The table of options.
     pub fn help(&self) -> String {
         let mut rows: Vec<(String, &str)> = self
-            .options
-            .iter()
-            .filter_map(|option| match option.support {
-                Support::Works(text) => Some((option, text)),
-                Support::Missing => None,
-            })
+            .described()
             .map(|(option, text)| match option.value {
                 Some(value) => (format!("--{} <{value}>", option.name), text),
                 None => (format!("--{}", option.name), text),
             })
-            .chain([
-                ("--help".to_owned(), "Print usage information."),
-                ("--version".to_owned(), "Display Kafka version."),
-            ])
             .collect();
         rows.sort();
         let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
@@ -213,16 +255,86 @@ pub fn key_values<'a>(
 }
 
 impl Options {
+    fn read(&mut self, arguments: &[String]) -> Result<(), String> {
+        let mut words = arguments.iter().peekable();
+        let mut ignored = Vec::new();
+        while let Some(word) = words.next_if(|word| *word != "--") {
+            let text = word.strip_prefix("--").or_else(|| word.strip_prefix('-'));
+            let Some(text) = text.filter(|text| !text.is_empty()) else {
+                ignored.push(word);
+                continue;
+            };
+            let (name, inline) = match text.split_once('=') {
+                Some((name, value)) => (name, Some(value)),
+                None => (text, None),
+            };
+            let spec = self.syntax.find(name)?;
+            let value = match (spec.value, inline) {
+                (None, None) => None,
+                (None, Some(_)) => {
+                    warn!("--{name} takes no value: it applies, and what follows '=' is ignored");
+                    None
+                }
+                (Some(_), Some(value)) => Some(value),
+                (Some(_), None) if spec.is_value_optional => {
+                    words.next_if(|next| spec.takes(next)).map(String::as_str)
+                }
+                (Some(_), None) => {
+                    let missing = || format!("Option {name} requires an argument");
+                    Some(words.next().ok_or_else(missing)?.as_str())
+                }
+            };
+            if value.is_some() && !spec.is_repeatable && self.value(spec.name).is_some() {
+                return Err(format!(
+                    "Found multiple arguments for option {}, but you asked for only one",
+                    spec.name
+                ));
+            }
+            self.given.push((spec.name, value.map(str::to_owned)));
+        }
+        for word in ignored.into_iter().chain(words.skip(1)) {
+            // A word such as `password=...` may have lost its option.
+            let shown = word.split_inclusive('=').next().unwrap_or_default();
+            let rest = if shown.len() < word.len() { "..." } else { "" };
+            warn!("The word '{shown}{rest}' belongs to no option, and is ignored");
+        }
+        Ok(())
+    }
+
+    fn add_defaults(&mut self) {
+        if self.syntax.find("bootstrap-server").is_err() {
+            return;
+        }
+        let file = CLIENT_FILE_OPTIONS.iter().find_map(|name| self.value(name));
+        let file = file.map(str::to_owned);
+        if !self.has("bootstrap-server") && !self.has("bootstrap-controller") {
+            let pairs = ["command-property", "producer-property", "consumer-property"];
+            let pairs = pairs.iter().flat_map(|name| self.values(name));
+            let named = pairs
+                .filter_map(|it| it.strip_prefix("bootstrap.servers="))
+                .last();
+            let default = || defaults::bootstrap_server(file.as_deref());
+            let servers = named.map_or_else(default, str::to_owned);
+            self.given.push(("bootstrap-server", Some(servers)));
+        }
+        if let (None, Some(default)) = (file, defaults::command_config()) {
+            self.given.push((CLIENT_FILE_OPTIONS[0], Some(default)));
+        }
+    }
+
+    pub fn invocation(&self) -> Invocation {
+        self.invocation
+    }
+
     /// Whether an option was given.
     pub fn has(&self, name: &str) -> bool {
         self.given.iter().any(|(given, _)| *given == name)
     }
 
-    /// The value of an option, the last one if it was repeated.
+    /// The value of an option that cannot be repeated.
     pub fn value(&self, name: &str) -> Option<&str> {
-        let given = self.given.iter().rev();
-        let mut values = given.filter(|(known, _)| *known == name);
-        values.next()?.1.as_deref()
+        let mut given = self.given.iter();
+        given.find_map(|(known, value)| value.as_deref().filter(|_| *known == name))
     }
 
     /// The values of an option that can be repeated.
@@ -322,29 +434,45 @@ mod tests {
         purpose: "This tool is an example.",
         options: &[
             OptionSpec::flag("list", "List all."),
-            OptionSpec::with_value("topic", "String: topic", "The topic."),
+            OptionSpec::with_value("topic", "String: topic", "The topic.").repeatable(),
+            OptionSpec::with_value("group", "String: id", "The group."),
+            OptionSpec::former_name("team", "group"),
             OptionSpec::missing("old"),
         ],
     };
 
     fn parse(line: &str) -> Result<Options, ExitCode> {
         let arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        const { &SYNTAX }.parse(&arguments)
+        const { &SYNTAX }.parse(&arguments, Invocation::Script)
     }
 
     #[test]
     fn values_follow_their_option_or_an_equals_sign() {
         let options = parse("--topic a --topic=b=c --list").ok().unwrap();
         assert_eq!(options.values("topic").collect::<Vec<_>>(), ["a", "b=c"]);
-        assert_eq!(options.value("topic"), Some("b=c"));
         assert!(options.has("list") && !options.has("old"));
         assert!(options.require(&["list", "topic"]).is_ok());
         assert!(options.forbid("list", &["topic"]).is_err());
     }
 
     #[test]
+    fn one_dash_is_like_two_and_two_alone_end_the_options() {
+        let options = parse("-topic a stray -team=g -- --list").ok().unwrap();
+        let read: Vec<_> = options.in_order().collect();
+        assert_eq!(read, [("topic", Some("a")), ("group", Some("g"))]);
+    }
+
+    #[test]
     fn unknown_missing_and_incomplete_options_end_the_tool() {
-        for line in ["--topics a", "--old", "--topic", "--help", "--version"] {
+        for line in [
+            "--topics a",
+            "-top a",
+            "--group a --team b",
+            "--old",
+            "--topic",
+            "-help",
+            "--version",
+        ] {
             assert!(parse(line).is_err(), "{line}");
         }
     }

@@ -5,11 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::client_options::{self, ClientKind};
 use crate::exception::{Exception, NO_SUCH_FILE};
 use crate::options::{OptionSpec, Options};
 use barnabas_authentication::sasl::java;
 use barnabas_authentication::sasl::login::Login;
 use barnabas_authentication::tls;
+use barnabas_base::order::OrderBy;
 use barnabas_client::{ClientError, Cluster, ClusterOptions, EndpointType, Security};
 use barnabas_config::listeners::SecurityProtocol;
 use barnabas_config::sasl::SaslOptions;
@@ -21,7 +23,8 @@ use barnabas_security::config_providers::Providers;
 pub const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::with_value(
     "bootstrap-server",
     "String: server to connect to",
-    "REQUIRED: host:port of one or more brokers, separated by commas.",
+    "host:port of one or more brokers, separated by commas. By the name kafka-*.sh it is required; \
+     otherwise the default is $BARNABAS_BOOTSTRAP_SERVER or localhost:9092.",
 );
 
 pub const BOOTSTRAP_CONTROLLER: OptionSpec = OptionSpec::with_value(
@@ -33,38 +36,13 @@ pub const BOOTSTRAP_CONTROLLER: OptionSpec = OptionSpec::with_value(
 pub const COMMAND_CONFIG: OptionSpec = OptionSpec::with_value(
     "command-config",
     "String: properties file",
-    "A file with options of the client, such as request.timeout.ms.",
+    "A file with options of the client, such as request.timeout.ms. Except by the name \
+     kafka-*.sh, the default is $BARNABAS_COMMAND_CONFIG.",
 );
 
 /// The defaults of Kafka's clients.
 const REQUEST_TIMEOUT_MS: u64 = 30_000;
 const API_TIMEOUT_MS: u64 = 60_000;
-
-/// The options of Kafka's clients that are numbers and that this tool uses or accepts.
-const LONGS: [&str; 5] = [
-    "linger.ms",
-    "buffer.memory",
-    "max.block.ms",
-    "retry.backoff.ms",
-    "metadata.max.age.ms",
-];
-const INTEGERS: [&str; 15] = [
-    "request.timeout.ms",
-    "default.api.timeout.ms",
-    "delivery.timeout.ms",
-    "batch.size",
-    "max.request.size",
-    "retries",
-    "fetch.min.bytes",
-    "fetch.max.wait.ms",
-    "fetch.max.bytes",
-    "max.partition.fetch.bytes",
-    "session.timeout.ms",
-    "heartbeat.interval.ms",
-    "max.poll.interval.ms",
-    "max.poll.records",
-    "auto.commit.interval.ms",
-];
 
 /// The time limit in requests to the controller.
 pub const TIMEOUT_MS: i32 = 30_000;
@@ -162,17 +140,14 @@ impl ClientProperties {
         value.try_into().unwrap_or(i32::MAX)
     }
 
-    /// Returns an error if an option that should be a number is none.
-    fn check_numbers(&self) -> Result<(), Exception> {
-        let integers = INTEGERS.iter().map(|name| (name, "INT"));
-        let longs = LONGS.iter().map(|name| (name, "LONG"));
-        for (name, class) in integers.chain(longs) {
-            if let Some(value) = self.get(name).filter(|value| value.parse::<i64>().is_err()) {
-                let reason = format!("Not a number of type {class}");
-                return Err(invalid_value(name, value, &reason));
-            }
-        }
-        Ok(())
+    /// The value of a checked property that is `true` or `false`.
+    pub fn boolean(&self, name: &str) -> Option<bool> {
+        self.get(name).map(|it| it.eq_ignore_ascii_case("true"))
+    }
+
+    /// A number of milliseconds as a duration.
+    pub fn duration(&self, name: &str, default_ms: u64) -> Duration {
+        Duration::from_millis(self.number(name, default_ms))
     }
 
     /// Connects to the cluster.
@@ -191,6 +166,20 @@ impl ClientProperties {
         bootstrap_servers: &str,
         client_id: &str,
     ) -> Result<ClusterOptions, Exception> {
+        self.cluster_options_of(ClientKind::Admin, bootstrap_servers, client_id)
+    }
+
+    /// The same for any kind of client.
+    pub fn cluster_options_of(
+        &self,
+        client: ClientKind,
+        bootstrap_servers: &str,
+        client_id: &str,
+    ) -> Result<ClusterOptions, Exception> {
+        let given = self.0.iter().map(|(name, value)| (&**name, value.trim()));
+        let mut given: Vec<_> = given.collect();
+        given.order_by(Ord::cmp);
+        client_options::check(client, &given)?;
         self.with_provided_values()?
             .read_cluster_options(bootstrap_servers, client_id)
     }
@@ -198,12 +187,7 @@ impl ClientProperties {
     /// Replaces the placeholders in the options of connections. Other options may be those of a node,
     /// whose providers and files a tool does not need.
     fn with_provided_values(&self) -> Result<Self, Exception> {
-        let failed = |why: ConfigError| {
-            Exception::new(
-                "org.apache.kafka.common.config.ConfigException",
-                why.message,
-            )
-        };
+        let failed = |why: ConfigError| Exception::config(why.message);
         let (given, mut resolved) = (self.0.clone().into_iter().collect(), self.0.clone());
         for (name, value) in resolved.iter_mut().filter(|it| it.1.contains("${")) {
             let mut prefixes = ["sasl.", "ssl.", "security.protocol", "client.id"].into_iter();
@@ -220,7 +204,6 @@ impl ClientProperties {
         bootstrap_servers: &str,
         client_id: &str,
     ) -> Result<ClusterOptions, Exception> {
-        self.check_numbers()?;
         let protocol = self.get("security.protocol").unwrap_or("PLAINTEXT");
         let protocol = SecurityProtocol::from_name(protocol).ok_or_else(|| {
             let why = "String must be one of (case insensitive): SASL_SSL, PLAINTEXT, SSL, SASL_PLAINTEXT";
@@ -271,10 +254,9 @@ impl ClientProperties {
 
 /// The exception for an option of a client with an invalid value.
 pub fn invalid_value(name: &str, value: &str, reason: &str) -> Exception {
-    Exception::new(
-        "org.apache.kafka.common.config.ConfigException",
-        format!("Invalid value {value} for configuration {name}: {reason}"),
-    )
+    Exception::config(format!(
+        "Invalid value {value} for configuration {name}: {reason}"
+    ))
 }
 
 /// Connects an administration tool with the options `--bootstrap-server` or

@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use std::fmt::Write as _;
 use std::process::ExitCode;
 
+use crate::defaults::{self, Invocation};
 use crate::options::KAFKA_VERSION;
 use crate::output::{print_error, print_line};
 
@@ -20,6 +21,7 @@ pub struct Parser {
     pub text: &'static str,
     /// The arguments before the sub-command.
     pub arguments: &'static [Argument],
+    /// Empty for a tool without sub-commands.
     pub commands: &'static [Command],
 }
 
@@ -36,12 +38,14 @@ pub struct Command {
 pub struct Argument {
     pub long: &'static str,
     /// Empty for an argument without a short name.
-    short: &'static str,
+    pub short: &'static str,
     /// What the value is; `None` for an argument without value.
-    value: Option<&'static str>,
+    pub value: Option<&'static str>,
+    /// Whether all words up to the next argument are its values.
+    takes_several: bool,
     check: fn(&str) -> Result<(), String>,
     presence: Presence,
-    text: &'static str,
+    pub text: &'static str,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,6 +78,13 @@ impl Number for i64 {
 
 const HELP: Argument = Argument::flag("--help", "-h", "Print this text.");
 
+/// The sub-command of a tool that has none.
+const NO_COMMAND: Command = Command {
+    name: "",
+    text: "",
+    arguments: &[],
+};
+
 /// The argument that prints the version of Kafka and ends the tool.
 pub const VERSION: Argument = Argument::flag("--version", "-v", "Display Kafka version.");
 
@@ -84,6 +95,7 @@ impl Argument {
             long,
             short,
             value: None,
+            takes_several: false,
             check: |_| Ok(()),
             presence: Presence::Optional,
             text,
@@ -106,6 +118,11 @@ impl Argument {
     /// Rejects values that are no numbers of this type.
     pub const fn number<N: Number>(mut self) -> Self {
         self.check = check_number::<N>;
+        self
+    }
+
+    pub const fn several(mut self) -> Self {
+        self.takes_several = true;
         self
     }
 
@@ -197,8 +214,8 @@ enum Stop {
 impl Parser {
     /// Parses arguments. Prints the help text or an error and returns the exit code if the tool must
     /// not run.
-    pub fn parse(&self, words: &[String]) -> Result<Call, ExitCode> {
-        self.read(words).map_err(|(command, stop)| {
+    pub fn parse(&self, words: &[String], invocation: Invocation) -> Result<Call, ExitCode> {
+        self.read(words, invocation).map_err(|(command, stop)| {
             match stop {
                 Stop::Help => print_line(self.help(command)),
                 Stop::Version => print_line(KAFKA_VERSION),
@@ -213,17 +230,29 @@ impl Parser {
     }
 
     /// An error has the sub-command to which it belongs.
-    fn read(&self, words: &[String]) -> Result<Call, (Option<&'static Command>, Stop)> {
+    fn read(
+        &self,
+        words: &[String],
+        invocation: Invocation,
+    ) -> Result<Call, (Option<&'static Command>, Stop)> {
         let mut words: VecDeque<String> = words.iter().cloned().collect();
         let mut given = read_arguments(self.arguments, &mut words).map_err(|stop| (None, stop))?;
-        let command = self.find_command(words.pop_front());
+        let command = match self.commands {
+            [] => Ok(&NO_COMMAND),
+            _ => self.find_command(words.pop_front()),
+        };
         let command = command.map_err(|why| (None, Stop::Invalid(why)))?;
-        let invalid = |why| (Some(command), Stop::Invalid(why));
+        let named = (!self.commands.is_empty()).then_some(command);
+        let invalid = |why| (named, Stop::Invalid(why));
         let own = read_arguments(command.arguments, &mut words);
-        let own = own.map_err(|stop| (Some(command), stop))?;
+        let mut own = own.map_err(|stop| (named, stop))?;
         if !words.is_empty() {
             let rest = Vec::from(words).join(" ");
             return Err(invalid(format!("unrecognized arguments: '{rest}'")));
+        }
+        if invocation == Invocation::Command {
+            add_defaults(self.arguments, &mut given);
+            add_defaults(command.arguments, &mut own);
         }
         // The help text of a sub-command needs none of the required arguments, so these come last.
         check_required(self.arguments, &given).map_err(|why| (None, Stop::Invalid(why)))?;
@@ -251,6 +280,7 @@ impl Parser {
             Some(Command {
                 name, arguments, ..
             }) => format!("usage: {program}{own} {name} [-h]{}", synopsis(arguments)),
+            None if self.commands.is_empty() => format!("usage: {program} [-h]{own}"),
             None => {
                 let choices = self.command_names().join(",");
                 format!("usage: {program} [-h]{own} {{{choices}}} ...")
@@ -308,9 +338,39 @@ fn read_arguments(known: &'static [Argument], words: &mut VecDeque<String>) -> R
                 .ok_or_else(|| invalid("expected one argument"))?,
         };
         (argument.check)(&value).map_err(|why| invalid(&why))?;
+        if argument.takes_several {
+            // As every argument, it replaces its earlier values.
+            given.retain(|(other, _)| other.long != argument.long);
+        }
         given.push((argument, value));
+        while let Some(value) =
+            words.pop_front_if(|it| argument.takes_several && !it.starts_with('-'))
+        {
+            given.push((argument, value));
+        }
     }
     Ok(given)
+}
+
+/// Adds the brokers and the client's file, if `known` has these arguments and the command line not.
+fn add_defaults(known: &'static [Argument], given: &mut Given) {
+    let declared = |long: &str| known.iter().find(|it| it.long == long);
+    let Some(server) = declared("--bootstrap-server") else {
+        return;
+    };
+    let value_of = |names: &[&str]| {
+        let found = given.iter().rfind(|(it, _)| names.contains(&it.long));
+        found.map(|(_, value)| value.clone())
+    };
+    let file = value_of(&["--command-config", "--config", "--producer.config"]);
+    let mut pairs = given.iter().filter(|(it, _)| it.takes_several);
+    let has_property = pairs.any(|(_, pair)| pair.starts_with("bootstrap.servers="));
+    if value_of(&[server.long, "--bootstrap-controller"]).is_none() && !has_property {
+        given.push((server, defaults::bootstrap_server(file.as_deref())));
+    }
+    if file.is_none() {
+        given.extend(declared("--command-config").zip(defaults::command_config()));
+    }
 }
 
 /// Whether a word cannot be a value. Unlike in argparse4j, a value may begin with one dash, as some

@@ -29,7 +29,9 @@ const PARSER: Parser = Parser {
 
 fn parse(line: &str) -> Result<Call, Stop> {
     let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-    PARSER.read(&words).map_err(|(_, stop)| stop)
+    PARSER
+        .read(&words, Invocation::Script)
+        .map_err(|(_, stop)| stop)
 }
 
 #[test]

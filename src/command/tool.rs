@@ -4,6 +4,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::process::ExitCode;
 
+use crate::defaults::Invocation;
 use crate::options::{Options, Syntax};
 use crate::output;
 use crate::subcommands::{Call, Parser};
@@ -12,11 +13,13 @@ use crate::subcommands::{Call, Parser};
 pub struct Tool {
     /// The name of the sub-command, such as `topics`.
     pub name: &'static str,
-    entry: Entry,
+    /// What the tool does, for the list of commands.
+    pub summary: &'static str,
+    pub entry: Entry,
 }
 
 /// The parser of a tool, and the function that receives its result.
-enum Entry {
+pub enum Entry {
     Options(Syntax, Main<Options>),
     Subcommands(Parser, Main<Call>),
 }
@@ -30,13 +33,26 @@ impl Tool {
     /// A tool that Kafka parses with joptsimple.
     pub const fn with_options(name: &'static str, syntax: Syntax, main: Main<Options>) -> Self {
         let entry = Entry::Options(syntax, main);
-        Self { name, entry }
+        Self {
+            name,
+            summary: "",
+            entry,
+        }
     }
 
     /// A tool that Kafka parses with argparse4j.
     pub const fn with_subcommands(name: &'static str, parser: Parser, main: Main<Call>) -> Self {
         let entry = Entry::Subcommands(parser, main);
-        Self { name, entry }
+        Self {
+            name,
+            summary: "",
+            entry,
+        }
+    }
+
+    pub const fn with_summary(mut self, summary: &'static str) -> Self {
+        self.summary = summary;
+        self
     }
 
     pub fn help(&self) -> String {
@@ -49,10 +65,10 @@ impl Tool {
     }
 
     /// Parses the arguments of the tool, runs it and returns its exit code.
-    pub fn run(&'static self, arguments: &[String]) -> ExitCode {
+    pub fn run(&'static self, arguments: &[String], invocation: Invocation) -> ExitCode {
         let command = match &self.entry {
-            Entry::Options(syntax, main) => syntax.parse(arguments).map(main),
-            Entry::Subcommands(parser, main) => parser.parse(arguments).map(main),
+            Entry::Options(syntax, main) => syntax.parse(arguments, invocation).map(main),
+            Entry::Subcommands(parser, main) => parser.parse(arguments, invocation).map(main),
         };
         command.map_or_else(|exit_code| exit_code, run_to_end)
     }

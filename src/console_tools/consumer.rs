@@ -63,7 +63,8 @@ pub const TOOL: Tool = Tool::with_options(
                 "What to print: print.timestamp, print.partition, print.offset, print.headers, \
                  print.key, print.value, key.separator, line.separator, headers.separator, \
                  null.literal, key.deserializer, value.deserializer, headers.deserializer.",
-            ),
+            )
+            .repeatable(),
             FORMATTER_CONFIG,
             KEY_DESERIALIZER,
             VALUE_DESERIALIZER,
@@ -72,18 +73,21 @@ pub const TOOL: Tool = Tool::with_options(
                 "command-property",
                 "String: key=value",
                 "An option of the consumer, such as auto.offset.reset.",
-            ),
+            )
+            .repeatable(),
             COMMAND_CONFIG,
             OptionSpec::with_value(
                 "property",
                 "String: key=value",
                 "The older name of --formatter-property.",
-            ),
+            )
+            .repeatable(),
             OptionSpec::with_value(
                 "consumer-property",
                 "String: key=value",
                 "The older name of --command-property.",
-            ),
+            )
+            .repeatable(),
             OptionSpec::with_value(
                 "consumer.config",
                 "String: file",

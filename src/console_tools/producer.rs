@@ -41,7 +41,8 @@ pub const TOOL: Tool = Tool::with_options(
                 "String: key=value",
                 "How to read lines: parse.key, key.separator, parse.headers, headers.delimiter, \
                  headers.separator, headers.key.separator, null.marker, ignore.error.",
-            ),
+            )
+            .repeatable(),
             OptionSpec::with_value(
                 "reader-config",
                 "String: file",
@@ -51,18 +52,21 @@ pub const TOOL: Tool = Tool::with_options(
                 "command-property",
                 "String: key=value",
                 "An option of the producer, such as acks or delivery.timeout.ms.",
-            ),
+            )
+            .repeatable(),
             COMMAND_CONFIG,
             OptionSpec::with_value(
                 "property",
                 "String: key=value",
                 "The older name of --reader-property.",
-            ),
+            )
+            .repeatable(),
             OptionSpec::with_value(
                 "producer-property",
                 "String: key=value",
                 "The older name of --command-property.",
-            ),
+            )
+            .repeatable(),
             OptionSpec::with_value(
                 "producer.config",
                 "String: file",

@@ -56,7 +56,8 @@ pub const TOOL: Tool = Tool::with_options(
                  print.headers, print.key, print.value, key.separator, line.separator, \
                  headers.separator, null.literal, key.deserializer, value.deserializer, \
                  headers.deserializer.",
-            ),
+            )
+            .repeatable(),
             FORMATTER_CONFIG,
             KEY_DESERIALIZER,
             VALUE_DESERIALIZER,
@@ -64,18 +65,21 @@ pub const TOOL: Tool = Tool::with_options(
                 "command-property",
                 "String: key=value",
                 "An option of the consumer, such as max.poll.records.",
-            ),
+            )
+            .repeatable(),
             COMMAND_CONFIG,
             OptionSpec::with_value(
                 "property",
                 "String: key=value",
                 "The older name of --formatter-property.",
-            ),
+            )
+            .repeatable(),
             OptionSpec::with_value(
                 "consumer-property",
                 "String: key=value",
                 "The older name of --command-property.",
-            ),
+            )
+            .repeatable(),
             OptionSpec::with_value(
                 "consumer-config",
                 "String: file",

@@ -16,12 +16,13 @@ use barnabas_admin::configs::ResourceType;
 use barnabas_base::order::CollectTree;
 use barnabas_client::{ClientError, ClusterOptions};
 use barnabas_command::columns::printable;
+use barnabas_command::defaults;
 use barnabas_command::session::ClientProperties;
 
 /// How to reach a cluster.
 pub struct Access<'a> {
-    pub bootstrap_servers: &'a str,
-    /// The file with the properties of the client.
+    /// Without them, and without the file of the client, the defaults of all tools apply.
+    pub bootstrap_servers: Option<&'a str>,
     pub command_config: Option<&'a str>,
     pub client_id: &'a str,
     /// The limit for one request, unless the file has `request.timeout.ms`.
@@ -29,14 +30,26 @@ pub struct Access<'a> {
 }
 
 impl Access<'_> {
+    pub fn servers(&self) -> String {
+        let default = || defaults::bootstrap_server(self.command_config);
+        self.bootstrap_servers.map_or_else(default, str::to_owned)
+    }
+
     /// Reads and checks the properties of the client.
     pub fn options(&self) -> Result<ClusterOptions, String> {
-        let options = ClientProperties::read(self.command_config).and_then(|mut properties| {
-            let timeout_ms = self.timeout.as_millis().to_string();
-            properties.merge("request.timeout.ms", None, &timeout_ms);
-            properties.cluster_options(self.bootstrap_servers, self.client_id)
-        });
-        options.map_err(|why| format!("--command-config: {why}"))
+        let default = defaults::command_config();
+        let options = ClientProperties::read(self.command_config.or(default.as_deref())).and_then(
+            |mut properties| {
+                let timeout_ms = self.timeout.as_millis().to_string();
+                properties.merge("request.timeout.ms", None, &timeout_ms);
+                properties.cluster_options(&self.servers(), self.client_id)
+            },
+        );
+        let source = match (self.command_config, default) {
+            (None, Some(_)) => defaults::CONFIG_VARIABLE,
+            (Some(_), _) | (None, None) => "--command-config",
+        };
+        options.map_err(|why| format!("{source}: {why}"))
     }
 }
 

@@ -22,6 +22,7 @@ pub(crate) const TOOL: Tool = Tool::with_options(
         purpose: "This tool prints offsets of topic partitions.",
         options: &[
             BOOTSTRAP_SERVER,
+            OptionSpec::former_name("broker-list", BOOTSTRAP_SERVER.name),
             COMMAND_CONFIG,
             OptionSpec::with_value(
                 "topic",

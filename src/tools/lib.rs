@@ -50,37 +50,25 @@ pub use barnabas_sampling::sampler::Access;
 
 /// All tools, in the order of the help text.
 pub const TOOLS: &[Tool] = &[
-    topics::TOOL,
-    configs::TOOL,
-    acls::TOOL,
-    cluster::TOOL,
-    metadata_quorum::TOOL,
-    features::TOOL,
-    reassign_partitions::TOOL,
-    leader_election::TOOL,
-    barnabas_console_tools::producer::TOOL,
-    barnabas_console_tools::consumer::TOOL,
-    barnabas_console_tools::share_consumer::TOOL,
-    consumer_groups::TOOL,
-    share_groups::TOOL,
-    groups::TOOL,
-    transactions::TOOL,
-    delete_records::TOOL,
-    log_dirs::TOOL,
-    barnabas_dump_log::TOOL,
-    get_offsets::TOOL,
-    broker_api_versions::TOOL,
+    topics::TOOL.with_summary("Create, list, describe, extend and delete topics"),
+    configs::TOOL.with_summary("Show and change options, quotas and SCRAM users"),
+    acls::TOOL.with_summary("Add, list and remove ACLs"),
+    cluster::TOOL.with_summary("Show the id and the nodes of the cluster; unregister a node"),
+    metadata_quorum::TOOL.with_summary("Describe the quorum; add and remove voters"),
+    features::TOOL.with_summary("Show and change the levels of features"),
+    reassign_partitions::TOOL.with_summary("Move replicas by a plan"),
+    leader_election::TOOL.with_summary("Elect preferred or unclean leaders"),
+    barnabas_console_tools::producer::TOOL
+        .with_summary("Write the lines of standard input as records"),
+    barnabas_console_tools::consumer::TOOL.with_summary("Print records"),
+    barnabas_console_tools::share_consumer::TOOL.with_summary("Print the records of a queue"),
+    consumer_groups::TOOL.with_summary("Show consumer groups and their lag; reset offsets"),
+    share_groups::TOOL.with_summary("The same for share groups"),
+    groups::TOOL.with_summary("List the groups of all kinds"),
+    transactions::TOOL.with_summary("List, describe and abort transactions"),
+    delete_records::TOOL.with_summary("Delete the oldest records of partitions"),
+    log_dirs::TOOL.with_summary("Show the size of each replica"),
+    barnabas_dump_log::TOOL.with_summary("Print the files of a log"),
+    get_offsets::TOOL.with_summary("Show the offsets of partitions"),
+    broker_api_versions::TOOL.with_summary("List the APIs of each broker"),
 ];
-
-/// The part of the help text of the binary that lists the tools.
-pub fn list() -> String {
-    let names = TOOLS.iter().map(|tool| tool.name);
-    // This tool works on the directories of a node and not with a cluster, so it is not among them.
-    let names: Vec<&str> = names
-        .chain(["storage", "format (short for storage format)"])
-        .collect();
-    format!(
-        "Kafka's tools, with the options and the output of its scripts:\n  {}",
-        names.join(", ")
-    )
-}

@@ -57,7 +57,8 @@ pub(crate) const TOOL: Tool = Tool::with_options(
                 "config",
                 "String: name=value",
                 "An option of the topic to create. Can be repeated.",
-            ),
+            )
+            .repeatable(),
             OptionSpec::with_value(
                 "partitions",
                 "Integer: # of partitions",

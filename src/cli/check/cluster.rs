@@ -126,7 +126,7 @@ async fn connect(
     client: Option<&str>,
 ) -> Result<Admin, (String, &'static str)> {
     let access = Access {
-        bootstrap_servers: addresses,
+        bootstrap_servers: Some(addresses),
         command_config: client,
         client_id: "barnabas-check",
         timeout: REQUEST_TIMEOUT,

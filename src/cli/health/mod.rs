@@ -14,6 +14,7 @@ use clap::Args;
 use futures_util::future::join_all;
 
 use super::settings::{self, StartArgs, parse_override};
+use super::start::Shortcuts;
 use barnabas_config::listeners::{HttpAddress, print_endpoints};
 use barnabas_config::{BrokerConfig, Endpoint};
 use barnabas_http::{Answer, Question};
@@ -42,6 +43,8 @@ pub(super) struct HealthArgs {
     accept_unavoidable: bool,
     #[command(flatten)]
     node: NodeArgs,
+    #[command(flatten, next_help_heading = "The same arguments of the node's start")]
+    shortcuts: Shortcuts,
 }
 
 /// The arguments that concern the options of a node.
@@ -118,13 +121,17 @@ impl HealthArgs {
         let node = &self.node;
         match &node.config {
             _ if self.address.is_some() => Ok(None),
-            Some(file) if node.overrides.is_empty() => settings::load_file(file).map(Some),
-            Some(_) | None => settings::load_config(&StartArgs {
-                config: node.config.clone(),
-                overrides: node.overrides.clone(),
-                ..StartArgs::default()
-            })
-            .map(Some),
+            Some(file) if node.overrides.is_empty() && self.shortcuts == Shortcuts::default() => {
+                settings::load_file(file).map(Some)
+            }
+            Some(_) | None => self
+                .shortcuts
+                .load_config(&StartArgs {
+                    config: node.config.clone(),
+                    overrides: node.overrides.clone(),
+                    ..StartArgs::default()
+                })
+                .map(Some),
         }
     }
 

@@ -16,7 +16,7 @@ pub(super) const RELEASE_VERSION: Argument = Argument::with_value(
     "The release of Kafka whose features are meant, from 3.3 to 4.4. The default is 4.1.",
 );
 
-pub(super) const PARSER: Parser = Parser {
+pub(in crate::cli) const PARSER: Parser = Parser {
     program: "kafka-storage",
     text: "Formats and describes the log directories of a node.",
     arguments: &[],

@@ -14,10 +14,12 @@ mod scram;
 use std::path::Path;
 use std::process::ExitCode;
 
-use self::commands::{CONFIG, PARSER, RELEASE_VERSION};
+pub(super) use self::commands::PARSER;
+use self::commands::{CONFIG, RELEASE_VERSION};
 use self::format::directories;
 use self::output::{fail, print_line, print_list};
 use super::settings;
+use barnabas_command::defaults::Invocation;
 use barnabas_command::subcommands::Call;
 use barnabas_config::BrokerConfig;
 use barnabas_log::layout::MetaProperties;
@@ -27,7 +29,7 @@ use barnabas_tools::features::releases;
 
 /// Runs a command and returns its exit code.
 pub(super) fn run(words: &[String]) -> ExitCode {
-    let call = match PARSER.parse(words) {
+    let call = match PARSER.parse(words, Invocation::Script) {
         Ok(call) => call,
         Err(exit_code) => return exit_code,
     };

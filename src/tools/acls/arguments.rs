@@ -22,12 +22,14 @@ pub(super) const SYNTAX: Syntax = Syntax {
         OptionSpec::flag("remove", "Remove ACLs."),
         OptionSpec::flag("list", "List the ACLs of the given resources, or all."),
         OptionSpec::flag("force", "Remove ACLs without asking."),
-        OptionSpec::with_value("topic", "String", "A topic; '*' stands for all."),
-        OptionSpec::with_value("group", "String", "A group; '*' stands for all."),
+        OptionSpec::with_value("topic", "String", "A topic; '*' stands for all.").repeatable(),
+        OptionSpec::with_value("group", "String", "A group; '*' stands for all.").repeatable(),
         OptionSpec::flag("cluster", "The cluster as a resource."),
-        OptionSpec::with_value("transactional-id", "String", "A transactional id, or '*'."),
-        OptionSpec::with_value("delegation-token", "String", "The id of a token, or '*'."),
-        OptionSpec::with_value("user-principal", "String", "The owner of tokens."),
+        OptionSpec::with_value("transactional-id", "String", "A transactional id, or '*'.")
+            .repeatable(),
+        OptionSpec::with_value("delegation-token", "String", "The id of a token, or '*'.")
+            .repeatable(),
+        OptionSpec::with_value("user-principal", "String", "The owner of tokens.").repeatable(),
         OptionSpec::with_value(
             "resource-pattern-type",
             "ANY|MATCH|LITERAL|PREFIXED",
@@ -40,12 +42,18 @@ pub(super) const SYNTAX: Syntax = Syntax {
             "Read, Write, Create, Delete, Alter, Describe, ClusterAction, DescribeConfigs, \
              AlterConfigs, IdempotentWrite, CreateTokens, DescribeTokens, TwoPhaseCommit or All, \
              which is the default.",
-        ),
-        OptionSpec::with_value("allow-principal", "String", "Such as User:ann or User:'*'."),
-        OptionSpec::with_value("deny-principal", "String", "A Deny overrides every Allow."),
-        OptionSpec::with_value("allow-host", "String", "An IP address; '*' by default."),
-        OptionSpec::with_value("deny-host", "String", "An IP address; '*' by default."),
-        OptionSpec::with_optional_value("principal", "String", "List only this principal's ACLs."),
+        )
+        .repeatable(),
+        OptionSpec::with_value("allow-principal", "String", "Such as User:ann or User:'*'.")
+            .repeatable(),
+        OptionSpec::with_value("deny-principal", "String", "A Deny overrides every Allow.")
+            .repeatable(),
+        OptionSpec::with_value("allow-host", "String", "An IP address; '*' by default.")
+            .repeatable(),
+        OptionSpec::with_value("deny-host", "String", "An IP address; '*' by default.")
+            .repeatable(),
+        OptionSpec::with_optional_value("principal", "String", "List only this principal's ACLs.")
+            .repeatable(),
         OptionSpec::flag(
             "producer",
             "Write, Describe and Create on topics; Write and Describe on transactional ids.",

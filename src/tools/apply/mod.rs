@@ -27,10 +27,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct ApplyArgs {
     /// The YAML file with topics, groups, users, ACLs and quotas.
     file: PathBuf,
-    /// One or more brokers, separated by commas.
-    #[arg(long, value_name = "HOST:PORT", default_value = "localhost:9092")]
-    bootstrap_server: String,
-    /// A file with properties of the client, for TLS and SASL.
+    /// One or more brokers, separated by commas. [default: $BARNABAS_BOOTSTRAP_SERVER or localhost:9092]
+    #[arg(long, value_name = "HOST:PORT")]
+    bootstrap_server: Option<String>,
+    /// A file with properties of the client, for TLS and SASL. [default: $BARNABAS_COMMAND_CONFIG]
     #[arg(long, value_name = "FILE")]
     command_config: Option<String>,
     /// Show the difference between the file and the cluster, and change nothing.
@@ -54,7 +54,7 @@ pub fn run(args: &ApplyArgs) -> ExitCode {
 async fn apply(args: &ApplyArgs) -> Result<(), Vec<String>> {
     let resources = file::read(&args.file, None)?;
     let access = Access {
-        bootstrap_servers: &args.bootstrap_server,
+        bootstrap_servers: args.bootstrap_server.as_deref(),
         command_config: args.command_config.as_deref(),
         client_id: "barnabas-apply",
         timeout: REQUEST_TIMEOUT,

@@ -14,10 +14,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Args)]
 pub struct BalanceArgs {
-    /// One or more brokers, separated by commas.
-    #[arg(long, value_name = "HOST:PORT", default_value = "localhost:9092")]
-    bootstrap_server: String,
-    /// A file with properties of the client, for TLS and SASL.
+    /// One or more brokers, separated by commas. [default: $BARNABAS_BOOTSTRAP_SERVER or localhost:9092]
+    #[arg(long, value_name = "HOST:PORT")]
+    bootstrap_server: Option<String>,
+    /// A file with properties of the client, for TLS and SASL. [default: $BARNABAS_COMMAND_CONFIG]
     #[arg(long, value_name = "FILE")]
     command_config: Option<String>,
     /// Empty these brokers, and move no other replica: 4,5.
@@ -75,7 +75,7 @@ pub struct BalanceArgs {
 impl BalanceArgs {
     pub(super) fn access(&self) -> Access<'_> {
         Access {
-            bootstrap_servers: &self.bootstrap_server,
+            bootstrap_servers: self.bootstrap_server.as_deref(),
             command_config: self.command_config.as_deref(),
             client_id: "barnabas-balance",
             timeout: REQUEST_TIMEOUT,

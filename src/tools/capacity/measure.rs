@@ -33,7 +33,7 @@ pub(super) struct Observation {
 /// Observes the cluster for the sampling time.
 pub(super) async fn plan(args: &CapacityArgs, bootstrap_servers: &str) -> Result<Plan, String> {
     let mut sampler = Sampler::new(&Access {
-        bootstrap_servers,
+        bootstrap_servers: Some(bootstrap_servers),
         command_config: args.command_config.as_deref(),
         client_id: "barnabas-capacity",
         timeout: REQUEST_TIMEOUT,

@@ -45,13 +45,13 @@ pub(crate) const TOOL: Tool = Tool::with_options(
                 "entity-type",
                 "String",
                 "topics, clients, users, brokers, broker-loggers, ips, client-metrics or groups.",
-            ),
+            ).repeatable(),
             OptionSpec::with_value(
                 "entity-name",
                 "String",
                 "The name of the topic, client, user, group or client metrics, the id of the broker, \
                  or the IP address.",
-            ),
+            ).repeatable(),
             OptionSpec::flag(
                 "entity-default",
                 "The defaults for all clients, users, brokers or IP addresses.",
@@ -67,7 +67,7 @@ pub(crate) const TOOL: Tool = Tool::with_options(
                 "String",
                 "A properties file with options to set.",
             ),
-            OptionSpec::with_value("delete-config", "String", "Options to remove: k1,k2."),
+            OptionSpec::with_value("delete-config", "String", "Options to remove: k1,k2.").repeatable(),
             OptionSpec::with_value("topic", "String", "The name of the topic."),
             OptionSpec::with_value("client", "String", "The id of the client."),
             OptionSpec::flag("client-defaults", "The defaults for all clients."),

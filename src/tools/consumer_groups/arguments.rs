@@ -55,6 +55,10 @@ pub(super) fn check(options: &Options) -> Result<(), ExitCode> {
             options.reject("Option [delete-offsets] takes the following options: [topic], [group]")
         );
     }
+    if options.has("delete-offsets") && options.values("group").count() > 1 {
+        print_error("Found multiple arguments for option group, but you asked for only one");
+        return Err(ExitCode::FAILURE);
+    }
     if options.has("reset-offsets") {
         check_reset(options)?;
         if !has_group {

@@ -11,7 +11,6 @@
 //! - `reset`: resets offsets.
 //! - `failure`: why an action fails.
 //! - `plan`: offsets as comma-separated values.
-//! - `time`: dates and durations of `--reset-offsets`.
 
 pub(super) mod arguments;
 pub(super) mod delete;
@@ -23,7 +22,6 @@ pub(super) mod partitions;
 pub(super) mod plan;
 pub(super) mod reset;
 pub(super) mod specs;
-mod time;
 
 use std::process::ExitCode;
 
@@ -65,7 +63,8 @@ pub(crate) const TOOL: Tool = Tool::with_options(
                 "group",
                 "String: consumer group",
                 "The group. Can be repeated.",
-            ),
+            )
+            .repeatable(),
             specs::ALL_GROUPS,
             specs::TOPIC,
             specs::ALL_TOPICS,

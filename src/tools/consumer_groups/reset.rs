@@ -9,7 +9,6 @@ use super::groups::{all_known, describe_group, first_failure};
 use super::list::selected_groups;
 use super::partitions::{Selection, partitions_of};
 use super::plan::{self, PlannedOffset};
-use super::time;
 use crate::admin::exception;
 use barnabas_admin::{Admin, Partition};
 use barnabas_base::logging::warn;
@@ -19,6 +18,7 @@ use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_command::options::Options;
 use barnabas_command::output::Width::Fixed;
 use barnabas_command::output::{print_line, print_table};
+use barnabas_command::time;
 use barnabas_os::clock;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 

@@ -7,7 +7,8 @@ pub(crate) const TOPIC: OptionSpec = OptionSpec::with_value(
     "topic",
     "String: topic",
     "A topic, or some of its partitions as topic:0,1. Can be repeated.",
-);
+)
+.repeatable();
 pub(crate) const OFFSETS: OptionSpec =
     OptionSpec::flag("offsets", "With --describe: show offsets. The default.");
 pub(crate) const MEMBERS: OptionSpec =

@@ -42,7 +42,8 @@ pub(crate) const TOOL: Tool = Tool::with_options(
                 "group",
                 "String: group id",
                 "The group. Can be repeated with --describe and --delete.",
-            ),
+            )
+            .repeatable(),
             specs::ALL_GROUPS,
             specs::TOPIC,
             specs::ALL_TOPICS,

@@ -48,10 +48,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Args)]
 pub struct TopArgs {
-    /// One or more brokers, separated by commas.
-    #[arg(long, value_name = "HOST:PORT", default_value = "localhost:9092")]
-    bootstrap_server: String,
-    /// A file with properties of the client, for TLS and SASL.
+    /// One or more brokers, separated by commas. [default: $BARNABAS_BOOTSTRAP_SERVER or localhost:9092]
+    #[arg(long, value_name = "HOST:PORT")]
+    bootstrap_server: Option<String>,
+    /// A file with properties of the client, for TLS and SASL. [default: $BARNABAS_COMMAND_CONFIG]
     #[arg(long, value_name = "FILE")]
     command_config: Option<String>,
     /// The time between two samples: 2s, 500ms or 1m.
@@ -106,17 +106,18 @@ pub fn run(args: &TopArgs) -> ExitCode {
 }
 
 async fn show(args: &TopArgs) -> Result<ExitCode, String> {
-    let mut sampler = Sampler::new(&Access {
-        bootstrap_servers: &args.bootstrap_server,
+    let access = Access {
+        bootstrap_servers: args.bootstrap_server.as_deref(),
         command_config: args.command_config.as_deref(),
         client_id: "barnabas-top",
         timeout: REQUEST_TIMEOUT,
-    })?;
+    };
+    let mut sampler = Sampler::new(&access)?;
     let selection = Selection {
         sort: args.sort,
         has_internal_topics: args.internal,
     };
-    let mut monitor = Monitor::new(printable(&args.bootstrap_server));
+    let mut monitor = Monitor::new(printable(&access.servers()));
     if !args.once && !args.json && Terminal::is_available() {
         return live::run(sampler, args.interval, monitor, Controls::new(selection)).await;
     }

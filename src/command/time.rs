@@ -1,14 +1,14 @@
 //! Dates and durations in the format of ISO 8601, as `--to-datetime` and `--by-duration` have them.
 
-use chrono::NaiveDate;
+use chrono::{DateTime, Datelike, NaiveDate, Timelike};
 use regex_lite::Regex;
 
-use barnabas_command::exception::Exception;
+use crate::exception::Exception;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
 /// Parses `2026-12-22T10:30:00.000`, in UTC unless a time zone follows, to milliseconds since 1970.
-pub(super) fn parse_datetime(text: &str) -> Result<i64, Exception> {
+pub fn parse_datetime(text: &str) -> Result<i64, Exception> {
     let failed = |message: String| {
         let cause = Exception::new("java.text.ParseException", message);
         cause.wrap("java.lang.RuntimeException")
@@ -52,7 +52,7 @@ fn datetime_ms(text: &str) -> Option<i64> {
 }
 
 /// Parses `P1DT2H3M4.5S`, of which parts can be left out or negative, to milliseconds.
-pub(super) fn parse_duration_ms(text: &str) -> Result<i64, Exception> {
+pub fn parse_duration_ms(text: &str) -> Result<i64, Exception> {
     duration_ms(text).ok_or_else(|| {
         Exception::new(
             "java.time.format.DateTimeParseException",
@@ -105,6 +105,44 @@ fn seconds_ms(text: &str) -> Option<i64> {
     is_valid.then_some(seconds_ms + sign * millis)
 }
 
+/// Prints a time in UTC by a pattern of Java's SimpleDateFormat, whose fields must be numbers.
+pub fn format_datetime(pattern: &str, ms: i64) -> Result<String, Exception> {
+    let time = DateTime::from_timestamp_millis(ms).unwrap_or_default();
+    let mut out = String::new();
+    for (place, part) in pattern.split('\'').enumerate() {
+        if place % 2 == 1 {
+            out.push_str(if part.is_empty() { "'" } else { part });
+            continue;
+        }
+        let letters: Vec<char> = part.chars().collect();
+        for run in letters.chunk_by(PartialEq::eq) {
+            let number = match (run[0], run.len()) {
+                ('y', 2) => time.year().unsigned_abs() % 100,
+                ('y', _) => time.year().unsigned_abs(),
+                ('M', ..=2) => time.month(),
+                ('d', _) => time.day(),
+                ('H', _) => time.hour(),
+                ('m', _) => time.minute(),
+                ('s', _) => time.second(),
+                ('S', _) => time.timestamp_subsec_millis(),
+                (letter, _) if letter.is_ascii_alphabetic() => {
+                    let field = String::from_iter(run);
+                    let why = format!(
+                        "The date format has {field}; this tool knows y, MM, d, H, m, s and S"
+                    );
+                    return Err(Exception::illegal_argument(why));
+                }
+                _ => {
+                    out.extend(run);
+                    continue;
+                }
+            };
+            out += &format!("{number:0width$}", width = run.len());
+        }
+    }
+    Ok(out)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -129,6 +167,16 @@ mod tests {
         ] {
             assert_eq!(parse(wrong), None, "{wrong}");
         }
+    }
+
+    #[test]
+    fn a_time_is_printed_by_a_pattern_of_java() {
+        let printed = |pattern| format_datetime(pattern, 1_797_935_400_007).ok();
+        assert_eq!(
+            printed("yyyy-MM-dd'T'HH:mm:ss:SSS yy").unwrap(),
+            "2026-12-22T10:30:00:007 26"
+        );
+        assert_eq!(printed("MMM"), None);
     }
 
     #[test]

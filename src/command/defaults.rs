@@ -1,0 +1,42 @@
+//! The cluster and the client's file for a command line that names none.
+
+use crate::session::ClientProperties;
+
+pub const SERVER_VARIABLE: &str = "BARNABAS_BOOTSTRAP_SERVER";
+pub const CONFIG_VARIABLE: &str = "BARNABAS_COMMAND_CONFIG";
+const LOCAL_SERVER: &str = "localhost:9092";
+
+/// The name by which a tool was started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Invocation {
+    /// As in `barnabas topics`, with the defaults of this module.
+    Command,
+    /// As in `barnabas kafka-topics.sh`, which behaves as Kafka's script.
+    Script,
+}
+
+/// The file with the options of the client, if the command line has none.
+pub fn command_config() -> Option<String> {
+    variable(CONFIG_VARIABLE)
+}
+
+/// The brokers, if the command line has none. `file` is the client's file that it names.
+///
+/// That file comes before the variable, since its login belongs to its own cluster.
+pub fn bootstrap_server(file: Option<&str>) -> String {
+    // The tool reports an unreadable file when it connects.
+    let of_file = |file: &str| {
+        let properties = ClientProperties::read(Some(file)).ok()?;
+        let servers = properties.get("bootstrap.servers")?;
+        (!servers.is_empty()).then(|| servers.to_owned())
+    };
+    let named = file.and_then(of_file).or_else(|| variable(SERVER_VARIABLE));
+    named
+        .or_else(|| of_file(&command_config().filter(|_| file.is_none())?))
+        .unwrap_or_else(|| LOCAL_SERVER.to_owned())
+}
+
+fn variable(name: &str) -> Option<String> {
+    let value = std::env::var_os(name).filter(|it| !it.is_empty())?;
+    Some(value.to_string_lossy().into_owned())
+}
