@@ -4,8 +4,10 @@
 //! and a request without a certain target goes to the active one.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
     DescribeClusterRequest, DescribeClusterResponse, FindCoordinatorRequest, MetadataRequest,
@@ -142,11 +144,21 @@ impl Cluster {
         endpoint_type: EndpointType,
         options: ClusterOptions,
     ) -> Result<Self, ClientError> {
+        let mut cluster = Self::unconnected(endpoint_type, options).await?;
+        cluster.refresh().await?;
+        Ok(cluster)
+    }
+
+    /// Only resolves the bootstrap servers, for clients that have time limits of their own.
+    pub async fn unconnected(
+        endpoint_type: EndpointType,
+        options: ClusterOptions,
+    ) -> Result<Self, ClientError> {
         let bootstrap = options
             .bootstrap_addresses()
             .inspect_err(|error| warn!("Invalid url in bootstrap.servers: {error}"))?;
         let bootstrap = resolvable_addresses(bootstrap).await?;
-        let mut cluster = Self {
+        Ok(Self {
             options,
             endpoint_type,
             bootstrap,
@@ -154,9 +166,7 @@ impl Cluster {
             controller_id: BOOTSTRAP_ID,
             connections: BTreeMap::new(),
             failed: Vec::new(),
-        };
-        cluster.refresh().await?;
-        Ok(cluster)
+        })
     }
 
     pub fn endpoint_type(&self) -> EndpointType {
@@ -253,29 +263,6 @@ impl Cluster {
         })
     }
 
-    /// Sends a request to each broker. Starts anew with the current brokers if one is unreachable,
-    /// since the others take over its work.
-    pub async fn call_all<R: Callable>(
-        &mut self,
-        request: &R,
-    ) -> Result<Vec<R::Response>, ClientError> {
-        let mut retries = self.retries();
-        'all: loop {
-            let mut responses = Vec::new();
-            for id in self.brokers.keys().copied().collect::<Vec<_>>() {
-                match self.call_once(Target::Broker(id), request, i16::MAX).await {
-                    Ok(response) => responses.push(response),
-                    Err(error) if error.is_unreachable() && retries.wait().await => {
-                        self.metadata(Some(&[])).await?;
-                        continue 'all;
-                    }
-                    Err(error) => return Err(error),
-                }
-            }
-            return Ok(responses);
-        }
-    }
-
     /// Sends a request once, in a version of at most `newest`. This is for requests to a leader or
     /// coordinator, which the caller must look up again if the broker is unreachable.
     pub async fn call_once<R: Callable>(
@@ -298,15 +285,31 @@ impl Cluster {
     ) -> Exchange<'a> {
         Box::pin(async move {
             let node_id = self.node_id(target);
-            let attempt = async {
-                let connection = self.connection(node_id).await?;
-                let version = connection.version_for(call)?.min(newest);
-                connection.exchange(call, version).await
+            let idle = self.connections.remove(&node_id);
+            let idle = idle.and_then(Connection::into_open);
+            // A request that is cancelled leaves the node as failed, and its connection closed.
+            self.avoid(node_id);
+            let is_new = idle.is_none();
+            let mut connection = match idle {
+                Some(connection) => connection,
+                None => self.open_connection(node_id).await?,
             };
-            let called = attempt.await;
-            self.failed.retain(|id| *id != node_id);
-            if called.as_ref().is_err_and(ClientError::is_retriable) {
-                self.avoid(node_id);
+            let called = match connection.version_for(call) {
+                Ok(version) => connection.exchange(call, version.min(newest)).await,
+                Err(unsupported) => Err(unsupported),
+            };
+            match &called {
+                Err(error) if error.is_retriable() && is_new => {
+                    warn!(
+                        "Node {node_id} has not served a request: {error}{}",
+                        advice(error, node_id)
+                    );
+                }
+                Err(error) if error.is_retriable() => {}
+                Ok(()) | Err(_) => {
+                    self.failed.pop();
+                    self.connections.insert(node_id, connection);
+                }
             }
             called
         })
@@ -315,35 +318,13 @@ impl Cluster {
     /// Makes a node the last choice for requests that any node can handle.
     fn avoid(&mut self, node_id: i32) {
         self.connections.remove(&node_id);
+        self.failed.retain(|id| *id != node_id);
         self.failed.push(node_id);
     }
 
     /// Starts the time limit of an operation with its repetitions.
     pub fn retries(&self) -> Retries {
         Retries::new(self.options.api_timeout)
-    }
-
-    /// Sends a request that has no response, such as Produce with acks=0.
-    pub(crate) async fn send_only<R: Callable>(
-        &mut self,
-        target: Target,
-        request: &R,
-    ) -> Result<(), ClientError> {
-        let node_id = self.node_id(target);
-        let sent = self.connection(node_id).await?.send_only(request).await;
-        if sent.is_err() {
-            self.connections.remove(&node_id);
-        }
-        sent
-    }
-
-    async fn connection(&mut self, node_id: i32) -> Result<&mut Connection, ClientError> {
-        if !self.connections.contains_key(&node_id) {
-            let opened = self.open_connection(node_id).await?;
-            self.connections.insert(node_id, opened);
-        }
-        let connection = self.connections.get_mut(&node_id);
-        connection.ok_or(ClientError::UnknownBroker { node_id })
     }
 
     /// The limit for one request in milliseconds.
@@ -353,28 +334,34 @@ impl Cluster {
     }
 
     /// Opens another connection to a broker, for requests that wait, such as JoinGroup and Fetch.
-    pub async fn open_connection(&self, node_id: i32) -> Result<Connection, ClientError> {
-        let listed = self.brokers.get(&node_id);
-        let addresses = match listed {
+    pub fn open_connection(
+        &self,
+        node_id: i32,
+    ) -> BoxFuture<'static, Result<Connection, ClientError>> {
+        let addresses = match self.brokers.get(&node_id) {
             Some(broker) => vec![(broker.host.clone(), broker.port)],
             None if node_id == BOOTSTRAP_ID => self.bootstrap.clone(),
-            None => return Err(ClientError::UnknownBroker { node_id }),
+            None => Vec::new(),
         };
-        let mut last_error = ClientError::UnknownBroker { node_id };
-        for (host, port) in addresses {
-            let (id, limit) = (&self.options.client_id, self.options.request_timeout);
-            match Connection::open((&host, port), &self.options.security, id, limit).await {
-                Ok(connection) => return Ok(connection),
-                Err(error) => {
-                    warn!(
-                        "Connection to node {node_id} ({host}:{port}) could not be established. \
-                         Node may not be available: {error}"
-                    );
-                    last_error = error;
+        let options = self.options.clone();
+        Box::pin(async move {
+            let mut last_error = ClientError::UnknownBroker { node_id };
+            for (host, port) in addresses {
+                let (id, limit) = (&options.client_id, options.request_timeout);
+                match Connection::open((&host, port), &options.security, id, limit).await {
+                    Ok(connection) => return Ok(connection),
+                    Err(error) => {
+                        warn!(
+                            "Connection to node {node_id} ({host}:{port}) could not be established. \
+                             Node may not be available: {error}{}",
+                            advice(&error, node_id)
+                        );
+                        last_error = error;
+                    }
                 }
             }
-        }
-        Err(last_error)
+            Err(last_error)
+        })
     }
 
     fn node_id(&self, target: Target) -> i32 {
@@ -415,7 +402,7 @@ impl Cluster {
 
     /// Like [`Self::metadata`]. With `create_topics`, a broker may create missing topics, as it does
     /// for a producer.
-    pub(crate) async fn metadata_with(
+    pub async fn metadata_with(
         &mut self,
         topics: Option<&[&str]>,
         create_topics: bool,
@@ -490,6 +477,27 @@ impl Cluster {
             }
             clock::sleep(BACKOFF_MIN).await;
         }
+    }
+}
+
+/// What the user of a tool can pass or change after a failed connection, as a further sentence.
+fn advice(error: &ClientError, node_id: i32) -> &'static str {
+    const SECURITY: &str = ". For a listener with TLS or SASL, pass --command-config with a file that \
+        sets security.protocol (SSL, SASL_PLAINTEXT or SASL_SSL) and the options ssl.* and sasl.*";
+    match (error, node_id) {
+        (ClientError::Disconnected { .. }, BOOTSTRAP_ID) => SECURITY,
+        (ClientError::NotConnected { source, .. }, _)
+            if source.kind() == ErrorKind::UnexpectedEof =>
+        {
+            ". Correct security.protocol in the file of --command-config"
+        }
+        (ClientError::NotConnected { .. } | ClientError::TimedOut { .. }, BOOTSTRAP_ID) => {
+            ". Pass the address of a running node with --bootstrap-server or --bootstrap-controller"
+        }
+        (ClientError::NotConnected { .. }, _) => {
+            ". If it runs, its advertised.listeners must name an address that this machine reaches"
+        }
+        _ => "",
     }
 }
 

@@ -183,10 +183,34 @@ impl Connection {
         self.decode(call, body, version)
     }
 
-    /// Sends a request that has no response, such as Produce with acks=0.
-    pub(crate) async fn send_only<R: Callable>(&mut self, request: &R) -> Result<(), ClientError> {
-        let version = self.version_of::<R>().unwrap_or(R::VERSIONS.min);
-        self.send(&Call::new(request), version).await
+    /// Sends several requests before it waits for the first response. `responses` gets those that
+    /// have arrived, also before an error. It is `None` for Produce with acks=0, which has none.
+    pub async fn call_pipelined<R: Callable>(
+        &mut self,
+        requests: &[R],
+        newest: i16,
+        responses: Option<&mut Vec<R::Response>>,
+    ) -> Result<(), ClientError> {
+        let Some((first, rest)) = requests.split_first() else {
+            return Ok(());
+        };
+        let version = self.version_for(&Call::new(first))?.min(newest);
+        self.send(&Call::new(first), version).await?;
+        let mut correlation_id = self.correlation_id;
+        for request in rest {
+            self.write_request(&Call::new(request), version).await?;
+        }
+        let Some(responses) = responses else {
+            return Ok(());
+        };
+        for request in requests {
+            let (mut call, body) = (Call::new(request), self.receive().await?);
+            let decoded = call.decode(body, version, correlation_id);
+            decoded.map_err(|error| self.malformed(&error.to_string()))?;
+            responses.push(call.into_response());
+            correlation_id = correlation_id.wrapping_add(1);
+        }
+        Ok(())
     }
 
     /// The addresses of this end of the connection and of the other end.
@@ -207,6 +231,11 @@ impl Connection {
     /// Whether the other side has closed an idle connection.
     pub fn is_closed(&mut self) -> bool {
         futures_util::FutureExt::now_or_never(self.closed()).is_some()
+    }
+
+    /// Returns an idle connection, unless the other side has closed it.
+    pub fn into_open(mut self) -> Option<Self> {
+        (!self.is_closed()).then_some(self)
     }
 
     async fn negotiate_versions(&mut self) -> Result<(), ClientError> {
@@ -434,6 +463,13 @@ async fn read_frame(stream: &mut dyn Stream) -> io::Result<Bytes> {
     if size.to_be_bytes() == *b"HTTP" {
         let cause = "the port belongs to an HTTP server, not to a listener of Kafka";
         return Err(io::Error::new(io::ErrorKind::InvalidData, cause));
+    }
+    // These bytes begin an alert (21) of TLS 1.x. As a size they would be over 336 MiB.
+    if matches!(size.to_be_bytes(), [21, 3, 1..=4, 0]) {
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            "the listener uses TLS",
+        ));
     }
     let size = usize::try_from(size)
         .ok()

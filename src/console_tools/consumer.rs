@@ -1,31 +1,21 @@
 //! `barnabas console-consumer`: prints records, as `kafka-console-consumer.sh`.
 
-use std::collections::BTreeMap;
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
 
-use regex_lite::Regex;
-
+use crate::consumer_settings::{self as settings, cluster_of};
 use crate::printer::{
-    FORMATTER, FORMATTER_CONFIG, KEY_DESERIALIZER, MAX_MESSAGES, Printer, ReadError, RecordSource,
-    SYSTEST_EVENTS, TIMEOUT, TOPIC, VALUE_DESERIALIZER, fail,
+    FORMATTER, FORMATTER_CONFIG, KEY_DESERIALIZER, MAX_MESSAGES, Printer, SYSTEST_EVENTS, TIMEOUT,
+    TOPIC, VALUE_DESERIALIZER, fail,
 };
-use barnabas_base::logging::error;
-use barnabas_client::{
-    Cluster, Consumer, ConsumerError, ConsumerOptions, EARLIEST, GroupError, GroupMember,
-    GroupOptions, IsolationLevel, LATEST, NextOffset, ReceivedRecord, Subscription,
-};
-use barnabas_command::exception::Exception;
+use crate::sources::{Partitions, Stream, Tail};
+use barnabas_client::NextOffset;
+use barnabas_command::client_options::ClientKind;
 use barnabas_command::options::{OptionSpec, Options, Syntax, key_values};
 use barnabas_command::output::print_error;
-use barnabas_command::session::{
-    BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, invalid_value,
-};
+use barnabas_command::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use barnabas_command::tool::{Running, Tool};
-use barnabas_os::{clock, random};
-use barnabas_protocol::error::ErrorCode;
-
-const LOGGER: &str = "barnabas::tools::console_consumer";
+use barnabas_consumer::{Consumer, GroupMember, Subscriber};
+use barnabas_os::random;
 
 pub const TOOL: Tool = Tool::with_options(
     "console-consumer",
@@ -35,6 +25,17 @@ pub const TOOL: Tool = Tool::with_options(
             BOOTSTRAP_SERVER,
             TOPIC,
             OptionSpec::with_value("include", "String: regex", "Read all topics that match."),
+            OptionSpec::former_name("whitelist", "include"),
+            OptionSpec::flag(
+                "until-end",
+                "End with the records that exist at the start. Reads from the beginning, unless a \
+                 group or --offset says otherwise. Not in Kafka.",
+            ),
+            OptionSpec::with_value(
+                "tail",
+                "Integer: count",
+                "Print the last records of all partitions together, and end. Not in Kafka.",
+            ),
             OptionSpec::with_value(
                 "partition",
                 "Integer: partition",
@@ -110,190 +111,119 @@ fn start(options: Options) -> Running {
 }
 
 /// The defaults of Java's consumer.
-const SESSION_TIMEOUT_MS: i32 = 45_000;
-const REBALANCE_TIMEOUT_MS: i32 = 300_000;
-const HEARTBEAT_INTERVAL_MS: u64 = 3_000;
-const AUTO_COMMIT_INTERVAL_MS: u64 = 5_000;
+const MAX_POLL_RECORDS: u64 = 500;
+const API_TIMEOUT_MS: u64 = 60_000;
 
 async fn run(options: Options) -> ExitCode {
-    match Reader::start(&options).await {
-        Ok((printer, reader)) => printer.run(reader).await,
-        Err(exit_code) => exit_code,
+    consume(&options)
+        .await
+        .unwrap_or_else(|exit_code| exit_code)
+}
+
+async fn consume(options: &Options) -> Result<ExitCode, ExitCode> {
+    check(options)?;
+    let failed = |error| fail(&error);
+    let (properties, group_id) = client_properties(options)?;
+    let mut printer = Printer::new(options, options.either("property", "formatter-property")?)?;
+    let (partition, offset) = (options.number("partition")?, first_offset(options)?);
+    let servers = options.value(BOOTSTRAP_SERVER.name).unwrap_or_default();
+    let cluster = cluster_of(
+        &properties,
+        ClientKind::Consumer,
+        servers,
+        "console-consumer",
+    );
+    let cluster = cluster.await.map_err(failed)?;
+    let mut consumer_options = settings::consumer_options(&properties).map_err(failed)?;
+    let subscription = settings::subscription(options, &properties).map_err(failed)?;
+    let has_end = options.has("until-end") || options.has("tail");
+    if has_end {
+        (
+            consumer_options.stops_at_end,
+            consumer_options.creates_topics,
+        ) = (true, false);
+        printer.expect_end(properties.duration("default.api.timeout.ms", API_TIMEOUT_MS));
     }
-}
-
-/// Reads records as a member of a group, or from a single partition.
-struct Reader {
-    cluster: Cluster,
-    consumer: Consumer,
-    /// The membership; `None` for a single partition, which needs no group.
-    member: Option<GroupMember>,
-    /// The time of the next commit; `None` if offsets are not committed.
-    next_commit: Option<Instant>,
-    commit_interval: Duration,
-    /// Whether records that cannot be decoded are left out.
-    skips_invalid_records: bool,
-}
-
-impl Reader {
-    async fn start(options: &Options) -> Result<(Printer, Self), ExitCode> {
-        check(options)?;
-        let pairs = options.either("consumer-property", "command-property")?;
-        let file = options.either("consumer.config", COMMAND_CONFIG.name)?;
-        let mut properties =
-            ClientProperties::read(options.value(file)).map_err(|error| fail(&error))?;
-        for (name, value) in key_values(options.values(pairs)) {
-            properties.set(&name, &value);
-        }
-        let group_id = group_id(options, &properties)?;
-        let offset_reset = offset_reset(options, &properties)?;
-        let isolation_level = isolation_level(options, &properties)?;
-        let number = |name: &str, default: i32| properties.integer(name, default);
-        let defaults = ConsumerOptions::default();
-        let mut consumer = Consumer::new(ConsumerOptions {
-            isolation_level,
-            offset_reset,
-            fetch_min_bytes: number("fetch.min.bytes", defaults.fetch_min_bytes),
-            fetch_max_wait_ms: number("fetch.max.wait.ms", defaults.fetch_max_wait_ms),
-            fetch_max_bytes: number("fetch.max.bytes", defaults.fetch_max_bytes),
-            max_partition_fetch_bytes: number(
-                "max.partition.fetch.bytes",
-                defaults.max_partition_fetch_bytes,
-            ),
-            rack: properties.get("client.rack").unwrap_or_default().to_owned(),
-            metadata_max_age_ms: properties
-                .number("metadata.max.age.ms", defaults.metadata_max_age_ms),
-        });
-        let printer = Printer::new(options, options.either("property", "formatter-property")?)?;
-        let member = match options.number::<i32>("partition")? {
-            Some(partition) => {
-                let topic = options.value("topic").unwrap_or_default().to_owned();
-                let offset = first_offset(options)?;
-                consumer.assign(BTreeMap::from([((topic, partition), offset)]));
-                None
-            }
-            None => {
-                let group = GroupOptions {
-                    group_id: match &group_id {
-                        Some(group_id) => group_id.clone(),
-                        None => format!("console-consumer-{}", random::random_below(100_000)),
-                    },
-                    instance_id: properties.get("group.instance.id").map(str::to_owned),
-                    session_timeout_ms: number("session.timeout.ms", SESSION_TIMEOUT_MS),
-                    rebalance_timeout_ms: number("max.poll.interval.ms", REBALANCE_TIMEOUT_MS),
-                    heartbeat_interval: Duration::from_millis(
-                        properties.number("heartbeat.interval.ms", HEARTBEAT_INTERVAL_MS),
-                    ),
-                };
-                Some(GroupMember::new(group, subscription(options)?))
-            }
-        };
-        let commits = match properties.get("enable.auto.commit") {
-            Some(value) => value == "true",
-            None => group_id.is_some(),
-        };
-        let commit_interval = Duration::from_millis(
-            properties.number("auto.commit.interval.ms", AUTO_COMMIT_INTERVAL_MS),
-        );
-        let servers = options.value(BOOTSTRAP_SERVER.name).unwrap_or_default();
-        let cluster = properties
-            .connect(servers, "console-consumer")
-            .await
-            .map_err(|error| fail(&error))?;
-        let reader = Self {
+    let partitions = Partitions {
+        subscription: subscription.clone(),
+        only: partition,
+    };
+    let skips_invalid_records = options.has("skip-message-on-error");
+    if let Some(count) = options.number("tail")? {
+        let tail = Tail::new(
             cluster,
-            consumer,
-            next_commit: (commits && member.is_some()).then(|| clock::now() + commit_interval),
+            consumer_options,
+            partitions,
+            count,
+            skips_invalid_records,
+        );
+        return Ok(printer.run(tail).await);
+    }
+    let mut subscriber = Subscriber::new(cluster, Consumer::new(consumer_options));
+    // A group without a name has no other members, so only a reader without an end needs it.
+    let needs_group = partition.is_none() && (group_id.is_some() || !has_end);
+    let commit_interval = settings::commit_interval(&properties, group_id.is_some());
+    let group_id =
+        group_id.unwrap_or_else(|| format!("console-consumer-{}", random::random_below(100_000)));
+    if needs_group {
+        let group = settings::group_options(&properties, group_id.clone());
+        subscriber.join(
+            GroupMember::new(group.map_err(failed)?, subscription),
             commit_interval,
-            member,
-            skips_invalid_records: options.has("skip-message-on-error"),
-        };
-        Ok((printer, reader))
+        );
+    } else if let (Some(index), false) = (partition, has_end) {
+        let topic = options.value("topic").unwrap_or_default().to_owned();
+        subscriber.consumer.assign((topic, index), offset);
     }
-
-    /// The exception of Java's consumer, if a permission is the cause of an error.
-    fn authorization_exception(&self, error: &ReadError) -> Option<Exception> {
-        match (error.downcast_ref(), error.downcast_ref()) {
-            (Some(ConsumerError::Unauthorized(topic)), _)
-            | (_, Some(GroupError::HiddenTopic(topic))) => {
-                Some(Exception::unauthorized_topic(topic))
-            }
-            (_, Some(GroupError::Refused(ErrorCode::GroupAuthorizationFailed))) => {
-                let group = self.member.as_ref()?.group_id();
-                Some(Exception::unauthorized_group(&group))
-            }
-            _ => None,
-        }
-    }
-
-    /// The next record. Keeps the membership in the group alive while it waits.
-    async fn read(&mut self) -> Result<ReceivedRecord, ReadError> {
-        loop {
-            if let Some(record) = self.consumer.next_record() {
-                return Ok(record);
-            }
-            self.commit_if_due().await?;
-            self.join_if_needed().await?;
-            self.consumer.fetch(&mut self.cluster).await?;
-        }
-    }
-
-    async fn join_if_needed(&mut self) -> Result<(), ReadError> {
-        let Some(member) = &mut self.member else {
-            return Ok(());
-        };
-        if !member.must_join(&mut self.cluster).await? {
-            return Ok(());
-        }
-        if self.next_commit.is_some() {
-            let offsets = self.consumer.consumed_offsets();
-            member.commit(&mut self.cluster, &offsets).await?;
-        }
-        let partitions = member.join(&mut self.cluster).await?;
-        let committed = member
-            .committed_offsets(&mut self.cluster, &partitions)
-            .await?;
-        self.consumer.assign(committed);
-        Ok(())
-    }
-
-    async fn commit_if_due(&mut self) -> Result<(), GroupError> {
-        if let (Some(due), Some(member)) = (self.next_commit, &mut self.member)
-            && clock::now() >= due
-        {
-            self.next_commit = Some(clock::now() + self.commit_interval);
-            let offsets = self.consumer.consumed_offsets();
-            member.commit(&mut self.cluster, &offsets).await?;
-        }
-        Ok(())
-    }
+    let records_max = properties.number("max.poll.records", MAX_POLL_RECORDS);
+    let stream = Stream {
+        subscriber,
+        existing: has_end.then_some(partitions),
+        first_offset: offset,
+        group_id: needs_group.then_some(group_id),
+        records_max: records_max.try_into().unwrap_or(usize::MAX),
+        skips_invalid_records,
+    };
+    Ok(printer.run(stream).await)
 }
 
-impl RecordSource for Reader {
-    async fn next_record(&mut self, _wanted: Option<u64>) -> Result<ReceivedRecord, ReadError> {
-        let record = self.read().await;
-        record.map_err(|error| match self.authorization_exception(&error) {
-            Some(exception) => exception.to_string().into(),
-            None => error,
-        })
+/// The options of the consumer with those that the command line implies, and the id of the group.
+fn client_properties(options: &Options) -> Result<(ClientProperties, Option<String>), ExitCode> {
+    let pairs = options.either("consumer-property", "command-property")?;
+    let file = options.either("consumer.config", COMMAND_CONFIG.name)?;
+    let mut properties =
+        ClientProperties::read(options.value(file)).map_err(|error| fail(&error))?;
+    for (name, value) in key_values(options.values(pairs)) {
+        properties.set(&name, &value);
     }
-
-    fn skip(&mut self, why: &std::io::Error) -> bool {
-        if self.skips_invalid_records {
-            error!("Error processing message, skipping this message: \n{why}");
-        }
-        self.skips_invalid_records
+    let group_id = group_id(options, &properties)?;
+    let from_beginning = options.has("from-beginning");
+    if let Some(reset) = properties
+        .get("auto.offset.reset")
+        .filter(|it| from_beginning && *it != "earliest")
+    {
+        print_error(format_args!(
+            "Can't simultaneously specify --from-beginning and 'auto.offset.reset={reset}', please \
+             remove one option"
+        ));
+        return Err(ExitCode::FAILURE);
     }
-
-    async fn close(&mut self) {
-        if let Some(member) = &mut self.member {
-            if self.next_commit.is_some() {
-                let offsets = self.consumer.consumed_offsets();
-                let _ = member.commit(&mut self.cluster, &offsets).await;
-            }
-            let _ = member.leave(&mut self.cluster).await;
-        }
-    }
+    let default = if from_beginning || options.has("until-end") {
+        "earliest"
+    } else {
+        "latest"
+    };
+    properties.merge(
+        "auto.offset.reset",
+        options.value("offset").filter(|it| is_start_or_end(it)),
+        default,
+    );
+    properties.merge(
+        "isolation.level",
+        options.value("isolation-level"),
+        "read_uncommitted",
+    );
+    Ok((properties, group_id))
 }
 
 fn check(options: &Options) -> Result<(), ExitCode> {
@@ -312,6 +242,7 @@ fn check(options: &Options) -> Result<(), ExitCode> {
     } else if options.has("offset") {
         return Err(options.reject("The partition is required when offset is specified."));
     }
+    options.forbid("tail", &["group", "from-beginning", "offset"])?;
     options.require(&[BOOTSTRAP_SERVER.name])
 }
 
@@ -334,48 +265,17 @@ fn group_id(options: &Options, properties: &ClientProperties) -> Result<Option<S
     Ok(group_id.map(str::to_owned))
 }
 
-fn reset_offset(name: &str) -> Option<i64> {
-    let names = [("earliest", EARLIEST), ("latest", LATEST)];
-    let found = names
-        .iter()
-        .find(|(known, _)| known.eq_ignore_ascii_case(name));
-    found.map(|(_, offset)| *offset)
+fn is_start_or_end(offset: &str) -> bool {
+    offset.eq_ignore_ascii_case("earliest") || offset.eq_ignore_ascii_case("latest")
 }
 
-/// Where to start without a valid position.
-fn offset_reset(options: &Options, properties: &ClientProperties) -> Result<Option<i64>, ExitCode> {
-    if let Some(offset) = options.value("offset").and_then(reset_offset) {
-        return Ok(Some(offset));
-    }
-    let from_beginning = options.has("from-beginning");
-    match properties.get("auto.offset.reset") {
-        Some(reset) if from_beginning && reset != "earliest" => {
-            print_error(format_args!(
-                "Can't simultaneously specify --from-beginning and 'auto.offset.reset={reset}', \
-                 please remove one option"
-            ));
-            Err(ExitCode::FAILURE)
-        }
-        Some("none") => Ok(None),
-        Some(reset) => match reset_offset(reset) {
-            Some(offset) => Ok(Some(offset)),
-            None => Err(fail(&invalid_value(
-                "auto.offset.reset",
-                reset,
-                "The value must be earliest, latest or none",
-            ))),
-        },
-        None => Ok(Some(if from_beginning { EARLIEST } else { LATEST })),
-    }
-}
-
-/// The offset to start at in a single partition; `None` for the start or end, which `offset_reset`
+/// The offset to start at in a single partition; `None` for the start or end, which the consumer
 /// looks up.
 fn first_offset(options: &Options) -> Result<Option<NextOffset>, ExitCode> {
     let Some(text) = options.value("offset") else {
         return Ok(None);
     };
-    if reset_offset(text).is_some() {
+    if is_start_or_end(text) {
         return Ok(None);
     }
     match text.parse::<i64>() {
@@ -384,36 +284,5 @@ fn first_offset(options: &Options) -> Result<Option<NextOffset>, ExitCode> {
             "The provided offset value '{text}' is incorrect. Valid values are 'earliest', 'latest', \
              or a non-negative long."
         ))),
-    }
-}
-
-fn isolation_level(
-    options: &Options,
-    properties: &ClientProperties,
-) -> Result<IsolationLevel, ExitCode> {
-    let level = options.value("isolation-level");
-    match level.or_else(|| properties.get("isolation.level")) {
-        Some("read_committed") => Ok(IsolationLevel::ReadCommitted),
-        Some("read_uncommitted") | None => Ok(IsolationLevel::ReadUncommitted),
-        Some(level) => Err(fail(&invalid_value(
-            "isolation.level",
-            level,
-            "String must be one of: read_committed, read_uncommitted",
-        ))),
-    }
-}
-
-fn subscription(options: &Options) -> Result<Subscription, ExitCode> {
-    let Some(pattern) = options.value("include") else {
-        return Ok(Subscription::Topic(
-            options.value("topic").unwrap_or_default().to_owned(),
-        ));
-    };
-    match Regex::new(&format!("^(?:{pattern})$")) {
-        Ok(regex) => Ok(Subscription::Pattern(regex)),
-        Err(why) => {
-            let error = format!("{pattern} is an invalid regex: {why}");
-            Err(fail(&error))
-        }
     }
 }

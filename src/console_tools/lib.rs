@@ -1,12 +1,24 @@
-//! The console producer and consumers. They work on each record, so this crate is optimized, unlike
+//! The tools that write and read records. They work on each record, so this crate is optimized, unlike
 //! that of the other tools.
 //!
-//! - `producer`, `consumer`, `share_consumer`: one tool each.
+//! - `producer`, `consumer`, `share_consumer`, `producer_perf`, `consumer_perf`: one tool each.
+//! - `producer_settings`, `consumer_settings`: the options of Java's clients for ours.
+//! - `input`: the lines of standard input.
+//! - `line_format`: how a line becomes a record.
+//! - `sources`: the ways in which the console consumer finds its records.
 //! - `printer`: prints the records of a consumer until it ends.
 //! - `record_format`: how a record is printed.
+//! - `properties`: the properties of a formatter or a reader.
+//! - `latencies`: the figures of `producer_perf`.
 
 pub mod consumer;
+mod consumer_settings;
+mod input;
+mod line_format;
 mod printer;
 pub mod producer;
+mod producer_settings;
+mod properties;
 mod record_format;
 pub mod share_consumer;
+mod sources;

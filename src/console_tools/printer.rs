@@ -1,20 +1,24 @@
 //! What the console consumers have in common: they print records until a limit, a signal or the end
 //! of the output.
+//!
+//! Another thread writes to standard output, so that a slow reader stops no heartbeat. A record counts
+//! as consumed only once it is written.
 
-use std::collections::HashMap;
+use std::convert::Infallible;
 use std::io::{ErrorKind, Write};
+use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use crate::properties::Properties;
 use crate::record_format::RecordFormat;
-use barnabas_base::logging::error;
-use barnabas_client::ReceivedRecord;
-use barnabas_command::options::{OptionSpec, Options, key_values};
+use barnabas_base::logging::{error, warn};
+use barnabas_command::options::{OptionSpec, Options};
 use barnabas_command::output::{print_error, print_line};
-use barnabas_command::session::ClientProperties;
-use barnabas_os::clock;
+use barnabas_consumer::ReceivedRecord;
+use barnabas_os::{clock, tasks};
 
 const LOGGER: &str = "barnabas::tools::console_printer";
 
@@ -33,7 +37,9 @@ pub(super) const TIMEOUT: OptionSpec = OptionSpec::with_value(
 pub(super) const FORMATTER: OptionSpec = OptionSpec::with_value(
     "formatter",
     "String: class",
-    "DefaultMessageFormatter, LoggingMessageFormatter or NoOpMessageFormatter.",
+    "DefaultMessageFormatter, LoggingMessageFormatter or NoOpMessageFormatter. For internal topics \
+     OffsetsMessageFormatter, GroupMetadataMessageFormatter, ShareGroupMessageFormatter, \
+     TransactionLogMessageFormatter or ShareGroupStateMessageFormatter.",
 );
 pub(super) const FORMATTER_CONFIG: OptionSpec = OptionSpec::with_value(
     "formatter-config",
@@ -55,21 +61,36 @@ pub(super) const SYSTEST_EVENTS: OptionSpec = OptionSpec::flag(
 /// The time to commit or acknowledge, and to leave the group at the end.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// After a signal, the reader has this time to take the records that are being written.
+const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// No further record is added to a write of this size.
+const WRITE_BYTES: usize = 32 << 10;
+
 /// An error that ends the tool, as it is logged.
 pub(super) type ReadError = Box<dyn std::error::Error>;
 
 /// The consumer of a tool.
 pub(super) trait RecordSource {
-    /// Waits for the next record. `wanted` is the number of records after which the tool ends.
-    async fn next_record(&mut self, wanted: Option<u64>) -> Result<ReceivedRecord, ReadError>;
+    /// Waits for the first response of the cluster. An error is a failure of the tool.
+    async fn connect(&mut self) -> Result<(), ReadError>;
 
-    /// Called when the last record has reached standard output.
-    fn printed(&mut self) {}
+    /// Waits for records. `wanted` is the number of records after which the tool ends.
+    async fn poll(&mut self, wanted: Option<u64>) -> Result<(), ReadError>;
 
-    /// Called when the last record cannot be formatted. Returns whether the tool goes on.
+    /// The records of the last poll; none if the source is at its end.
+    fn records(&self) -> &[ReceivedRecord];
+
+    /// Called when the first of these records have reached standard output.
+    fn advance(&mut self, count: usize);
+
+    /// Called when the first record cannot be formatted. Returns whether the tool goes on.
     fn skip(&mut self, why: &std::io::Error) -> bool;
 
-    /// Stores the progress and leaves the group. Errors no longer matter.
+    /// Keeps the membership in a group while records are written.
+    async fn keep_alive(&mut self) -> Infallible;
+
+    /// Stores the progress and leaves the group.
     async fn close(&mut self);
 }
 
@@ -77,6 +98,8 @@ pub(super) struct Printer {
     format: RecordFormat,
     records_max: Option<u64>,
     idle_limit: Option<Duration>,
+    /// The exit code if no more records come, which is success in Kafka's tools.
+    after_error: ExitCode,
     prints_events: bool,
     count: u64,
 }
@@ -95,16 +118,25 @@ impl Printer {
             idle_limit: idle_ms
                 .and_then(|it| it.try_into().ok())
                 .map(Duration::from_millis),
+            after_error: ExitCode::SUCCESS,
             prints_events: options.has(SYSTEST_EVENTS.name),
             count: 0,
         })
+    }
+
+    /// For a source with an end: the tool fails if it does not get there, or waits for `idle_limit`.
+    pub(super) fn expect_end(&mut self, idle_limit: Duration) {
+        self.idle_limit.get_or_insert(idle_limit);
+        self.after_error = ExitCode::FAILURE;
     }
 
     /// Prints the records of a source, closes it, and returns the exit code of the tool.
     pub(super) async fn run(mut self, mut source: impl RecordSource) -> ExitCode {
         let exit_code = self.print_records(&mut source).await;
         // Without a broker, the last requests would be repeated for ever.
-        let _ = clock::timeout(CLOSE_TIMEOUT, source.close()).await;
+        if clock::timeout(CLOSE_TIMEOUT, source.close()).await.is_err() {
+            warn!("The coordinator has not confirmed the end, so records may be read again");
+        }
         print_error(format_args!("Processed a total of {} messages", self.count));
         if self.prints_events {
             print_line("shutdown_complete");
@@ -113,51 +145,70 @@ impl Printer {
     }
 
     async fn print_records(&mut self, source: &mut impl RecordSource) -> ExitCode {
-        let signals = signal(SignalKind::terminate())
-            .and_then(|term| Ok((term, signal(SignalKind::interrupt())?)));
-        let Ok((mut term, mut interrupt)) = signals else {
+        let Ok(mut signals) = Signals::install() else {
             return ExitCode::FAILURE;
         };
+        let mut is_connected = false;
         loop {
             let wanted = self.records_max.map(|limit| limit - self.count);
             if wanted == Some(0) {
                 return ExitCode::SUCCESS;
             }
-            let idle_limit = self.idle_limit.unwrap_or(Duration::MAX);
+            let read = async {
+                if !is_connected {
+                    source.connect().await?;
+                    is_connected = true;
+                }
+                source.poll(wanted).await
+            };
             let received = tokio::select! {
                 biased;
-                _ = term.recv() => return ExitCode::SUCCESS,
-                _ = interrupt.recv() => return ExitCode::SUCCESS,
-                received = clock::timeout(idle_limit, source.next_record(wanted)) => received,
+                () = signals.received() => return ExitCode::SUCCESS,
+                received = clock::timeout(self.idle_limit.unwrap_or(Duration::MAX), read) => received,
             };
             let error: ReadError = match received {
-                Ok(Ok(record)) => {
-                    self.count += 1;
-                    match self.print(&record, source) {
-                        Ok(()) => continue,
-                        Err(exit_code) => return exit_code,
-                    }
-                }
+                Ok(Ok(())) if source.records().is_empty() => return ExitCode::SUCCESS,
+                Ok(Ok(())) => match self.print(source, wanted, &mut signals).await {
+                    Ok(()) => continue,
+                    Err(exit_code) => return exit_code,
+                },
+                Ok(Err(error)) if !is_connected => return fail(&error),
                 Ok(Err(error)) => error,
                 Err(_) => "org.apache.kafka.common.errors.TimeoutException".into(),
             };
-            error!("Error processing message, terminating consumer process: \n{error}");
-            return ExitCode::SUCCESS;
+            error!("Error processing message, terminating consumer process: {error}");
+            return self.after_error;
         }
     }
 
-    /// Prints a record. Returns the exit code if no others can be printed.
-    fn print(
-        &self,
-        record: &ReceivedRecord,
+    /// Prints some records of the last poll. Returns the exit code if no others are to be printed.
+    async fn print(
+        &mut self,
         source: &mut impl RecordSource,
+        wanted: Option<u64>,
+        signals: &mut Signals,
     ) -> Result<(), ExitCode> {
-        let mut text = Vec::new();
-        if let Err(why) = self.format.write(record, &mut text) {
-            return source.skip(&why).then_some(()).ok_or_else(|| fail(&why));
-        }
-        let mut out = std::io::stdout().lock();
-        if let Err(why) = out.write_all(&text).and_then(|()| out.flush()) {
+        let (text, count) = match self.format_records(source.records(), wanted) {
+            Ok(formatted) => formatted,
+            Err(why) => {
+                self.count += 1;
+                return source.skip(&why).then_some(()).ok_or_else(|| fail(&why));
+            }
+        };
+        let mut write = pin!(tasks::spawn_blocking(move || {
+            let mut out = std::io::stdout().lock();
+            out.write_all(&text).and_then(|()| out.flush())
+        }));
+        let (written, result) = tokio::select! {
+            biased;
+            written = &mut write => (written, Ok(())),
+            () = signals.received() => {
+                let written = clock::timeout(LAST_WRITE_TIMEOUT, write).await;
+                (written.map_err(|_| ExitCode::SUCCESS)?, Err(ExitCode::SUCCESS))
+            }
+            never = source.keep_alive() => match never {},
+        };
+        if let Err(why) = written.map_err(std::io::Error::other).flatten() {
             print_error("Unable to write to standard out, closing consumer.");
             // A reader such as `head` ends the tool on purpose; a full disk does not.
             return Err(match why.kind() == ErrorKind::BrokenPipe {
@@ -165,29 +216,77 @@ impl Printer {
                 false => fail(&why),
             });
         }
-        source.printed();
-        Ok(())
+        source.advance(count);
+        self.count += count as u64;
+        result
+    }
+
+    /// Returns the text of the first records and their number. Only the very first one can fail.
+    fn format_records(
+        &self,
+        records: &[ReceivedRecord],
+        wanted: Option<u64>,
+    ) -> std::io::Result<(Vec<u8>, usize)> {
+        let (mut text, mut count) = (Vec::new(), 0);
+        while let Some(record) = records.get(count)
+            && text.len() < WRITE_BYTES
+            && wanted != Some(count as u64)
+        {
+            let length = text.len();
+            match self.format.write(record, &mut text) {
+                Ok(()) => count += 1,
+                Err(why) if count == 0 => return Err(why),
+                Err(_) => {
+                    text.truncate(length);
+                    break;
+                }
+            }
+        }
+        Ok((text, count))
+    }
+}
+
+struct Signals([Signal; 2]);
+
+impl Signals {
+    fn install() -> std::io::Result<Self> {
+        Ok(Self([
+            signal(SignalKind::terminate())?,
+            signal(SignalKind::interrupt())?,
+        ]))
+    }
+
+    async fn received(&mut self) {
+        let [terminate, interrupt] = &mut self.0;
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
     }
 }
 
 /// Logs an error that ends the tool with a failure.
 pub(super) fn fail(error: &dyn std::fmt::Display) -> ExitCode {
-    error!("Unknown error when running consumer: \n{error}");
+    error!("Unknown error when running consumer: {error}");
     ExitCode::FAILURE
 }
 
 fn record_format(options: &Options, property_option: &str) -> Result<RecordFormat, ExitCode> {
-    let file = ClientProperties::read(options.value(FORMATTER_CONFIG.name));
-    let mut properties: HashMap<String, String> = match file {
-        Ok(properties) => properties.into_map(),
-        Err(error) => return Err(options.reject(error.message())),
-    };
-    for name in [KEY_DESERIALIZER.name, VALUE_DESERIALIZER.name] {
-        if let Some(class) = options.value(name) {
-            properties.insert(name.replace('-', "."), class.to_owned());
-        }
-    }
-    properties.extend(key_values(options.values(property_option)));
+    let classes = [KEY_DESERIALIZER.name, VALUE_DESERIALIZER.name].into_iter();
+    let classes = classes.filter_map(|name| {
+        Some(format!(
+            "{}={}",
+            name.replace('-', "."),
+            options.value(name)?
+        ))
+    });
+    let classes: Vec<String> = classes.collect();
+    let pairs = classes
+        .iter()
+        .map(String::as_str)
+        .chain(options.values(property_option));
+    let properties = Properties::read(options.value(FORMATTER_CONFIG.name), pairs);
+    let properties = properties.map_err(|error| options.reject(error.message()))?;
     let formatter = options.value(FORMATTER.name).unwrap_or_default();
-    RecordFormat::new(formatter, &properties).map_err(|message| options.reject(&message))
+    RecordFormat::new(formatter, properties).map_err(|message| options.reject(&message))
 }

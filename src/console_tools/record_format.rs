@@ -1,10 +1,11 @@
 //! How the console consumers print a record
 //! (org.apache.kafka.tools.consumer.DefaultMessageFormatter).
 
-use std::collections::HashMap;
 use std::io::{self, Write};
 
-use barnabas_client::ReceivedRecord;
+use crate::properties::Properties;
+use barnabas_consumer::ReceivedRecord;
+use barnabas_dump_log::InternalFormatter;
 use barnabas_protocol::records::batch::TimestampType;
 
 /// What to print of a record, in this order.
@@ -57,8 +58,8 @@ const DESERIALIZERS: [(&str, Deserializer); 8] = [
 ];
 
 pub(super) struct RecordFormat {
-    /// Whether records are only counted.
-    prints_nothing: bool,
+    /// The formatter of an internal topic, which takes the place of the columns.
+    internal: Option<InternalFormatter>,
     columns: Vec<Column>,
     key_separator: String,
     line_separator: String,
@@ -71,45 +72,55 @@ pub(super) struct RecordFormat {
 
 impl RecordFormat {
     /// Reads the properties of a formatter. `class` is its Java class, or empty for the default.
-    pub(super) fn new(class: &str, properties: &HashMap<String, String>) -> Result<Self, String> {
+    pub(super) fn new(class: &str, mut properties: Properties) -> Result<Self, String> {
         let class = class.rsplit('.').next().unwrap_or_default();
-        let prints_nothing = match class {
-            "" | "DefaultMessageFormatter" | "LoggingMessageFormatter" => false,
-            "NoOpMessageFormatter" => true,
-            _ => {
-                return Err(format!(
-                    "the formatter {class} is not supported by this tool"
-                ));
-            }
+        let internal = InternalFormatter::by_class(class);
+        let has_columns = matches!(
+            class,
+            "" | "DefaultMessageFormatter" | "LoggingMessageFormatter"
+        );
+        if !has_columns && internal.is_none() && class != "NoOpMessageFormatter" {
+            return Err(format!(
+                "the formatter {class} is not supported by this tool"
+            ));
+        }
+        if !has_columns {
+            std::mem::take(&mut properties).warn_of_rest("formatter");
+        }
+        let is_printed = |(name, column): &(&str, Column)| {
+            has_columns && properties.boolean(name, *column == Column::Value)
         };
-        let is_true = |value: &String| value.trim().eq_ignore_ascii_case("true");
-        let is_printed = |name: &str| {
-            let chosen = properties.get(name).map(is_true);
-            chosen.unwrap_or(name == "print.value")
+        let columns = COLUMNS
+            .into_iter()
+            .filter(is_printed)
+            .map(|(_, column)| column)
+            .collect();
+        let format = Self {
+            internal,
+            columns,
+            key_separator: properties.text("key.separator", "\t"),
+            line_separator: properties.text("line.separator", "\n"),
+            headers_separator: properties.text("headers.separator", ","),
+            null_literal: properties.text("null.literal", "null"),
+            key: deserializer(&mut properties, "key.deserializer")?,
+            value: deserializer(&mut properties, "value.deserializer")?,
+            headers: deserializer(&mut properties, "headers.deserializer")?,
         };
-        let text = |name: &str, default: &str| {
-            properties
-                .get(name)
-                .map_or_else(|| default.to_owned(), Clone::clone)
-        };
-        let columns = COLUMNS.iter().filter(|(name, _)| is_printed(name));
-        Ok(Self {
-            prints_nothing,
-            columns: columns.map(|(_, column)| *column).collect(),
-            key_separator: text("key.separator", "\t"),
-            line_separator: text("line.separator", "\n"),
-            headers_separator: text("headers.separator", ","),
-            null_literal: text("null.literal", "null"),
-            key: deserializer(properties, "key.deserializer")?,
-            value: deserializer(properties, "value.deserializer")?,
-            headers: deserializer(properties, "headers.deserializer")?,
-        })
+        properties.warn_of_rest("formatter");
+        Ok(format)
     }
 
     /// Writes a record. Separators stand between columns, and a line separator at the end.
     pub(super) fn write(&self, record: &ReceivedRecord, out: &mut impl Write) -> io::Result<()> {
-        if self.prints_nothing {
-            return Ok(());
+        if let Some(formatter) = self.internal {
+            let json = formatter.json(record.key.as_deref(), record.value.as_deref());
+            let json = json.map_err(|why| {
+                let offset = record.offset;
+                io::Error::other(format!(
+                    "Could not read record at offset {offset} due to: {why}"
+                ))
+            })?;
+            return json.map_or(Ok(()), |json| writeln!(out, "{json}"));
         }
         for (index, column) in self.columns.iter().enumerate() {
             if index > 0 {
@@ -174,8 +185,8 @@ impl RecordFormat {
     }
 }
 
-fn deserializer(properties: &HashMap<String, String>, name: &str) -> Result<Deserializer, String> {
-    let Some(class) = properties.get(name) else {
+fn deserializer(properties: &mut Properties, name: &str) -> Result<Deserializer, String> {
+    let Some(class) = properties.take(name) else {
         return Ok(Deserializer::Bytes);
     };
     let short = class.rsplit('.').next().unwrap_or_default();
@@ -220,7 +231,7 @@ mod tests {
         let properties = properties
             .iter()
             .map(|(name, value)| ((*name).into(), (*value).into()));
-        let format = RecordFormat::new("", &properties.collect()).unwrap();
+        let format = RecordFormat::new("", Properties(properties.collect())).unwrap();
         let record = ReceivedRecord {
             topic: "t".to_owned(),
             partition: 3,

@@ -2,17 +2,18 @@
 //! as `kafka-console-share-consumer.sh` of Kafka 4.4.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::process::ExitCode;
 
+use crate::consumer_settings::{cluster_of, exception_of};
 use crate::printer::{
     FORMATTER, FORMATTER_CONFIG, KEY_DESERIALIZER, MAX_MESSAGES, Printer, ReadError, RecordSource,
     SYSTEST_EVENTS, TIMEOUT, TOPIC, VALUE_DESERIALIZER, fail,
 };
+use crate::sources::wait_for_cluster;
 use barnabas_base::logging::error;
-use barnabas_client::{
-    Acknowledgement, Cluster, ConsumerError, ConsumerOptions, GroupError, ReceivedRecord,
-    ShareConsumer, ShareError, ShareOptions,
-};
+use barnabas_client::Cluster;
+use barnabas_command::client_options::ClientKind;
 use barnabas_command::exception::Exception;
 use barnabas_command::options::{OptionSpec, Options, Syntax, key_values};
 use barnabas_command::output::print_line;
@@ -20,6 +21,9 @@ use barnabas_command::session::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, invalid_value,
 };
 use barnabas_command::tool::{Running, Tool};
+use barnabas_consumer::{
+    Acknowledgement, ConsumerError, ConsumerOptions, ReceivedRecord, ShareConsumer, ShareOptions,
+};
 use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::tools::console_share_consumer";
@@ -127,6 +131,8 @@ struct Reader {
     /// The acknowledgement of a printed record.
     acknowledgement: Acknowledgement,
     rejects_invalid_records: bool,
+    /// The record that is being printed.
+    record: Option<ReceivedRecord>,
 }
 
 impl Reader {
@@ -152,55 +158,61 @@ impl Reader {
         let share_options = share_options(options, &properties, group_id);
         let consumer = ShareConsumer::new(share_options.map_err(|error| fail(&error))?);
         let servers = options.value(BOOTSTRAP_SERVER.name).unwrap_or_default();
-        let cluster = properties.connect(servers, NAME).await;
+        let cluster = cluster_of(&properties, ClientKind::ShareConsumer, servers, NAME).await;
         let reader = Self {
             cluster: cluster.map_err(|error| fail(&error))?,
             consumer,
             acknowledgement,
             rejects_invalid_records: options.has("reject-message-on-error"),
+            record: None,
         };
         Ok((printer, reader))
     }
 
     /// Replaces an error by the exception of Java's consumer, or by its remedy.
-    fn explain(&self, error: ShareError) -> ReadError {
+    fn explain(&self, error: ConsumerError) -> ReadError {
         let group = self.consumer.group_id();
-        let text = match error {
-            ShareError::Group(GroupError::HiddenTopic(topic))
-            | ShareError::Consumer(ConsumerError::Unauthorized(topic)) => {
-                Exception::unauthorized_topic(&topic).to_string()
-            }
-            ShareError::Group(GroupError::Refused(ErrorCode::GroupAuthorizationFailed)) => {
-                Exception::unauthorized_group(group).to_string()
-            }
-            ShareError::Group(GroupError::Refused(ErrorCode::GroupIdNotFound)) => {
-                let message = format!("Group {group} is not a share group.");
-                Exception::from_code(ErrorCode::GroupIdNotFound.code(), Some(&message)).to_string()
-            }
-            ShareError::Group(GroupError::Refused(ErrorCode::UnsupportedVersion)) => {
-                "the cluster does not serve share groups; once all nodes run a release that has \
-                 them, `barnabas features upgrade --feature share.version=1` switches them on"
-                    .to_owned()
-            }
-            ShareError::Group(_) | ShareError::Consumer(_) => return error.into(),
-        };
-        text.into()
+        if matches!(error, ConsumerError::Group(ErrorCode::GroupIdNotFound)) {
+            let message = format!("Group {group} is not a share group.");
+            return Exception::from_code(ErrorCode::GroupIdNotFound.code(), Some(&message))
+                .to_string()
+                .into();
+        }
+        if matches!(error, ConsumerError::Group(ErrorCode::UnsupportedVersion)) {
+            return "the cluster does not serve share groups; once all nodes run a release that has \
+                    them, `barnabas features upgrade --feature share.version=1` switches them on"
+                .into();
+        }
+        exception_of(error, group)
     }
 }
 
 impl RecordSource for Reader {
-    async fn next_record(&mut self, wanted: Option<u64>) -> Result<ReceivedRecord, ReadError> {
-        let record = self.consumer.next_record(&mut self.cluster, wanted).await;
-        record.map_err(|error| self.explain(error))
+    async fn connect(&mut self) -> Result<(), ReadError> {
+        wait_for_cluster(&mut self.cluster).await
     }
 
-    fn printed(&mut self) {
+    async fn poll(&mut self, wanted: Option<u64>) -> Result<(), ReadError> {
+        let record = self.consumer.next_record(&mut self.cluster, wanted).await;
+        self.record = Some(record.map_err(|error| self.explain(error))?);
+        Ok(())
+    }
+
+    fn records(&self) -> &[ReceivedRecord] {
+        self.record.as_slice()
+    }
+
+    fn advance(&mut self, _count: usize) {
         self.consumer.acknowledge(self.acknowledgement);
+    }
+
+    async fn keep_alive(&mut self) -> Infallible {
+        self.consumer.keep_alive(&mut self.cluster).await
     }
 
     fn skip(&mut self, why: &std::io::Error) -> bool {
         if self.rejects_invalid_records {
-            error!("Error processing message, rejecting this message: \n{why}");
+            error!("Error processing message, rejecting this message: {why}");
             self.consumer.acknowledge(Acknowledgement::Reject);
         }
         self.rejects_invalid_records
@@ -261,13 +273,10 @@ fn share_options(
         .filter(|it| properties.get(it).is_some())
         .collect();
     if !unsupported.is_empty() {
-        return Err(Exception::new(
-            "org.apache.kafka.common.config.ConfigException",
-            format!(
-                "{} cannot be set when using a share group.",
-                unsupported.join(", ")
-            ),
-        ));
+        return Err(Exception::config(format!(
+            "{} cannot be set when using a share group.",
+            unsupported.join(", ")
+        )));
     }
     let is_record_limit = match properties.get("share.acquire.mode") {
         None => false,
@@ -279,13 +288,6 @@ fn share_options(
         }
     };
     let max_poll_records = properties.integer("max.poll.records", MAX_POLL_RECORDS);
-    if max_poll_records == 0 {
-        return Err(invalid_value(
-            "max.poll.records",
-            "0",
-            "Value must be at least 1",
-        ));
-    }
     let defaults = ConsumerOptions::default();
     let rack = properties
         .get("client.rack")
@@ -299,5 +301,8 @@ fn share_options(
         fetch_max_bytes: properties.integer("fetch.max.bytes", defaults.fetch_max_bytes),
         max_poll_records,
         is_record_limit,
+        creates_topics: properties
+            .boolean("allow.auto.create.topics")
+            .unwrap_or(true),
     })
 }

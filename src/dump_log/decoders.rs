@@ -70,7 +70,9 @@ impl Decoder {
                     value: Some(text.into()),
                 })
             }
-            Self::Offsets => coordinator_record(record, group_record),
+            Self::Offsets => {
+                coordinator_record(record, |key, value| group_record(key, value, true))
+            }
             Self::Transactions => coordinator_record(record, transaction_record),
             Self::ShareState => coordinator_record(record, share_state_record),
         }
@@ -148,11 +150,12 @@ fn coordinator_record<'a>(
 }
 
 /// The number with which a key or a value begins.
-fn version_of(bytes: Option<&[u8]>) -> i16 {
+pub(super) fn version_of(bytes: Option<&[u8]>) -> i16 {
     split_version(bytes.unwrap_or_default()).map_or(0, |(version, _)| version)
 }
 
-fn group_record(key: &[u8], value: Option<&[u8]>) -> KeyAndValue {
+/// With `decodes_members`, the subscriptions and assignments of consumers are JSON and not Base64.
+pub(super) fn group_record(key: &[u8], value: Option<&[u8]>, decodes_members: bool) -> KeyAndValue {
     let Some(record) = GroupRecord::decode(key, value)? else {
         return Ok(None);
     };
@@ -167,12 +170,15 @@ fn group_record(key: &[u8], value: Option<&[u8]>) -> KeyAndValue {
             .is_some_and(|it| &*it.protocol_type == PROTOCOL_TYPE);
     }
     let value = value_fields.map(|fields| Json::new(fields, version_of(value)));
-    let value = value.map(|json| json.with_consumers(has_consumers).to_string());
+    let value = value.map(|json| {
+        json.with_consumers(has_consumers && decodes_members)
+            .to_string()
+    });
     Ok(Some((key, value)))
 }
 
 /// Decodes a transaction with its partitions in the stored order, which a coordinator changes.
-fn transaction_record(key: &[u8], value: Option<&[u8]>) -> KeyAndValue {
+pub(super) fn transaction_record(key: &[u8], value: Option<&[u8]>) -> KeyAndValue {
     let (0, id) = split_version(key)? else {
         return Ok(None);
     };
@@ -188,7 +194,7 @@ fn transaction_record(key: &[u8], value: Option<&[u8]>) -> KeyAndValue {
     Ok(Some((key, value.map(json).transpose()?)))
 }
 
-fn share_state_record(key: &[u8], value: Option<&[u8]>) -> KeyAndValue {
+pub(super) fn share_state_record(key: &[u8], value: Option<&[u8]>) -> KeyAndValue {
     let (key, value) = match StateRecord::decode(key, value)? {
         Some(StateRecord::Snapshot(key, value)) => {
             (key, value.map(|it| Json::new(&it, 0).to_string()))

@@ -11,6 +11,7 @@
 //! - `producers`: prints producer snapshots and transaction indexes.
 //! - `findings`: the inconsistencies that are printed at the end.
 //! - `decoders`: the text of keys, values and control records.
+//! - `formatters`: the same for the console consumer.
 //! - `json`: messages in the JSON of Kafka's schemas.
 
 mod batches;
@@ -20,6 +21,7 @@ mod dump_test;
 mod failure;
 mod file;
 mod findings;
+mod formatters;
 mod indexes;
 mod json;
 mod producers;
@@ -32,6 +34,7 @@ use std::process::ExitCode;
 
 use self::failure::Failure;
 use self::findings::Findings;
+pub use self::formatters::InternalFormatter;
 use self::settings::{FILES, SYNTAX, Settings};
 use barnabas_command::options::Options;
 use barnabas_command::output::print_error;

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
-use super::consumer::ReceivedRecord;
-use super::share_member::SharePartition;
+use crate::records::ReceivedRecord;
+use crate::share_member::SharePartition;
 use barnabas_protocol::newer::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
 };
@@ -25,7 +25,7 @@ pub enum Acknowledgement {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct ShareSession {
+pub(crate) struct ShareSession {
     /// The epoch of the next request.
     epoch: i32,
     partitions: BTreeSet<SharePartition>,
@@ -34,7 +34,7 @@ pub(super) struct ShareSession {
 }
 
 impl ShareSession {
-    pub(super) fn acknowledge(
+    pub(crate) fn acknowledge(
         &mut self,
         partition: SharePartition,
         (first, last): (i64, i64),
@@ -49,7 +49,7 @@ impl ShareSession {
 
     /// Returns those of the fetched records that are acquired, with their delivery counts.
     /// Acquired offsets without a record are acknowledged as gaps.
-    pub(super) fn select_acquired(
+    pub(crate) fn select_acquired(
         &mut self,
         partition: SharePartition,
         fetched: impl IntoIterator<Item = ReceivedRecord>,
@@ -79,7 +79,7 @@ impl ShareSession {
     }
 
     /// Completes a request that fetches from these partitions and carries all acknowledgements.
-    pub(super) fn next_fetch(
+    pub(crate) fn next_fetch(
         &mut self,
         partitions: &BTreeSet<SharePartition>,
         request: ShareFetchRequest,
@@ -105,7 +105,7 @@ impl ShareSession {
     }
 
     /// The request that ends the session, after which the broker releases all other records.
-    pub(super) fn finish(mut self, group_id: &str, member_id: &str) -> ShareAcknowledgeRequest {
+    pub(crate) fn finish(mut self, group_id: &str, member_id: &str) -> ShareAcknowledgeRequest {
         ShareAcknowledgeRequest {
             group_id: Some(group_id.to_owned()),
             member_id: Some(member_id.to_owned()),

@@ -5,21 +5,20 @@
 //! call loses no acknowledgement.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::convert::Infallible;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::future::{BoxFuture, join, join_all};
 use futures_util::stream::FuturesUnordered;
 
-use super::cluster::Cluster;
-use super::connection::Connection;
-use super::consumer::{ConsumerError, ReceivedRecord, decode_all, is_retriable};
-use super::error::ClientError;
-use super::group_coordinator::GroupError;
-use super::share_member::{ShareMember, SharePartition};
-use super::share_session::{Acknowledgement, ShareSession};
+use crate::error::{ConsumerError, is_retriable};
+use crate::records::{ReceivedRecord, decode_all};
+use crate::share_member::{ShareMember, SharePartition};
+use crate::share_session::{Acknowledgement, ShareSession};
 use barnabas_base::TopicId;
 use barnabas_base::logging::warn;
+use barnabas_client::{ClientError, Cluster, Connection};
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::newer::share_fetch::{
@@ -30,6 +29,9 @@ const LOGGER: &str = "barnabas::client::share_consumer";
 
 /// The time to wait before leaders are looked up again.
 const BACKOFF: Duration = Duration::from_millis(100);
+
+/// The time to wait after the coordinator could not be reached.
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// The time that leaders have for the last acknowledgements.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(4);
@@ -49,15 +51,8 @@ pub struct ShareOptions {
     pub max_poll_records: i32,
     /// Whether `share.acquire.mode` is `record_limit`.
     pub is_record_limit: bool,
-}
-
-/// Why a share consumer cannot go on.
-#[derive(Debug, thiserror::Error)]
-pub enum ShareError {
-    #[error(transparent)]
-    Group(#[from] GroupError),
-    #[error(transparent)]
-    Consumer(#[from] ConsumerError),
+    /// Whether a broker may create a missing topic.
+    pub creates_topics: bool,
 }
 
 /// A session with the connection that it depends on.
@@ -105,7 +100,7 @@ impl ShareConsumer {
         &self.options.group_id
     }
 
-    /// Waits for the next record, and keeps the membership alive meanwhile.
+    /// Waits for the next record, however long the cluster is away, and keeps the membership alive.
     ///
     /// `wanted` is the number of records after which the caller stops. No leader is asked for more,
     /// because a record that is acquired and not returned loses one of its deliveries.
@@ -113,7 +108,32 @@ impl ShareConsumer {
         &mut self,
         cluster: &mut Cluster,
         wanted: Option<u64>,
-    ) -> Result<ReceivedRecord, ShareError> {
+    ) -> Result<ReceivedRecord, ConsumerError> {
+        loop {
+            match self.try_next_record(cluster, wanted).await {
+                Err(error) if error.is_temporary() => clock::sleep(RETRY_DELAY).await,
+                ended => return ended,
+            }
+        }
+    }
+
+    /// Sends heartbeats while the application processes a record.
+    pub async fn keep_alive(&mut self, cluster: &mut Cluster) -> Infallible {
+        loop {
+            clock::sleep_until(self.member.next_heartbeat).await;
+            match self.member.send_heartbeat(cluster).await {
+                Ok(is_reassigned) => self.needs_leaders |= is_reassigned,
+                // The next call for a record meets an error that lasts.
+                Err(_) => clock::sleep(RETRY_DELAY).await,
+            }
+        }
+    }
+
+    async fn try_next_record(
+        &mut self,
+        cluster: &mut Cluster,
+        wanted: Option<u64>,
+    ) -> Result<ReceivedRecord, ConsumerError> {
         loop {
             if let Some((topic_id, record)) = self.records.pop_front() {
                 self.returned = Some(((topic_id, record.partition), record.offset));
@@ -124,7 +144,10 @@ impl ShareConsumer {
                 self.needs_leaders |= is_reassigned || self.partitions_by_leader.is_empty();
             }
             if self.needs_leaders {
-                self.partitions_by_leader = self.member.partitions_by_leader(cluster).await?;
+                self.partitions_by_leader = self
+                    .member
+                    .partitions_by_leader(cluster, self.options.creates_topics)
+                    .await?;
                 self.needs_leaders = self.partitions_by_leader.remove(&-1).is_some();
             }
             self.connect(cluster).await?;
@@ -154,7 +177,7 @@ impl ShareConsumer {
     }
 
     /// Sends the last acknowledgements, releases all other records and leaves the group.
-    pub async fn close(&mut self, cluster: &mut Cluster) -> Result<(), ShareError> {
+    pub async fn close(&mut self, cluster: &mut Cluster) -> Result<(), ConsumerError> {
         // A broker that is silent must hold up neither the others nor the coordinator.
         let links = std::mem::take(&mut self.links).into_values().flatten();
         let ids = (self.member.group_id.clone(), self.member.id.clone());
@@ -171,7 +194,7 @@ impl ShareConsumer {
             }
         };
         let ((), left) = join(sessions, self.member.leave(cluster)).await;
-        Ok(left?)
+        left
     }
 
     /// Connects to the leaders without a link.
@@ -247,7 +270,7 @@ impl ShareConsumer {
         }
     }
 
-    fn receive(&mut self, (broker, mut link, response): Fetched) -> Result<(), ShareError> {
+    fn receive(&mut self, (broker, mut link, response): Fetched) -> Result<(), ConsumerError> {
         // A link that is not put back closes its connection, which ends its session.
         self.links.remove(&broker);
         let response = match response {
@@ -265,7 +288,7 @@ impl ShareConsumer {
                 self.needs_leaders = true;
                 return Ok(());
             }
-            Err(code) => return Err(GroupError::Refused(code).into()),
+            Err(code) => return Err(ConsumerError::Group(code)),
         }
         let mut outcome = Ok(());
         for topic in &response.responses {

@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 use kafka_protocol::messages::{GroupId, ShareGroupHeartbeatRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 
-use super::cluster::Cluster;
-use super::group_coordinator::{GroupCoordinator, GroupError};
+use crate::error::{ConsumerError, has_coordinator_moved};
+use crate::group_coordinator::GroupCoordinator;
 use barnabas_base::TopicId;
 use barnabas_base::order::CollectTree;
+use barnabas_client::Cluster;
 use barnabas_os::{clock, random};
 use barnabas_protocol::error::ErrorCode;
 
@@ -22,24 +23,24 @@ const LEAVE: i32 = -1;
 const UNASSIGNED_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A partition by topic id and index.
-pub(super) type SharePartition = (TopicId, i32);
+pub(crate) type SharePartition = (TopicId, i32);
 
 #[derive(Debug)]
-pub(super) struct ShareMember {
-    pub(super) group_id: String,
-    pub(super) id: String,
-    pub(super) topic: String,
+pub(crate) struct ShareMember {
+    pub(crate) group_id: String,
+    pub(crate) id: String,
+    pub(crate) topic: String,
     rack: Option<String>,
     coordinator: GroupCoordinator,
     epoch: i32,
     assignment: BTreeSet<SharePartition>,
-    pub(super) next_heartbeat: Instant,
+    pub(crate) next_heartbeat: Instant,
 }
 
 impl ShareMember {
-    pub(super) fn new(group_id: String, topic: String, rack: Option<String>) -> Self {
+    pub(crate) fn new(group_id: String, topic: String, rack: Option<String>) -> Self {
         Self {
-            coordinator: GroupCoordinator::new(group_id.clone(), None),
+            coordinator: GroupCoordinator::new(group_id.clone()),
             group_id,
             id: random::random_uuid().to_string(),
             topic,
@@ -52,16 +53,16 @@ impl ShareMember {
 
     /// Sends a heartbeat, which joins the group if necessary. Returns whether the assignment has
     /// changed.
-    pub(super) async fn send_heartbeat(
+    pub(crate) async fn send_heartbeat(
         &mut self,
         cluster: &mut Cluster,
-    ) -> Result<bool, GroupError> {
+    ) -> Result<bool, ConsumerError> {
         let request = self.request(self.epoch);
         let response = self.coordinator.call(cluster, &request, i16::MAX).await?;
         self.next_heartbeat = clock::now() + UNASSIGNED_INTERVAL;
-        match ErrorCode::check(response.error_code) {
+        match self.coordinator.check(response.error_code) {
             Ok(()) => self.epoch = response.member_epoch,
-            Err(code) if self.coordinator.forget_if_moved(code) => return Ok(false),
+            Err(code) if has_coordinator_moved(code) => return Ok(false),
             Err(ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch) => {
                 self.epoch = JOIN;
                 return Ok(false);
@@ -72,9 +73,9 @@ impl ShareMember {
                 return Ok(false);
             }
             Err(ErrorCode::TopicAuthorizationFailed) => {
-                return Err(GroupError::HiddenTopic(self.topic.clone()));
+                return Err(ConsumerError::Unauthorized(self.topic.clone()));
             }
-            Err(code) => return Err(GroupError::Refused(code)),
+            Err(code) => return Err(ConsumerError::Group(code)),
         }
         let has_assignment = response.assignment.is_some();
         if let Some(assignment) = response.assignment {
@@ -92,17 +93,19 @@ impl ShareMember {
         Ok(has_assignment)
     }
 
-    /// Looks up the assigned partitions by their leaders, where -1 stands for none. As for Java's
-    /// consumer, the broker may create the topic.
-    pub(super) async fn partitions_by_leader(
+    /// Looks up the assigned partitions by their leaders, where -1 stands for none.
+    pub(crate) async fn partitions_by_leader(
         &self,
         cluster: &mut Cluster,
-    ) -> Result<BTreeMap<i32, BTreeSet<SharePartition>>, GroupError> {
-        let metadata = cluster.metadata_with(Some(&[&self.topic]), true).await?;
+        creates_topics: bool,
+    ) -> Result<BTreeMap<i32, BTreeSet<SharePartition>>, ConsumerError> {
+        let metadata = cluster
+            .metadata_with(Some(&[&self.topic]), creates_topics)
+            .await?;
         let mut leaders = BTreeMap::new();
         for topic in &metadata.topics {
             if topic.error_code == ErrorCode::TopicAuthorizationFailed.code() {
-                return Err(GroupError::HiddenTopic(self.topic.clone()));
+                return Err(ConsumerError::Unauthorized(self.topic.clone()));
             }
             let id = TopicId(topic.topic_id.into());
             let partitions = topic.partitions.iter();
@@ -116,7 +119,7 @@ impl ShareMember {
         Ok(by_leader)
     }
 
-    pub(super) async fn leave(&mut self, cluster: &mut Cluster) -> Result<(), GroupError> {
+    pub(crate) async fn leave(&mut self, cluster: &mut Cluster) -> Result<(), ConsumerError> {
         if self.epoch == JOIN {
             return Ok(());
         }

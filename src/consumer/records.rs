@@ -1,0 +1,182 @@
+//! Decodes the batches of a response into records.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use kafka_protocol::messages::fetch_response::PartitionData;
+
+use crate::error::ConsumerError;
+use barnabas_base::order::CollectTree;
+use barnabas_protocol::records::any_batch::{AnyBatch, AnyBatches};
+use barnabas_protocol::records::batch::{Batch, TimestampType};
+use barnabas_protocol::records::control::ControlRecord;
+use barnabas_protocol::records::record::Records;
+
+/// Maximum size in bytes of the decompressed records of a batch.
+const DECOMPRESSED_BYTES_MAX: u64 = 1 << 31;
+
+/// A partition by topic name and index.
+pub type PartitionKey = (String, i32);
+
+/// A record that was read.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ReceivedRecord {
+    pub topic: String,
+    pub partition: i32,
+    pub offset: i64,
+    /// The epoch of the leader that has written the record; -1 for records from before Kafka 0.11.
+    pub leader_epoch: i32,
+    pub timestamp: i64,
+    /// `None` for records from before Kafka 0.10, which have no timestamp.
+    pub timestamp_type: Option<TimestampType>,
+    pub key: Option<Vec<u8>>,
+    pub value: Option<Vec<u8>>,
+    pub headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    /// How often a share group has delivered the record; `None` for other consumers.
+    pub delivery_count: Option<i16>,
+}
+
+pub(crate) fn invalid(
+    (topic, partition): PartitionKey,
+    offset: i64,
+    reason: String,
+) -> ConsumerError {
+    ConsumerError::Invalid {
+        topic,
+        partition,
+        offset,
+        reason,
+    }
+}
+
+/// The aborted transactions of a Fetch response, by the offset of their first record.
+#[derive(Default)]
+pub(crate) struct AbortedTransactions {
+    /// First offsets and producer ids of transactions that begin after the current batch.
+    pending: BTreeSet<(i64, i64)>,
+    /// The producer ids whose aborted transaction contains the current batch.
+    open: BTreeSet<i64>,
+}
+
+impl AbortedTransactions {
+    pub(crate) fn of(data: &PartitionData) -> Self {
+        let aborted = data.aborted_transactions.iter().flatten();
+        Self {
+            pending: aborted
+                .map(|it| (it.first_offset, it.producer_id.0))
+                .collect_tree(),
+            open: BTreeSet::new(),
+        }
+    }
+
+    fn contains(&mut self, batch: &Batch<'_>) -> bool {
+        while let Some((first_offset, producer_id)) = self.pending.first().copied()
+            && first_offset <= batch.header.last_offset()
+        {
+            self.pending.pop_first();
+            self.open.insert(producer_id);
+        }
+        batch.header.is_transactional() && self.open.contains(&batch.header.producer_id)
+    }
+}
+
+/// Returns all records of some batches, except for those of control batches.
+pub(crate) fn decode_all(
+    key: PartitionKey,
+    bytes: &Bytes,
+) -> Result<VecDeque<ReceivedRecord>, ConsumerError> {
+    let (mut next, mut records) = (0, VecDeque::new());
+    match decode(
+        &key,
+        bytes,
+        &mut next,
+        AbortedTransactions::default(),
+        &mut records,
+    ) {
+        Ok(()) => Ok(records),
+        Err(reason) => Err(invalid(key, next, reason)),
+    }
+}
+
+/// Appends the records from offset `next` on, and moves `next` behind them. Records of control
+/// batches and of aborted transactions are left out.
+pub(crate) fn decode(
+    (topic, partition): &PartitionKey,
+    bytes: &Bytes,
+    next: &mut i64,
+    mut transactions: AbortedTransactions,
+    out: &mut VecDeque<ReceivedRecord>,
+) -> Result<(), String> {
+    let received = |offset, timestamp, timestamp_type, key: Option<&[u8]>, value: Option<&[u8]>| {
+        ReceivedRecord {
+            topic: topic.clone(),
+            partition: *partition,
+            offset,
+            leader_epoch: -1,
+            timestamp,
+            timestamp_type,
+            key: key.map(<[u8]>::to_vec),
+            value: value.map(<[u8]>::to_vec),
+            headers: Vec::new(),
+            delivery_count: None,
+        }
+    };
+    for batch in AnyBatches::new(bytes) {
+        match batch.map_err(|bad| bad.to_string())? {
+            AnyBatch::Current(batch) => {
+                batch.check_crc().map_err(|bad| bad.to_string())?;
+                let is_aborted = transactions.contains(&batch);
+                let records = Records::decompress(&batch, DECOMPRESSED_BYTES_MAX);
+                let records = records.map_err(|bad| bad.to_string())?;
+                for record in records.iter() {
+                    let record = record.map_err(|bad| bad.to_string())?;
+                    let offset = batch.header.base_offset + i64::from(record.offset_delta);
+                    if batch.header.is_control() {
+                        let control = ControlRecord::read(
+                            record.key.unwrap_or_default(),
+                            record.value.unwrap_or_default(),
+                        );
+                        if let Ok(ControlRecord::EndTransaction {
+                            committed: false, ..
+                        }) = control
+                        {
+                            transactions.open.remove(&batch.header.producer_id);
+                        }
+                    } else if offset >= *next && !is_aborted {
+                        let timestamp = batch.header.record_timestamp(record.timestamp_delta);
+                        let kind = Some(batch.header.timestamp_type());
+                        let mut read = received(offset, timestamp, kind, record.key, record.value);
+                        read.leader_epoch = batch.header.partition_leader_epoch;
+                        let headers = record.headers();
+                        read.headers = headers
+                            .map(|(key, value)| (key.to_vec(), value.map(<[u8]>::to_vec)))
+                            .collect();
+                        out.push_back(read);
+                    }
+                }
+                *next = (*next).max(batch.header.next_offset());
+            }
+            AnyBatch::Legacy(batch) => {
+                let messages = batch.messages(DECOMPRESSED_BYTES_MAX);
+                let messages = messages.map_err(|bad| bad.to_string())?;
+                for message in messages.iter() {
+                    let message = message.map_err(|bad| bad.to_string())?;
+                    if message.offset >= *next {
+                        let kind = (message.timestamp >= 0).then(|| batch.timestamp_type());
+                        let key = message.key().map_err(|bad| bad.to_string())?;
+                        let value = message.value().map_err(|bad| bad.to_string())?;
+                        out.push_back(received(
+                            message.offset,
+                            message.timestamp,
+                            kind,
+                            key,
+                            value,
+                        ));
+                    }
+                }
+                *next = (*next).max(batch.last_offset() + 1);
+            }
+        }
+    }
+    Ok(())
+}

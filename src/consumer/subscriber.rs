@@ -1,0 +1,233 @@
+//! Reads the partitions that a group assigns, or fixed ones, and commits what was consumed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
+use crate::consumer::Consumer;
+use crate::error::ConsumerError;
+use crate::group_member::GroupMember;
+use crate::records::PartitionKey;
+use barnabas_base::Backoff;
+use barnabas_base::logging::warn;
+use barnabas_client::{Cluster, NextOffset};
+use barnabas_os::clock;
+
+const LOGGER: &str = "barnabas::client::consumer";
+
+const BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(100));
+const BACKOFF_MAX: Duration = Duration::from_secs(1);
+
+/// A consumer with its cluster and its group.
+pub struct Subscriber {
+    pub cluster: Cluster,
+    pub consumer: Consumer,
+    group: Option<Group>,
+    /// The time that rebalances have taken so far.
+    pub rebalance_time: Duration,
+}
+
+struct Group {
+    member: GroupMember,
+    /// The interval of commits and the time of the next one; `None` without commits.
+    auto_commit: Option<(Duration, Instant)>,
+    /// The offsets that the coordinator was last known to have.
+    committed: BTreeMap<PartitionKey, NextOffset>,
+    /// A new assignment, until its committed offsets are known.
+    assigned: Option<BTreeSet<PartitionKey>>,
+    /// The failure of a heartbeat while the application was busy.
+    failure: Option<ConsumerError>,
+}
+
+impl Subscriber {
+    /// Reads the partitions that the caller assigns to `consumer`.
+    pub fn new(cluster: Cluster, consumer: Consumer) -> Self {
+        Self {
+            cluster,
+            consumer,
+            group: None,
+            rebalance_time: Duration::ZERO,
+        }
+    }
+
+    /// Takes the partitions from a group instead. Without `commit_interval`, nothing is committed.
+    pub fn join(&mut self, member: GroupMember, commit_interval: Option<Duration>) {
+        self.group = Some(Group {
+            member,
+            auto_commit: commit_interval.map(|it| (it, clock::now() + it)),
+            committed: BTreeMap::new(),
+            assigned: None,
+            failure: None,
+        });
+    }
+
+    /// Waits until the consumer has records or is at its end, however long the cluster is away.
+    pub async fn poll(&mut self) -> Result<(), ConsumerError> {
+        let mut backoff = BACKOFF;
+        loop {
+            match self.step().await {
+                Ok(Step::Ready) => return Ok(()),
+                Ok(Step::Fetched) => backoff = BACKOFF,
+                Ok(Step::Rebalancing) => clock::sleep(backoff.next_delay(BACKOFF_MAX)).await,
+                Err(error) if error.is_temporary() => {
+                    clock::sleep(backoff.next_delay(BACKOFF_MAX)).await
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    async fn step(&mut self) -> Result<Step, ConsumerError> {
+        let (cluster, consumer) = (&mut self.cluster, &mut self.consumer);
+        let mut until = clock::now() + BACKOFF_MAX;
+        if let Some(group) = &mut self.group {
+            if !group
+                .serve(cluster, consumer, &mut self.rebalance_time)
+                .await?
+            {
+                return Ok(Step::Rebalancing);
+            }
+            let next_commit = group.auto_commit.map_or(until, |(_, due)| due);
+            until = until.min(next_commit).min(group.member.next_duty());
+        }
+        if !consumer.records().is_empty() || consumer.is_at_end() {
+            return Ok(Step::Ready);
+        }
+        consumer.fetch(cluster, until).await?;
+        Ok(Step::Fetched)
+    }
+
+    /// Sends heartbeats while the application processes the records of the last poll.
+    pub async fn keep_alive(&mut self) -> Infallible {
+        if let Some(group) = &mut self.group {
+            while let (Some(due), None) = (group.member.next_heartbeat(), &group.failure) {
+                clock::sleep_until(due).await;
+                group.failure = group.member.keep_alive(&mut self.cluster).await.err();
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// Commits what was consumed, and leaves the group.
+    pub async fn close(&mut self) {
+        let Some(group) = &mut self.group else {
+            return;
+        };
+        group
+            .commit_with_retries(&mut self.cluster, &self.consumer)
+            .await;
+        // Otherwise the session of the member ends by itself.
+        let _ = group.member.leave(&mut self.cluster).await;
+    }
+}
+
+enum Step {
+    Ready,
+    Fetched,
+    Rebalancing,
+}
+
+impl Group {
+    /// Does what the group needs. Returns whether the consumer has its partitions.
+    async fn serve(
+        &mut self,
+        cluster: &mut Cluster,
+        consumer: &mut Consumer,
+        rebalance_time: &mut Duration,
+    ) -> Result<bool, ConsumerError> {
+        if let Some(error) = self.failure.take() {
+            return Err(error);
+        }
+        if std::mem::take(&mut consumer.has_missed_topic) {
+            self.member.expire_metadata();
+        }
+        if self
+            .member
+            .must_rebalance(cluster, &consumer.options)
+            .await?
+        {
+            let began = clock::now();
+            self.commit_with_retries(cluster, consumer).await;
+            let assigned = self.member.rebalance(cluster).await;
+            *rebalance_time += clock::now() - began;
+            let Some(assigned) = assigned? else {
+                return Ok(false);
+            };
+            consumer.retain(&assigned);
+            self.assigned = Some(assigned);
+        }
+        self.take_over(cluster, consumer).await?;
+        if let Some((interval, _)) = self.auto_commit.filter(|(_, due)| clock::now() >= *due) {
+            let committed = self.commit(cluster, consumer).await;
+            self.auto_commit = Some((interval, clock::now() + interval.max(COMMIT_INTERVAL_MIN)));
+            committed
+                .err()
+                .filter(|it| !it.is_temporary())
+                .inspect(warn_of_failed_commit);
+        }
+        Ok(true)
+    }
+
+    /// Finds the positions in newly assigned partitions.
+    async fn take_over(
+        &mut self,
+        cluster: &mut Cluster,
+        consumer: &mut Consumer,
+    ) -> Result<(), ConsumerError> {
+        let Some(assigned) = &self.assigned else {
+            return Ok(());
+        };
+        let committed = self.member.committed_offsets(cluster, assigned).await?;
+        let consumed = consumer.consumed_offsets();
+        for key in assigned {
+            let offset = |offsets: &BTreeMap<_, NextOffset>| offsets.get(key).map(|it| it.offset);
+            // A partition that this member has read before goes on at its position, also after a lost
+            // session. Only a member that came further, or a reset of the offsets, moves it.
+            let is_kept = consumed.contains_key(key)
+                && offset(&committed).is_none_or(|it| {
+                    (offset(&self.committed)..=offset(&consumed)).contains(&Some(it))
+                });
+            if !is_kept {
+                consumer.assign(key.clone(), committed.get(key).copied());
+            }
+        }
+        (self.committed, self.assigned) = (committed, None);
+        Ok(())
+    }
+
+    async fn commit(
+        &mut self,
+        cluster: &mut Cluster,
+        consumer: &Consumer,
+    ) -> Result<(), ConsumerError> {
+        let offsets = consumer.consumed_offsets();
+        // Before the take-over, a position may be behind the commit of another member.
+        if self.auto_commit.is_some() && self.assigned.is_none() && !offsets.is_empty() {
+            self.member.commit(cluster, &offsets).await?;
+            self.committed = offsets;
+        }
+        Ok(())
+    }
+
+    async fn commit_with_retries(&mut self, cluster: &mut Cluster, consumer: &Consumer) {
+        let mut retries = cluster.retries();
+        while let Err(error) = self.commit(cluster, consumer).await {
+            if !error.is_temporary()
+                || !retries.wait().await
+                || self.member.keep_alive(cluster).await.is_err()
+            {
+                if consumer.consumed_offsets() != self.committed {
+                    warn_of_failed_commit(&error);
+                }
+                return;
+            }
+        }
+    }
+}
+
+/// Shorter intervals would leave no time for fetches.
+const COMMIT_INTERVAL_MIN: Duration = Duration::from_millis(10);
+
+fn warn_of_failed_commit(error: &ConsumerError) {
+    warn!("Auto-commit of offsets failed, so records may be read again: {error}");
+}

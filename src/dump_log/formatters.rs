@@ -1,0 +1,48 @@
+//! Kafka's formatters for the records of internal topics, for the console consumer.
+
+use super::decoders::{group_record, share_state_record, transaction_record, version_of};
+use barnabas_protocol::codec::Malformed;
+
+#[derive(Clone, Copy, Debug)]
+pub enum InternalFormatter {
+    /// The records of `__consumer_offsets` that have one of these types.
+    Groups(&'static [i16]),
+    Transactions,
+    ShareState,
+}
+
+impl InternalFormatter {
+    /// `class` is the name of Kafka's class without its package.
+    pub fn by_class(class: &str) -> Option<Self> {
+        Some(match class {
+            "OffsetsMessageFormatter" => Self::Groups(&[0, 1]),
+            "GroupMetadataMessageFormatter" => Self::Groups(&[2]),
+            "ShareGroupMessageFormatter" => Self::Groups(&[10, 11, 12, 13, 14, 15]),
+            "TransactionLogMessageFormatter" => Self::Transactions,
+            "ShareGroupStateMessageFormatter" => Self::ShareState,
+            _ => return None,
+        })
+    }
+
+    /// Returns `None` for a record that the formatter leaves out.
+    pub fn json(
+        self,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+    ) -> Result<Option<String>, Malformed> {
+        let (kind, version) = (version_of(key), version_of(value));
+        let decoded = match (self, key) {
+            (Self::Groups(kinds), Some(key)) if kinds.contains(&kind) => {
+                group_record(key, value, false)?
+            }
+            (Self::Transactions, Some(key)) => transaction_record(key, value)?,
+            (Self::ShareState, Some(key)) => share_state_record(key, value)?,
+            (Self::Groups(_), _) | (_, None) => None,
+        };
+        Ok(decoded.map(|(key, value)| {
+            let value = value.map(|data| format!(r#"{{"version":{version},"data":{data}}}"#));
+            let value = value.as_deref().unwrap_or("null");
+            format!(r#"{{"key":{{"type":{kind},"data":{key}}},"value":{value}}}"#)
+        }))
+    }
+}

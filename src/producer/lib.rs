@@ -1,0 +1,18 @@
+//! A producer for one topic, with the guarantees and the time limits of Java's.
+//!
+//! - `producer`: chooses partitions, finds their leaders, and sends batches.
+//! - `queue`: the batches of one partition, their sequence numbers, and what an error means for them.
+//! - `identity`: producer ids and transactions.
+//! - `options`: how a producer writes.
+//! - `record`: a record to write.
+
+mod identity;
+mod options;
+mod producer;
+mod queue;
+mod record;
+
+pub use options::{Partitioner, ProducerOptions};
+pub use producer::Producer;
+pub use queue::FailedBatch;
+pub use record::{Headers, NewRecord};

@@ -1,0 +1,374 @@
+//! The batches of one partition, from their first record to their final result.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+
+use crate::options::ProducerOptions;
+use crate::record::NewRecord;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::records::batch::{Batch, add_sequence};
+use barnabas_protocol::records::build::BatchBuilder;
+use barnabas_protocol::records::record::Records;
+
+/// A producer id with its epoch.
+pub(crate) type Identity = (i64, i16);
+
+/// The result of one attempt, with the message of the broker.
+pub(crate) type Outcome = (ErrorCode, Option<String>);
+
+/// Records that could not be written, and the reason.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FailedBatch {
+    pub records_count: i32,
+    pub error: ErrorCode,
+    pub message: Option<String>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Queue {
+    batches: VecDeque<QueuedBatch>,
+    /// `None` without idempotence, and until the producer has provided an id.
+    pub(crate) identity: Option<Identity>,
+    next_sequence: i32,
+    /// Whether a batch of this identity is stored. Before that, a broker accepts any sequence, so a
+    /// second batch could overtake a refused first one.
+    is_known: bool,
+}
+
+#[derive(Debug)]
+struct QueuedBatch {
+    builder: BatchBuilder,
+    /// The sequence and the bytes, once it was sent.
+    encoded: Option<(i32, Bytes)>,
+    failures: u64,
+    /// Whether an attempt may have stored it without an acknowledgement.
+    may_be_stored: bool,
+}
+
+impl From<BatchBuilder> for QueuedBatch {
+    fn from(builder: BatchBuilder) -> Self {
+        Self {
+            builder,
+            encoded: None,
+            failures: 0,
+            may_be_stored: false,
+        }
+    }
+}
+
+impl Queue {
+    pub(crate) fn len(&self) -> usize {
+        self.batches.len()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.batches.is_empty()
+    }
+
+    /// Adds a record. Returns whether its batch is complete.
+    pub(crate) fn append(
+        &mut self,
+        record: &NewRecord,
+        now_ms: i64,
+        options: &ProducerOptions,
+    ) -> bool {
+        let is_open =
+            |it: &QueuedBatch| it.encoded.is_none() && it.builder.size() < options.batch_bytes;
+        if !self.batches.back().is_some_and(is_open) {
+            self.batches.push_back(new_batch(options).into());
+        }
+        let headers = record.headers.iter();
+        let headers: Vec<_> = headers
+            .map(|(key, value)| (key.as_bytes(), value.as_deref()))
+            .collect();
+        let batch = self.batches.back_mut().expect("a batch was added");
+        let (key, value) = (record.key.as_deref(), record.value.as_deref());
+        batch.builder.append(now_ms, key, value, &headers);
+        !is_open(batch)
+    }
+
+    /// The batches for the next requests, in order.
+    pub(crate) fn next_batches(
+        &mut self,
+        options: &ProducerOptions,
+    ) -> std::io::Result<Vec<Bytes>> {
+        let count = match self.identity.is_some() && !self.is_known {
+            true => 1,
+            false => options.in_flight_max,
+        };
+        let mut encoded = Vec::new();
+        for batch in self.batches.iter_mut().take(count) {
+            if batch.encoded.is_none() {
+                let mut builder = batch.builder.clone();
+                if let Some((id, epoch)) = self.identity {
+                    builder = builder.producer(id, epoch, self.next_sequence);
+                }
+                if options.transactions.is_some() {
+                    builder = builder.transactional();
+                }
+                batch.encoded = Some((self.next_sequence, builder.build()?.into()));
+                self.next_sequence =
+                    add_sequence(self.next_sequence, batch.builder.records_count());
+            }
+            encoded.extend(batch.encoded.as_ref().map(|it| it.1.clone()));
+        }
+        Ok(encoded)
+    }
+
+    /// Applies the results of the batches that were sent. Returns whether the next attempt needs a
+    /// pause and current metadata.
+    pub(crate) fn complete(
+        &mut self,
+        outcomes: Vec<Outcome>,
+        options: &ProducerOptions,
+        failed: &mut Vec<FailedBatch>,
+    ) -> bool {
+        for (batch, (code, _)) in self.batches.iter_mut().zip(&outcomes) {
+            batch.may_be_stored |= may_have_stored(*code);
+        }
+        // The batches before `place` are kept for another attempt.
+        let (mut place, mut must_wait) = (0, false);
+        for (code, message) in outcomes {
+            let Some(batch) = self.batches.get_mut(place) else {
+                break;
+            };
+            // A repetition whose first attempt was written is no error.
+            if matches!(code, ErrorCode::None | ErrorCode::DuplicateSequenceNumber) {
+                self.batches.remove(place);
+                self.is_known = true;
+                continue;
+            }
+            if self.identity.is_some() && place > 0 {
+                // The batch before it explains the error.
+                place += 1;
+                continue;
+            }
+            batch.failures += 1;
+            let may_repeat = batch.failures <= options.retries;
+            if is_retriable(code) && may_repeat {
+                (place, must_wait) = (place + 1, true);
+                continue;
+            }
+            let has_lost_sequence = matches!(
+                code,
+                ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId
+            );
+            if has_lost_sequence && may_repeat && options.transactions.is_none() {
+                self.forget_identity();
+                return true;
+            }
+            let Some(batch) = self.batches.remove(place) else {
+                break;
+            };
+            let halves = split(&batch, options).filter(|_| code == ErrorCode::MessageTooLarge);
+            match halves {
+                Some(halves) => halves.into_iter().for_each(|half| {
+                    self.batches.insert(place, half.into());
+                    place += 1;
+                }),
+                None => failed.push(FailedBatch {
+                    records_count: batch.builder.records_count(),
+                    error: code,
+                    message: message.clone(),
+                }),
+            }
+            match (self.identity, batch.encoded) {
+                (None, _) | (_, None) => continue,
+                // Its sequence may be taken. Under a new id, a batch that was stored would be doubled.
+                _ if batch.may_be_stored => {
+                    let (doubtful, others) =
+                        self.batches.drain(..).partition(|it| it.may_be_stored);
+                    self.batches = doubtful;
+                    self.give_up((code, message), failed);
+                    self.batches = others;
+                    self.number_from(0);
+                }
+                // The broker has refused all later batches for their gap.
+                (_, Some((sequence, _))) => self.number_from(sequence),
+            }
+            break;
+        }
+        must_wait
+    }
+
+    /// Fails all batches. Later ones get another producer id, since these may be stored.
+    pub(crate) fn give_up(&mut self, (error, message): Outcome, failed: &mut Vec<FailedBatch>) {
+        failed.extend(self.batches.drain(..).map(|batch| FailedBatch {
+            records_count: batch.builder.records_count(),
+            error,
+            message: message.clone(),
+        }));
+        self.forget_identity();
+    }
+
+    pub(crate) fn records_count(&self) -> i32 {
+        self.batches
+            .iter()
+            .map(|it| it.builder.records_count())
+            .sum()
+    }
+
+    fn forget_identity(&mut self) {
+        (self.identity, self.is_known) = (None, false);
+        self.number_from(0);
+    }
+
+    fn number_from(&mut self, sequence: i32) {
+        self.next_sequence = sequence;
+        self.batches.iter_mut().for_each(|it| it.encoded = None);
+    }
+}
+
+fn new_batch(options: &ProducerOptions) -> BatchBuilder {
+    BatchBuilder::new(0).compression(options.compression)
+}
+
+/// Divides the records of a batch that was sent among two; `None` for a single record.
+fn split(sent: &QueuedBatch, options: &ProducerOptions) -> Option<[BatchBuilder; 2]> {
+    let half = Some(sent.builder.records_count() / 2).filter(|it| *it > 0)?;
+    let batch = Batch::parse(&sent.encoded.as_ref()?.1).ok()?;
+    let records = Records::decompress(&batch, u64::MAX).ok()?;
+    let (mut first, mut second) = (new_batch(options), new_batch(options));
+    for (record, position) in records.iter().zip(0..) {
+        let record = record.ok()?;
+        let timestamp = batch.header.record_timestamp(record.timestamp_delta);
+        match position < half {
+            true => first.append_record(position, timestamp, &record),
+            false => second.append_record(position - half, timestamp, &record),
+        }
+    }
+    Some([first, second])
+}
+
+/// Whether a batch with this result may be in the log.
+fn may_have_stored(code: ErrorCode) -> bool {
+    let others = [
+        ErrorCode::None,
+        ErrorCode::DuplicateSequenceNumber,
+        ErrorCode::UnknownServerError,
+    ];
+    others.contains(&code) || (is_retriable(code) && code != ErrorCode::NotEnoughReplicas)
+}
+
+/// Whether the same batch may be accepted later, perhaps by another broker.
+pub(crate) fn is_retriable(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::LeaderNotAvailable
+            | ErrorCode::NotLeaderOrFollower
+            | ErrorCode::UnknownTopicOrPartition
+            | ErrorCode::UnknownTopicId
+            | ErrorCode::RequestTimedOut
+            | ErrorCode::NetworkException
+            | ErrorCode::NotEnoughReplicas
+            | ErrorCode::NotEnoughReplicasAfterAppend
+            | ErrorCode::KafkaStorageError
+            | ErrorCode::FencedLeaderEpoch
+            | ErrorCode::UnknownLeaderEpoch
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::options::Partitioner;
+    use ErrorCode::{InvalidRecord, MessageTooLarge, NetworkException, OutOfOrderSequenceNumber};
+
+    const OK: ErrorCode = ErrorCode::None;
+
+    struct Story(Queue, ProducerOptions, Vec<FailedBatch>);
+
+    /// Four batches of two records, of which the first is stored.
+    fn story(retries: u64) -> Story {
+        let options = ProducerOptions {
+            acks: -1,
+            is_idempotent: true,
+            transactions: None,
+            compression: Default::default(),
+            partitioner: Partitioner::ByKey,
+            batch_bytes: 200,
+            buffer_bytes: 1 << 20,
+            record_bytes_max: 1 << 20,
+            in_flight_max: 5,
+            retries,
+            retry_backoff: Duration::ZERO,
+            delivery_timeout: Duration::ZERO,
+            max_block: Duration::ZERO,
+            metadata_max_age: Duration::ZERO,
+        };
+        let record = NewRecord {
+            value: Some(vec![0; 100]),
+            ..NewRecord::default()
+        };
+        let mut queue = Queue {
+            identity: Some((7, 0)),
+            ..Queue::default()
+        };
+        (0..8).for_each(|_| _ = queue.append(&record, 1, &options));
+        let mut story = Story(queue, options, Vec::new());
+        assert_eq!(story.round(&[OK]), [0]);
+        story
+    }
+
+    impl Story {
+        /// Sends batches, answers them, and returns their sequences.
+        fn round(&mut self, codes: &[ErrorCode]) -> Vec<i32> {
+            let sent = self.0.next_batches(&self.1).unwrap();
+            let outcomes = codes.iter().map(|it| (*it, None)).collect();
+            self.0.complete(outcomes, &self.1, &mut self.2);
+            sent.iter()
+                .map(|it| Batch::parse(it).unwrap().header.base_sequence)
+                .collect()
+        }
+    }
+
+    #[test]
+    fn repeated_batches_keep_their_sequences() {
+        let mut story = story(9);
+        assert_eq!(
+            story.round(&[OK, NetworkException, NetworkException]),
+            [2, 4, 6]
+        );
+        assert_eq!(story.round(&[OK, OK]), [4, 6]);
+        assert!(story.0.is_empty() && story.2.is_empty());
+    }
+
+    #[test]
+    fn the_batches_behind_a_refused_one_close_its_gap() {
+        let mut story = story(9);
+        story.round(&[
+            MessageTooLarge,
+            OutOfOrderSequenceNumber,
+            OutOfOrderSequenceNumber,
+        ]);
+        let refused = [
+            InvalidRecord,
+            OutOfOrderSequenceNumber,
+            OutOfOrderSequenceNumber,
+        ];
+        assert_eq!(story.round(&refused), [2, 3, 4, 6]);
+        assert_eq!(story.round(&[OK; 3]), [2, 3, 5]);
+        assert_eq!(
+            story
+                .2
+                .iter()
+                .map(|it| it.records_count)
+                .collect::<Vec<_>>(),
+            [1]
+        );
+    }
+
+    #[test]
+    fn no_batch_takes_the_sequence_of_one_that_may_be_stored() {
+        let mut story = story(1);
+        story.round(&[NetworkException; 3]);
+        story.round(&[InvalidRecord; 3]);
+        assert_eq!(
+            (story.2.len(), story.0.identity, story.0.len()),
+            (3, None, 0)
+        );
+    }
+}
