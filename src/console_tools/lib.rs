@@ -12,11 +12,14 @@
 //! - `latencies`: the figures of `producer_perf`.
 
 pub mod consumer;
+pub mod consumer_perf;
 mod consumer_settings;
 mod input;
+mod latencies;
 mod line_format;
 mod printer;
 pub mod producer;
+pub mod producer_perf;
 mod producer_settings;
 mod properties;
 mod record_format;

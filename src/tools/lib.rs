@@ -62,6 +62,9 @@ pub const TOOLS: &[Tool] = &[
         .with_summary("Write the lines of standard input as records"),
     barnabas_console_tools::consumer::TOOL.with_summary("Print records"),
     barnabas_console_tools::share_consumer::TOOL.with_summary("Print the records of a queue"),
+    barnabas_console_tools::producer_perf::TOOL
+        .with_summary("Measure the throughput and the latency of writes"),
+    barnabas_console_tools::consumer_perf::TOOL.with_summary("Measure the throughput of reads"),
     consumer_groups::TOOL.with_summary("Show consumer groups and their lag; reset offsets"),
     share_groups::TOOL.with_summary("The same for share groups"),
     groups::TOOL.with_summary("List the groups of all kinds"),
