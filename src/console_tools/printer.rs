@@ -15,6 +15,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use crate::properties::Properties;
 use crate::record_format::RecordFormat;
 use barnabas_base::logging::{error, warn};
+use barnabas_command::defaults::Invocation;
 use barnabas_command::options::{OptionSpec, Options};
 use barnabas_command::output::{print_error, print_line};
 use barnabas_consumer::ReceivedRecord;
@@ -288,5 +289,9 @@ fn record_format(options: &Options, property_option: &str) -> Result<RecordForma
     let properties = Properties::read(options.value(FORMATTER_CONFIG.name), pairs);
     let properties = properties.map_err(|error| options.reject(error.message()))?;
     let formatter = options.value(FORMATTER.name).unwrap_or_default();
-    RecordFormat::new(formatter, properties).map_err(|message| options.reject(&message))
+    let format = RecordFormat::new(formatter, properties).map_err(|why| options.reject(&why))?;
+    Ok(match options.invocation() {
+        Invocation::Script => format.exactly_as_kafka(),
+        Invocation::Command => format,
+    })
 }

@@ -110,6 +110,14 @@ impl RecordFormat {
         Ok(format)
     }
 
+    /// Kafka's formatters of internal topics end no line.
+    pub(super) fn exactly_as_kafka(mut self) -> Self {
+        if self.internal.is_some() {
+            self.line_separator.clear();
+        }
+        self
+    }
+
     /// Writes a record. Separators stand between columns, and a line separator at the end.
     pub(super) fn write(&self, record: &ReceivedRecord, out: &mut impl Write) -> io::Result<()> {
         if let Some(formatter) = self.internal {
@@ -120,7 +128,7 @@ impl RecordFormat {
                     "Could not read record at offset {offset} due to: {why}"
                 ))
             })?;
-            return json.map_or(Ok(()), |json| writeln!(out, "{json}"));
+            return json.map_or(Ok(()), |json| write!(out, "{json}{}", self.line_separator));
         }
         for (index, column) in self.columns.iter().enumerate() {
             if index > 0 {

@@ -35,7 +35,8 @@ impl InternalFormatter {
             (Self::Groups(kinds), Some(key)) if kinds.contains(&kind) => {
                 group_record(key, value, false)?
             }
-            (Self::Transactions, Some(key)) => transaction_record(key, value)?,
+            (Self::Transactions, Some(key)) => transaction_record(key, value)?
+                .map(|(key, value)| (key, value.map(with_state_name))),
             (Self::ShareState, Some(key)) => share_state_record(key, value)?,
             (Self::Groups(_), _) | (_, None) => None,
         };
@@ -45,4 +46,30 @@ impl InternalFormatter {
             format!(r#"{{"key":{{"type":{kind},"data":{key}}},"value":{value}}}"#)
         }))
     }
+}
+
+/// The names of the states of a transaction, by their numbers in the log.
+const STATES: [&str; 8] = [
+    "Empty",
+    "Ongoing",
+    "PrepareCommit",
+    "PrepareAbort",
+    "CompleteCommit",
+    "CompleteAbort",
+    "Dead",
+    "PrepareEpochFence",
+];
+
+/// Unlike its `dump-log`, the formatter of Kafka 4.4 prints the name of the state.
+fn with_state_name(json: String) -> String {
+    STATES
+        .iter()
+        .enumerate()
+        .fold(json, |json, (number, name)| {
+            json.replacen(
+                &format!(r#""transactionStatus":{number},"#),
+                &format!(r#""transactionStatus":"{name}","#),
+                1,
+            )
+        })
 }

@@ -18,4 +18,5 @@ mod requests;
 mod security;
 mod storage;
 mod streams;
+mod tools;
 mod transactions;

@@ -47,9 +47,9 @@ fn a_tool_is_found_with_and_without_the_parts_of_its_script() {
         assert!(barnabas(&["help", name]).text().contains("--create"));
     }
     assert!(barnabas(&["help", "start"]).text().contains("--override"));
-    let missing = barnabas(&["producer-perf-test", "--topic", "t"]);
+    let missing = barnabas(&["verifiable-producer", "--topic", "t"]);
     assert_eq!(missing.status.code(), Some(1));
-    let hint = "run bin/kafka-producer-perf-test.sh from a distribution of Apache Kafka";
+    let hint = "run bin/kafka-verifiable-producer.sh from a distribution of Apache Kafka";
     assert!(missing.stderr.contains(hint), "{}", missing.stderr);
     assert_eq!(barnabas(&["kafka-bogus.sh"]).status.code(), Some(2));
 }
