@@ -36,7 +36,12 @@ fn the_tarball_has_the_binary_and_the_files_of_the_service() {
     let unpacked = Path::new(utf8(&tarball).strip_suffix(".tar.gz").unwrap());
     let version = |it| run("barnabas", Command::new(it).arg("-V"), b"", LIMIT).text();
     assert_eq!(version(unpacked.join("barnabas")), version(binary()));
-    for file in ["barnabas.service", "server.properties", "docs/install.md"] {
+    for file in [
+        "barnabas.service",
+        "server.properties",
+        "docs/install.md",
+        "completions/barnabas.fish",
+    ] {
         assert!(unpacked.join(file).is_file(), "{file}");
     }
 }
@@ -176,6 +181,9 @@ fn data_and_options_outlast_an_upgrade_and_a_removal() {
     addresses.sort_unstable();
     assert_eq!(addresses, ["127.0.0.1:9092", "127.0.0.1:9404"]);
     debian.kcat(&["-P"], b"hello\n");
+    debian.shell(
+        "bash -c '. /usr/share/bash-completion/completions/barnabas && complete -p barnabas'",
+    );
     let edit = "echo num.partitions=7 >>/etc/barnabas/server.properties";
     let options = debian.shell(&format!("{edit}; cat /etc/barnabas/server.properties"));
     let link = "/etc/systemd/system/multi-user.target.wants/barnabas.service";
