@@ -279,7 +279,7 @@ impl ShareConsumer {
                 self.needs_leaders = true;
                 return Ok(());
             }
-            Err(error) => return Err(ConsumerError::from(error).into()),
+            Err(error) => return Err(error.into()),
         };
         match ErrorCode::check(response.error_code) {
             Ok(()) => {}
@@ -299,7 +299,7 @@ impl ShareConsumer {
         }
         self.source = broker;
         self.links.insert(broker, Some(link));
-        Ok(outcome?)
+        outcome
     }
 
     fn receive_partition(

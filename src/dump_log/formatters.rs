@@ -1,6 +1,7 @@
 //! Kafka's formatters for the records of internal topics, for the console consumer.
 
 use super::decoders::{group_record, share_state_record, transaction_record, version_of};
+use barnabas_coordinator::txn::records::TxnState;
 use barnabas_protocol::codec::Malformed;
 
 #[derive(Clone, Copy, Debug)]
@@ -48,21 +49,9 @@ impl InternalFormatter {
     }
 }
 
-/// The names of the states of a transaction, by their numbers in the log.
-const STATES: [&str; 8] = [
-    "Empty",
-    "Ongoing",
-    "PrepareCommit",
-    "PrepareAbort",
-    "CompleteCommit",
-    "CompleteAbort",
-    "Dead",
-    "PrepareEpochFence",
-];
-
 /// Unlike its `dump-log`, the formatter of Kafka 4.4 prints the name of the state.
 fn with_state_name(json: String) -> String {
-    STATES
+    TxnState::NAMES
         .iter()
         .enumerate()
         .fold(json, |json, (number, name)| {
