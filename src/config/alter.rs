@@ -288,8 +288,9 @@ pub fn check_broker(
     new_values: &OptionValues,
     layers: &ConfigLayers,
     current: &BrokerConfig,
+    release: Release,
 ) -> Result<BrokerConfig, ConfigError> {
-    check_broker_names(target, new_values).map_err(ConfigError::into_invalid_request)?;
+    check_broker_names(target, new_values, release).map_err(ConfigError::into_invalid_request)?;
     let mut next = layers.clone();
     match target {
         BrokerTarget::Node => next.node = RawOptions(new_values.clone()),
@@ -308,10 +309,12 @@ pub fn check_broker(
 pub fn refuse_unread_options(
     new_values: &OptionValues,
     stored: &OptionValues,
+    release: Release,
 ) -> Result<(), ConfigError> {
     let refuse = |why, is_unread: fn(&str) -> bool| {
         let is_refused = |name: &str| is_unread(name) && new_values.get(name) != stored.get(name);
-        refuse_names(new_values, "Set", why, &is_refused).map_err(ConfigError::into_invalid_request)
+        refuse_names(new_values, release, "Set", why, &is_refused)
+            .map_err(ConfigError::into_invalid_request)
     };
     refuse(NOT_DYNAMIC, |name| {
         ["super.users", "allow.everyone.if.no.acl.found"].contains(&name)
@@ -338,15 +341,20 @@ pub fn without_placeholders(values: &OptionValues) -> OptionValues {
     plain
 }
 
-fn check_broker_names(target: BrokerTarget, new_values: &OptionValues) -> Result<(), ConfigError> {
+fn check_broker_names(
+    target: BrokerTarget,
+    new_values: &OptionValues,
+    release: Release,
+) -> Result<(), ConfigError> {
     let plain = |name: &str, test: &dyn Fn(&ConfigKey) -> bool| {
         key::find(BROKER_KEYS, name).is_some_and(test)
     };
-    refuse_names(new_values, "Set", NOT_DYNAMIC, &|name| {
+    refuse_names(new_values, release, "Set", NOT_DYNAMIC, &|name| {
         plain(name, &|key| !key.is_dynamic())
     })?;
     refuse_names(
         new_values,
+        release,
         "HashSet",
         "These security configs can be dynamically updated only per-listener using the listener \
          prefix",
@@ -374,6 +382,7 @@ fn check_broker_names(target: BrokerTarget, new_values: &OptionValues) -> Result
     };
     refuse_names(
         new_values,
+        release,
         "Set",
         "Cannot update these configs at default cluster level, broker id must be specified",
         &only_named,
@@ -388,9 +397,11 @@ pub fn wrap_dynamic_error(error: &ConfigError) -> ConfigError {
     ))
 }
 
-/// Returns one error for all names that `refused` selects, formatted like a Scala set.
+/// Returns one error for all names that `refused` selects, formatted like a Scala set, or like a
+/// Java set since Kafka 4.3.
 fn refuse_names(
     new_values: &OptionValues,
+    release: Release,
     set: &str,
     why: &str,
     refused: &dyn Fn(&str) -> bool,
@@ -402,10 +413,11 @@ fn refuse_names(
     }
     // Scala prints sets of up to four items as `Set`, larger ones as `HashSet`.
     let set = if names.len() > 4 { "HashSet" } else { set };
-    Err(ConfigError::invalid_config(format!(
-        "{why}: {set}({})",
-        names.join(", ")
-    )))
+    let names = names.join(", ");
+    Err(ConfigError::invalid_config(match release < Release::V4_3 {
+        true => format!("{why}: {set}({names})"),
+        false => format!("{why}: [{names}]"),
+    }))
 }
 
 /// Checks limits on changes at run time: a number of threads may at most double or halve in one

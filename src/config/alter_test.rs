@@ -84,10 +84,16 @@ fn check(kind: &str, before: &OptionValues, after: &OptionValues) -> Result<(), 
     let (layers, config) = (changed_layers(), changed_layers().to_config().unwrap());
     match kind {
         "topic" => alter::check_topic(after, before, &config),
-        "node" => alter::check_broker(BrokerTarget::Node, after, &layers, &config).map(|_| ()),
-        "cluster" => {
-            alter::check_broker(BrokerTarget::Cluster, after, &layers, &config).map(|_| ())
-        }
+        "node" => alter::check_broker(BrokerTarget::Node, after, &layers, &config, Release::V4_1)
+            .map(|_| ()),
+        "cluster" => alter::check_broker(
+            BrokerTarget::Cluster,
+            after,
+            &layers,
+            &config,
+            Release::V4_1,
+        )
+        .map(|_| ()),
         "group" => alter::check_group(after, &config, Release::V4_1),
         _ => alter::check_client_metrics(after, &is_plausible_pattern).map(|_| ()),
     }
@@ -202,7 +208,8 @@ fn a_change_must_not_raise_the_copy_lag_of_a_broker_above_its_retention() {
         layers.file.0.insert(lag.to_owned(), in_file.to_owned());
         let new = values(&[("log.retention.ms", "7000"), (lag, at_run_time)]);
         let current = layers.to_config().unwrap();
-        let checked = alter::check_broker(BrokerTarget::Node, &new, &layers, &current);
+        let checked =
+            alter::check_broker(BrokerTarget::Node, &new, &layers, &current, Release::V4_1);
         format_response(checked.map(drop))
     };
     assert_eq!(check("0", "7000"), "0 null");

@@ -52,7 +52,7 @@ impl ConfigRules for OptionRules {
                 } else {
                     BrokerTarget::Node
                 };
-                alter::refuse_unread_options(all, existing).map_err(config_refusal)?;
+                alter::refuse_unread_options(all, existing, release).map_err(config_refusal)?;
                 let mut plain = alter::without_placeholders(all);
                 if target == BrokerTarget::Node {
                     // The listeners of a broker need not fit the file of this node.
@@ -61,7 +61,8 @@ impl ConfigRules for OptionRules {
                             && !name.ends_with("sasl.enabled.mechanisms")
                     });
                 }
-                alter::check_broker(target, &plain, &current.layers, &current.config).map(|_| ())
+                alter::check_broker(target, &plain, &current.layers, &current.config, release)
+                    .map(|_| ())
             }
             ResourceType::BrokerLogger => Ok(()),
         };

@@ -273,10 +273,12 @@ async fn check_with_files(ctx: &NodeContext, change: Option<BrokerChange>) -> Ou
         }
         has_provided_values = layers != written;
         let values = changed_layer(&mut layers, target);
-        config = match alter::check_broker(target, values, &options.layers, &options.config) {
-            Err(_) if has_provided_values => return Err(refusal_of_provided_values()),
-            checked => checked.map_err(config_refusal)?,
-        };
+        let release = ctx.image().features.release();
+        config =
+            match alter::check_broker(target, values, &options.layers, &options.config, release) {
+                Err(_) if has_provided_values => return Err(refusal_of_provided_values()),
+                checked => checked.map_err(config_refusal)?,
+            };
     }
     if target == BrokerTarget::Cluster {
         return Ok(());
@@ -460,7 +462,8 @@ fn check_broker_options(
     };
     let values = change(&own.0).map_err(config_refusal)?;
     let plain = alter::without_placeholders(&values);
-    let config = alter::check_broker(target, &plain, &options.layers, &options.config);
+    let release = ctx.image().features.release();
+    let config = alter::check_broker(target, &plain, &options.layers, &options.config, release);
     let config = config.map_err(config_refusal)?;
     if config.cordoned_log_dirs != options.config.cordoned_log_dirs {
         let checked = config.check_cordoned_dirs();

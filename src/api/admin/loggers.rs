@@ -11,7 +11,6 @@ use std::sync::LazyLock;
 
 use parking_lot::Mutex;
 
-use self::names::LOGGER_NAMES;
 use crate::context::NodeContext;
 use crate::text::invalid_request;
 use barnabas_base::order::CollectTree;
@@ -45,6 +44,25 @@ const MODULES_BY_LOGGER: &[(&str, &str)] = &[
     ("org.apache.kafka.image", "barnabas::metadata"),
     ("org.apache.kafka.raft", "barnabas::quorum"),
     ("org.apache.kafka.raft.KafkaRaftClient", "openraft"),
+    (
+        "org.apache.kafka.server.BrokerLifecycleManager",
+        "barnabas::server",
+    ),
+    (
+        "org.apache.kafka.server.DefaultAutoTopicCreationManager",
+        "barnabas::server",
+    ),
+    ("org.apache.kafka.server.Fetch", "barnabas::server"),
+    (
+        "org.apache.kafka.server.NodeToController",
+        "barnabas::server",
+    ),
+    ("org.apache.kafka.server.controller", "barnabas::server"),
+    (
+        "org.apache.kafka.server.purgatory.DelayedProduce",
+        "barnabas::server",
+    ),
+    ("org.apache.kafka.server.quota", "barnabas::server"),
     ("org.apache.kafka.storage.internals", "barnabas::log"),
     (
         "org.apache.kafka.storage.internals.log.Cleaner",
@@ -126,12 +144,10 @@ impl LoggerLevels {
     /// Returns the log level of a module, from the loggers that correspond to it. A logger with a
     /// level of its own precedes one that inherits; among equals, the most verbose one counts.
     fn level_of_module(&self, module: &str) -> Option<LogLevel> {
-        let loggers = LOGGER_NAMES
-            .iter()
-            .filter(|name| module_of(name) == Some(module));
+        let loggers = names::all().filter(|name| module_of(name) == Some(module));
         let levels = loggers.filter_map(|logger| {
             let (name, NamedLevel { level, .. }) = self.own_or_inherited_level(logger)?;
-            let is_own = name == *logger;
+            let is_own = name == logger;
             Some((is_own, if is_own { 0 } else { name.len() }, level))
         });
         levels.max().map(|(.., level)| level)
@@ -173,8 +189,9 @@ pub(super) fn describe(ctx: &NodeContext, node: &str) -> Result<Vec<ConfigEntry>
         return Err(invalid_request("Broker id must not be empty"));
     }
     ctx.check_own_id(node, "Broker", |own| format!("broker id, expected {own}"))?;
+    let listed = names::listed_in(ctx.image().features.release());
     let loggers = LOGGER_LEVELS.lock();
-    let entries = LOGGER_NAMES.iter().map(|logger| ConfigEntry {
+    let entries = listed.iter().map(|logger| ConfigEntry {
         name: (*logger).to_owned(),
         value: Some(loggers.level_name(logger).to_owned()),
         read_only: false,
@@ -243,8 +260,8 @@ fn parse_change(change: &LevelChange<'_>) -> Result<(&'static str, Option<NamedL
 }
 
 fn find_logger(logger: &str) -> Result<&'static str, Refusal> {
-    let found = LOGGER_NAMES.iter().find(|name| **name == logger);
-    found.copied().ok_or_else(|| {
+    let found = names::all().find(|name| *name == logger);
+    found.ok_or_else(|| {
         let message = format!("Logger {logger} does not exist!");
         Refusal::new(ErrorCode::InvalidConfig, message)
     })
@@ -318,12 +335,11 @@ mod tests {
             assert_eq!(find_logger(logger), Ok(logger));
             assert!(module_of(logger).is_some(), "{logger}");
         }
-        assert!(LOGGER_NAMES.is_sorted());
-        let loggers = |part| {
-            LOGGER_NAMES
-                .iter()
-                .filter(move |name| module_of(name) == Some(part))
-        };
+        assert_eq!(
+            BTreeSet::from_iter(names::all()).len(),
+            names::all().count()
+        );
+        let loggers = |part| names::all().filter(move |name| module_of(name) == Some(part));
         for (_, part) in MODULES_BY_LOGGER {
             assert!(loggers(part).count() > 0, "{part}");
         }

@@ -43,7 +43,7 @@ impl Changes {
         if let Some(list) = options.value("add-config") {
             set.extend(parse_list(list)?);
         }
-        let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | '$');
         if let Some(key) = set.keys().find(|key| !key.chars().all(is_allowed)) {
             return Err(Failure::invalid(format!(
                 "Invalid character found for config key: {key}"

@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use protocol_tests::built_in_tools::run_built_in_steps;
+use protocol_tests::features::set_feature;
+use protocol_tests::stock::calls;
 use protocol_tests::topics::{BROKER_LOGGER, DELETE, SET, alter_options};
 use protocol_tests::wire::{Connection, str_bytes};
 use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
@@ -73,6 +76,28 @@ fn loggers_have_the_names_and_inheritance_of_kafka() {
     assert_eq!(set_levels(&mut client, &invalid), INVALID_CONFIG);
     assert_eq!(set_levels(&mut client, &[("root", None)]), INVALID_REQUEST);
     assert_eq!(log_levels(&mut client, &loggers[2..]), ["ERROR"; 2]);
+}
+
+#[test]
+fn a_cluster_at_the_level_of_4_4_has_its_loggers_and_its_refusal() {
+    skip_unless_barnabas!();
+    let broker = Broker::start();
+    let mut client = Connection::open(&broker);
+    let moved = "org.apache.kafka.server.quota.ClientQuotaManager$ThrottledChannelReaper";
+    let loggers = [
+        "kafka.server.ClientQuotaManager$ThrottledChannelReaper",
+        moved,
+    ];
+    assert_eq!(log_levels(&mut client, &loggers), ["INFO", "unknown"]);
+    set_feature(&mut client, "metadata.version", 31);
+    let set = format!("--alter --broker-logger 1 --add-config {moved}=DEBUG");
+    let steps = calls(
+        "kafka-configs",
+        &[&set, "--alter --broker 1 --add-config node.id=2"],
+    );
+    let refusal = run_built_in_steps(&broker, &steps).remove(1).stderr;
+    assert_eq!(log_levels(&mut client, &loggers), ["unknown", "DEBUG"]);
+    assert!(refusal.contains("dynamically: [node.id]"), "{refusal}");
 }
 
 #[test]

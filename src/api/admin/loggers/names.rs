@@ -1,8 +1,26 @@
-//! The names of the loggers of an Apache Kafka 4.1.2 node that serves clients and has the default
-//! log4j2.yaml.
+//! The names of the loggers of an Apache Kafka node that serves clients and has the default
+//! log4j2.yaml. Many classes have moved to other packages between 4.1.2 and 4.4.0.
 
-/// The names of all loggers, sorted.
-pub(super) const LOGGER_NAMES: &[&str] = &[
+use barnabas_base::order::OrderBy;
+use barnabas_config::release::Release;
+
+/// The loggers of all releases. Each of them can be set in every cluster.
+pub(super) fn all() -> impl Iterator<Item = &'static str> {
+    [COMMON, ONLY_4_1, ONLY_4_4].into_iter().flatten().copied()
+}
+
+/// The loggers that a node lists, sorted. The releases between 4.1 and 4.4 have both kinds of names.
+pub(super) fn listed_in(release: Release) -> Vec<&'static str> {
+    let mut names = match release {
+        Release::V4_1 => [COMMON, ONLY_4_1].concat(),
+        Release::V4_2 | Release::V4_3 => all().collect(),
+        Release::V4_4 => [COMMON, ONLY_4_4].concat(),
+    };
+    names.order_by(Ord::cmp);
+    names
+}
+
+const COMMON: &[&str] = &[
     "LogFutureTimestampLogger",
     "com.yammer.metrics.reporting.JmxReporter",
     "kafka",
@@ -11,44 +29,28 @@ pub(super) const LOGGER_NAMES: &[&str] = &[
     "kafka.coordinator.transaction.TransactionCoordinator",
     "kafka.coordinator.transaction.TransactionMarkerChannelManager",
     "kafka.log.LogCleaner",
-    "kafka.log.LogManager",
     "kafka.network.ConnectionQuotas",
     "kafka.network.DataPlaneAcceptor",
     "kafka.network.Processor",
     "kafka.network.RequestChannel$",
     "kafka.network.SocketServer",
-    "kafka.raft.KafkaMetadataLog$",
     "kafka.request.logger",
-    "kafka.server.BrokerLifecycleManager",
     "kafka.server.BrokerServer",
-    "kafka.server.ClientQuotaManager$ThrottledChannelReaper",
     "kafka.server.ConfigAdminManager",
     "kafka.server.ControllerApis",
-    "kafka.server.ControllerRegistrationManager",
     "kafka.server.ControllerServer",
-    "kafka.server.DefaultAutoTopicCreationManager",
-    "kafka.server.DelayedProduce",
-    "kafka.server.FetchManager",
-    "kafka.server.FetchSessionCacheShard",
-    "kafka.server.FullFetchContext",
-    "kafka.server.IncrementalFetchContext",
     "kafka.server.KafkaApis",
     "kafka.server.KafkaRaftServer",
     "kafka.server.KafkaRequestHandler",
-    "kafka.server.NodeToControllerRequestThread",
     "kafka.server.ReplicaFetcherManager",
     "kafka.server.ReplicaManager",
     "kafka.server.ReplicaManager$LogDirFailureHandler",
-    "kafka.server.ReplicationQuotaManager",
-    "kafka.server.SessionlessFetchContext",
     "kafka.server.SharedServer",
     "kafka.server.TopicConfigHandler",
     "kafka.server.metadata.BrokerMetadataPublisher",
     "kafka.server.metadata.DynamicConfigPublisher",
     "kafka.server.share.ShareCoordinatorMetadataCacheHelperImpl",
     "kafka.server.share.SharePartitionManager",
-    "kafka.utils.CoreUtils$",
-    "kafka.utils.Log4jControllerRegistration$",
     "org.apache.kafka",
     "org.apache.kafka.clients.ClientUtils",
     "org.apache.kafka.clients.ClusterConnectionStates",
@@ -63,15 +65,9 @@ pub(super) const LOGGER_NAMES: &[&str] = &[
     "org.apache.kafka.common.network.NetworkReceive",
     "org.apache.kafka.common.network.Selector",
     "org.apache.kafka.common.protocol.Errors",
-    "org.apache.kafka.common.record.ControlRecordType",
-    "org.apache.kafka.common.record.MultiRecordsSend",
     "org.apache.kafka.common.requests.FetchMetadata",
     "org.apache.kafka.common.requests.OffsetFetchRequest",
     "org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever",
-    "org.apache.kafka.common.utils.AppInfoParser",
-    "org.apache.kafka.common.utils.ConfigUtils",
-    "org.apache.kafka.common.utils.KafkaThread",
-    "org.apache.kafka.common.utils.LoggingSignalHandler",
     "org.apache.kafka.common.utils.Utils",
     "org.apache.kafka.controller",
     "org.apache.kafka.controller.AclControlManager",
@@ -90,7 +86,6 @@ pub(super) const LOGGER_NAMES: &[&str] = &[
     "org.apache.kafka.controller.ScramControlManager",
     "org.apache.kafka.coordinator.common.runtime.CoordinatorExecutorImpl",
     "org.apache.kafka.coordinator.common.runtime.CoordinatorRuntime",
-    "org.apache.kafka.coordinator.common.runtime.CoordinatorRuntime$EventBasedCoordinatorTimer",
     "org.apache.kafka.coordinator.common.runtime.MultiThreadedEventProcessor",
     "org.apache.kafka.coordinator.common.runtime.MultiThreadedEventProcessor$EventProcessorThread",
     "org.apache.kafka.coordinator.common.runtime.SnapshottableCoordinator",
@@ -176,4 +171,76 @@ pub(super) const LOGGER_NAMES: &[&str] = &[
     "org.apache.kafka.timeline.SnapshotRegistry",
     "root",
     "state.change.logger",
+];
+
+const ONLY_4_1: &[&str] = &[
+    "kafka.log.LogManager",
+    "kafka.raft.KafkaMetadataLog$",
+    "kafka.server.BrokerLifecycleManager",
+    "kafka.server.ClientQuotaManager$ThrottledChannelReaper",
+    "kafka.server.ControllerRegistrationManager",
+    "kafka.server.DefaultAutoTopicCreationManager",
+    "kafka.server.DelayedProduce",
+    "kafka.server.FetchManager",
+    "kafka.server.FetchSessionCacheShard",
+    "kafka.server.FullFetchContext",
+    "kafka.server.IncrementalFetchContext",
+    "kafka.server.NodeToControllerRequestThread",
+    "kafka.server.ReplicationQuotaManager",
+    "kafka.server.SessionlessFetchContext",
+    "kafka.utils.CoreUtils$",
+    "kafka.utils.Log4jControllerRegistration$",
+    "org.apache.kafka.common.record.ControlRecordType",
+    "org.apache.kafka.common.record.MultiRecordsSend",
+    "org.apache.kafka.common.utils.AppInfoParser",
+    "org.apache.kafka.common.utils.ConfigUtils",
+    "org.apache.kafka.common.utils.KafkaThread",
+    "org.apache.kafka.common.utils.LoggingSignalHandler",
+    "org.apache.kafka.coordinator.common.runtime.CoordinatorRuntime$EventBasedCoordinatorTimer",
+];
+
+const ONLY_4_4: &[&str] = &[
+    "kafka.server.share.ReplicaManagerLogReader",
+    "kafka.server.share.ReplicaManagerPartitionMetadataProvider",
+    "org.apache.kafka.common.config.ConfigDef",
+    "org.apache.kafka.common.record.internal.ControlRecordType",
+    "org.apache.kafka.common.record.internal.MultiRecordsSend",
+    "org.apache.kafka.common.utils.internals.AppInfoParser",
+    "org.apache.kafka.common.utils.internals.ConfigUtils",
+    "org.apache.kafka.common.utils.internals.KafkaThread",
+    "org.apache.kafka.common.utils.internals.LoggingSignalHandler",
+    "org.apache.kafka.common.utils.internals.ThreadUtils",
+    "org.apache.kafka.coordinator.common.runtime.CoordinatorLoaderImpl",
+    "org.apache.kafka.coordinator.common.runtime.CoordinatorTimerImpl",
+    "org.apache.kafka.coordinator.group.GroupConfig",
+    "org.apache.kafka.coordinator.group.GroupCoordinatorConfig",
+    "org.apache.kafka.coordinator.group.assignor.SimpleAssignor",
+    "org.apache.kafka.coordinator.group.streams.StreamsGroupTopologyDescriptionManager",
+    "org.apache.kafka.coordinator.transaction.TxnMarkerQueue",
+    "org.apache.kafka.metadata.KRaftMetadataCache",
+    "org.apache.kafka.network.Request",
+    "org.apache.kafka.raft.internals.KafkaRaftLog",
+    "org.apache.kafka.server.BrokerLifecycleManager",
+    "org.apache.kafka.server.DefaultAutoTopicCreationManager",
+    "org.apache.kafka.server.FetchContext$FullFetchContext",
+    "org.apache.kafka.server.FetchContext$IncrementalFetchContext",
+    "org.apache.kafka.server.FetchContext$SessionlessFetchContext",
+    "org.apache.kafka.server.FetchManager",
+    "org.apache.kafka.server.FetchSessionCacheShard",
+    "org.apache.kafka.server.ForwardingManagerImpl",
+    "org.apache.kafka.server.NodeToControllerChannelManagerImpl",
+    "org.apache.kafka.server.NodeToControllerRequestThread",
+    "org.apache.kafka.server.controller.ControllerRegistrationManager",
+    "org.apache.kafka.server.logger.Log4jControllerRegistration",
+    "org.apache.kafka.server.partition.DefaultAlterPartitionManager",
+    "org.apache.kafka.server.purgatory.DelayedProduce",
+    "org.apache.kafka.server.quota.ClientQuotaManager",
+    "org.apache.kafka.server.quota.ClientQuotaManager$ThrottledChannelReaper",
+    "org.apache.kafka.server.quota.ControllerMutationQuotaManager",
+    "org.apache.kafka.server.quota.ReplicationQuotaManager",
+    "org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager",
+    "org.apache.kafka.server.share.dlq.ShareGroupDLQStateManager",
+    "org.apache.kafka.server.share.dlq.ShareGroupDLQStateManager$SendThread",
+    "org.apache.kafka.server.util.NetworkPartitionMetadataClient",
+    "org.apache.kafka.storage.internals.log.LogManager",
 ];
