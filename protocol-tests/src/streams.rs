@@ -20,14 +20,42 @@ pub fn join(coordinator: &mut Connection, group: &str, topic: &str) -> i16 {
 /// The same with up to 126 subtopologies, which all read the topic.
 #[track_caller]
 pub fn join_with_readers(coordinator: &mut Connection, group: &str, topic: &str, count: u8) -> i16 {
+    join_with(coordinator, group, topic, count, &[])
+}
+
+/// The same as [`join`] for an application with these changelogs.
+#[track_caller]
+pub fn join_with_changelogs(
+    coordinator: &mut Connection,
+    group: &str,
+    topic: &str,
+    changelogs: &[&str],
+) -> i16 {
+    join_with(coordinator, group, topic, 1, changelogs)
+}
+
+#[track_caller]
+fn join_with(
+    coordinator: &mut Connection,
+    group: &str,
+    topic: &str,
+    count: u8,
+    changelogs: &[&str],
+) -> i16 {
+    // The broker chooses the numbers of partitions and replicas.
+    let changelog = |name: &&str| [&short_string(name)[..], &[0; 6], &[EMPTY, END]].concat();
+    let changelog_count = u8::try_from(changelogs.len() + 1).expect("the list is short");
     let (is_present, is_absent, one_element) = (1, 0xff, 2);
     let subtopology = |id: u8| {
         [
             &short_string(&id.to_string())[..],
             &[one_element],
             &short_string(topic),
-            // Patterns, changelogs, both kinds of repartition topics, and copartitioned topics.
-            &[EMPTY; 5],
+            // No patterns.
+            &[EMPTY, changelog_count],
+            &Vec::from_iter(changelogs.iter().flat_map(changelog)),
+            // Both kinds of repartition topics, and copartitioned topics.
+            &[EMPTY; 3],
             &[END],
         ]
         .concat()
@@ -51,7 +79,29 @@ pub fn join_with_readers(coordinator: &mut Connection, group: &str, topic: &str,
         // The endpoint, the tags, both lists of offsets, and the wish for a shutdown.
         &[is_absent, NULL, NULL, NULL, 0, END],
     ];
-    let response = coordinator.call_flexible(HEARTBEAT_KEY, 0, &request.concat());
+    heartbeat(coordinator, &request.concat())
+}
+
+/// Removes the member that has joined, and returns the error code.
+#[track_caller]
+pub fn leave(coordinator: &mut Connection, group: &str) -> i16 {
+    let is_absent = 0xff;
+    let request = [
+        &short_string(group)[..],
+        &short_string("member"),
+        &(-1_i32).to_be_bytes(),
+        // The fields of a join follow, without their values.
+        &[0, 0, 0, 0, NULL, NULL],
+        &(-1_i32).to_be_bytes(),
+        &[is_absent, NULL, NULL, NULL, NULL],
+        &[is_absent, NULL, NULL, NULL, 0, END],
+    ];
+    heartbeat(coordinator, &request.concat())
+}
+
+#[track_caller]
+fn heartbeat(coordinator: &mut Connection, request: &[u8]) -> i16 {
+    let response = coordinator.call_flexible(HEARTBEAT_KEY, 0, request);
     let response = response.expect("the coordinator responds");
     i16::from_be_bytes([response[4], response[5]])
 }

@@ -32,6 +32,7 @@ pub mod reassignments;
 pub mod records;
 mod retry;
 pub mod share_offsets;
+pub mod streams_groups;
 #[cfg(any(test, feature = "sim"))]
 pub mod testkit;
 pub mod topics;

@@ -5,6 +5,9 @@ use std::fmt::Write as _;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use serde_json::{Value, json};
+
+use super::json_output;
 use barnabas_admin::features::Versions;
 use barnabas_admin::{Admin, Attempts, Node};
 use barnabas_base::order::CollectTree;
@@ -22,9 +25,9 @@ pub(crate) const TOOL: Tool = Tool::with_options(
     "broker-api-versions",
     Syntax {
         purpose: "This tool lists the versions of the APIs of each broker.",
-        options: &[BOOTSTRAP_SERVER, COMMAND_CONFIG],
+        options: &[BOOTSTRAP_SERVER, COMMAND_CONFIG, json_output::OPTION],
     },
-    |options| Box::pin(run(options)),
+    |options| Box::pin(json_output::with_options(options, &[], run)),
 );
 
 /// The key, the name, the oldest and the newest version of an API.
@@ -184,9 +187,42 @@ async fn list_versions(options: &Options) -> Result<(), Exception> {
 /// Prints the APIs of all nodes as the tools of a release do.
 pub(super) async fn print_nodes(mut admin: Admin, release: Release) {
     admin.set_attempts(Attempts::Single);
+    let mut described = Vec::new();
     for node in admin.nodes() {
-        print_line(describe_node(&mut admin, &node, release).await);
+        match json_output::is_wanted() {
+            true => described.push(node_json(&mut admin, &node).await),
+            false => _ = print_line(describe_node(&mut admin, &node, release).await),
+        }
     }
+    if json_output::is_wanted() {
+        json_output::print_list("nodes", described);
+    }
+}
+
+/// A node with the APIs that it has.
+async fn node_json(admin: &mut Admin, node: &Node) -> Value {
+    let apis = match admin.versions(Target::Broker(node.id)).await {
+        Ok(versions) => Value::from_iter(versions.apis.iter().map(|(key, range)| {
+            let mut known = [CLIENT_APIS, NEWER_APIS, CONTROLLER_APIS]
+                .into_iter()
+                .flatten();
+            json!({
+                "key": key,
+                "name": known.find(|api| api.0 == *key).map(|api| api.1),
+                "min_version": range.start(),
+                "max_version": range.end(),
+            })
+        })),
+        Err(error) => {
+            print_error(format_args!(
+                "The APIs of node {} are not known: {error}",
+                node.id
+            ));
+            json_output::note_failure();
+            Value::Null
+        }
+    };
+    json_output::merged(json_output::node(node), json!({ "apis": apis }))
 }
 
 /// The error of Kafka's tool if no server responds.

@@ -1,8 +1,11 @@
 //! `barnabas cluster`: prints the id and the nodes of a cluster, and unregisters a node, as
 //! `kafka-cluster.sh`.
 
+use serde_json::json;
+
 use super::admin::{self, request_error};
 use super::broker_api_versions;
+use super::json_output::{self, ARGUMENT as JSON};
 use barnabas_admin::Node;
 use barnabas_client::EndpointType;
 use barnabas_command::exception::Exception;
@@ -45,7 +48,7 @@ pub(crate) const TOOL: Tool = Tool::with_subcommands(
             Command {
                 name: "cluster-id",
                 text: "Print the id of the cluster.",
-                arguments: &[SERVER, CONTROLLER, CONFIG, COMMAND_CONFIG],
+                arguments: &[SERVER, CONTROLLER, CONFIG, COMMAND_CONFIG, JSON],
             },
             Command {
                 name: "unregister",
@@ -60,16 +63,20 @@ pub(crate) const TOOL: Tool = Tool::with_subcommands(
             Command {
                 name: "list-endpoints",
                 text: "List the addresses of the brokers, or of the controllers.",
-                arguments: &[SERVER, CONTROLLER, CONFIG, COMMAND_CONFIG, FENCED],
+                arguments: &[SERVER, CONTROLLER, CONFIG, COMMAND_CONFIG, FENCED, JSON],
             },
             Command {
                 name: "api-versions",
                 text: "List the versions of the APIs of each broker, or of each controller.",
-                arguments: &[SERVER, CONTROLLER, CONFIG, COMMAND_CONFIG],
+                arguments: &[SERVER, CONTROLLER, CONFIG, COMMAND_CONFIG, JSON],
             },
         ],
     },
-    |call| Box::pin(async move { admin::finish(execute(&call).await) }),
+    |call| {
+        Box::pin(json_output::with_call(call, async |call| {
+            admin::finish(execute(&call).await)
+        }))
+    },
 );
 
 async fn execute(call: &Call) -> Result<(), Exception> {
@@ -98,7 +105,10 @@ async fn execute(call: &Call) -> Result<(), Exception> {
     let described = admin.describe_cluster(call.has(FENCED.long)).await;
     let described = described.map_err(request_error)?;
     if call.command.name == "cluster-id" {
-        print_line(format_args!("Cluster ID: {}", described.id));
+        match json_output::is_wanted() {
+            true => json_output::print(&json!({ "cluster_id": described.id })),
+            false => _ = print_line(format_args!("Cluster ID: {}", described.id)),
+        }
     } else if call.command.name == "api-versions" {
         admin.refresh().await.map_err(request_error)?;
         broker_api_versions::print_nodes(admin, Release::V4_4).await;
@@ -121,6 +131,16 @@ fn print_endpoints(nodes: &[Node], kind: EndpointType) {
         EndpointType::Broker => "broker",
         EndpointType::Controller => "controller",
     };
+    if json_output::is_wanted() {
+        let nodes = nodes.iter().map(|node| {
+            let is_fenced = (kind == EndpointType::Broker).then_some(node.is_fenced);
+            json_output::merged(
+                json_output::node(node),
+                json!({ "type": role, "fenced": is_fenced }),
+            )
+        });
+        return json_output::print_list("nodes", nodes);
+    }
     rows.extend(nodes.iter().map(|node| {
         vec![
             node.id.to_string(),

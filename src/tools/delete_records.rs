@@ -6,10 +6,8 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::process::ExitCode;
 
-use serde_json::Value;
-
 use super::admin::{self, exception};
-use super::json_file::Json;
+use super::json_file::{Document, Json, Keys};
 use super::lists::join;
 use barnabas_admin::Partition;
 use barnabas_base::logging::warn;
@@ -39,6 +37,11 @@ const OFFSET_FILE: OptionSpec = OptionSpec::with_value(
     "REQUIRED: a file with the first offset that each partition keeps, or -1 to keep nothing: \
      {\"partitions\": [{\"topic\": \"orders\", \"partition\": 0, \"offset\": 100}]}",
 );
+
+const KEYS: Keys = Keys {
+    list: "partitions",
+    entry: &["topic", "partition", "offset"],
+};
 
 /// The first offset that each partition keeps.
 type Offsets = BTreeMap<Partition, i64>;
@@ -92,21 +95,21 @@ fn read_offsets(file: &str) -> Result<Offsets, String> {
                 true => format!("Unable to read file {file}"),
                 false => format!("Unable to read file {file}: {why}"),
             })?;
-    parse_offsets(&encoding::decode(&bytes).text)
+    parse_offsets(file, encoding::decode(&bytes).text)
 }
 
 /// Unlike Kafka, this refuses text after the document, which would be ignored in silence.
-fn parse_offsets(text: &str) -> Result<Offsets, String> {
-    let document: Value = serde_json::from_str(text).map_err(|why| {
+fn parse_offsets(file: &str, text: String) -> Result<Offsets, String> {
+    let document = Document::parse(file, text, KEYS).map_err(|why| {
         warn!("The file of offsets cannot be parsed: {why}");
         "The input string is not a valid JSON"
     })?;
-    offsets_in(Json(&document)).map_err(|error| error.message().to_owned())
+    offsets_in(document.root()).map_err(|error| error.message().to_owned())
 }
 
 fn offsets_in(document: Json<'_>) -> Result<Offsets, Exception> {
     document.check_version()?;
-    let entries = document.optional("partitions")?;
+    let entries = document.optional(KEYS.list)?;
     let entries = entries.ok_or_else(|| Exception::operation_failed("Missing partitions field"))?;
     let (mut offsets, mut duplicates) = (Offsets::new(), BTreeSet::new());
     for entry in entries.elements()? {

@@ -4,8 +4,10 @@ use std::ops::Range;
 use std::process::ExitCode;
 
 use regex_lite::Regex;
+use serde_json::json;
 
 use super::admin::exception;
+use super::json_output::{self, non_negative};
 use super::names::topic_filter;
 use barnabas_admin::{Admin, Partition};
 use barnabas_base::order::OrderBy;
@@ -24,6 +26,7 @@ pub(crate) const TOOL: Tool = Tool::with_options(
             BOOTSTRAP_SERVER,
             OptionSpec::former_name("broker-list", BOOTSTRAP_SERVER.name),
             COMMAND_CONFIG,
+            json_output::OPTION,
             OptionSpec::with_value(
                 "topic",
                 "String: topic",
@@ -50,7 +53,7 @@ pub(crate) const TOOL: Tool = Tool::with_options(
             OptionSpec::flag("exclude-internal-topics", "Ignore internal topics."),
         ],
     },
-    |options| Box::pin(run(options)),
+    |options| Box::pin(json_output::with_options(options, &[], run)),
 );
 
 async fn run(options: Options) -> ExitCode {
@@ -111,15 +114,25 @@ async fn execute(options: &Options) -> Result<(), Exception> {
     // As in Kafka, partition 10 comes before partition 2.
     partitions.order_by_key(|(topic, index)| format!("{topic}-{index}"));
     let mut offsets = admin.list_offsets(&partitions, timestamp).await?;
+    if json_output::is_wanted() {
+        let listed = offsets.iter().map(|((topic, index), result)| {
+            let offset = result.as_ref().ok().and_then(|it| non_negative(*it));
+            json!({ "topic": topic, "partition": index, "offset": offset })
+        });
+        json_output::print_list("offsets", listed);
+    }
     for partition in partitions {
         let (topic, index) = &partition;
         match offsets.remove(&partition).map(|it| it.map_err(exception)) {
-            Some(Ok(offset)) if offset >= 0 => {
+            Some(Ok(offset)) if offset >= 0 && !json_output::is_wanted() => {
                 print_line(format_args!("{topic}:{index}:{offset}"));
             }
-            Some(Err(error)) => print_error(format_args!(
-                "Skip getting offsets for topic-partition {topic}-{index} due to error: {error}"
-            )),
+            Some(Err(error)) => {
+                print_error(format_args!(
+                    "Skip getting offsets for topic-partition {topic}-{index} due to error: {error}"
+                ));
+                json_output::note_failure();
+            }
             Some(Ok(_)) | None => {}
         }
     }

@@ -2,11 +2,13 @@
 
 use std::process::ExitCode;
 
+use super::consumer_groups::json;
+use super::json_output;
 use barnabas_admin::Admin;
 use barnabas_admin::groups::GroupFilter;
 use barnabas_command::exception::Exception;
 use barnabas_command::options::{OptionSpec, Options, Syntax};
-use barnabas_command::output::{print_error, print_line};
+use barnabas_command::output::{pad_cell, print_error, print_line, shown_cell};
 use barnabas_command::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use barnabas_command::tool::Tool;
 use barnabas_protocol::subscription::PROTOCOL_TYPE;
@@ -18,6 +20,7 @@ pub(crate) const TOOL: Tool = Tool::with_options(
         options: &[
             BOOTSTRAP_SERVER,
             COMMAND_CONFIG,
+            json_output::OPTION,
             OptionSpec::flag("list", "List the groups with their types and protocols."),
             OptionSpec::with_value(
                 "group-type",
@@ -38,7 +41,7 @@ pub(crate) const TOOL: Tool = Tool::with_options(
             OptionSpec::flag("streams", "Only streams groups."),
         ],
     },
-    |options| Box::pin(run(options)),
+    |options| Box::pin(json_output::with_options(options, &["list"], run)),
 );
 
 const TYPES: [&str; 4] = ["Classic", "Consumer", "Share", "Streams"];
@@ -95,22 +98,21 @@ fn known_type(name: &str) -> Option<&'static str> {
 async fn list(options: &Options, properties: &ClientProperties) -> Result<(), Exception> {
     let servers = options.value(BOOTSTRAP_SERVER.name).unwrap_or_default();
     let mut admin = Admin::new(properties.connect(servers, "adminclient-1").await?);
-    let groups = admin.list_groups(GroupFilter::default()).await?;
-    let mut rows = Vec::new();
-    for group in &groups {
-        let (id, protocol) = (group.id.as_str(), group.protocol_type.as_str());
-        let kind = match group.kind.as_str() {
-            "" => "",
-            name => known_type(name).unwrap_or("Unknown"),
-        };
-        if is_selected(options, kind, protocol) {
-            rows.push([id, kind, protocol]);
-        }
+    let mut groups = admin.list_groups(GroupFilter::default()).await?;
+    for group in groups.iter_mut().filter(|it| !it.kind.is_empty()) {
+        group.kind = known_type(&group.kind).unwrap_or("Unknown").to_owned();
     }
+    groups.retain(|it| is_selected(options, &it.kind, &it.protocol_type));
+    if json_output::is_wanted() {
+        json::print_list(&groups);
+        return Ok(());
+    }
+    let rows = groups.into_iter();
+    let rows = Vec::from_iter(rows.map(|it| [it.id, it.kind, it.protocol_type].map(shown_cell)));
     let widths = rows.iter().flatten().map(|cell| cell.chars().count());
     let width = widths.fold(COLUMN_WIDTH_MIN, usize::max);
-    let line = |cells: [&str; 3]| cells.map(|cell| format!("{cell:width$}")).join(" ");
-    print_line(line(["GROUP", "TYPE", "PROTOCOL"]));
+    let line = |cells: [String; 3]| cells.map(|cell| pad_cell(&cell, width)).join(" ");
+    print_line(line(["GROUP", "TYPE", "PROTOCOL"].map(str::to_owned)));
     for row in rows {
         print_line(line(row) + " ");
     }

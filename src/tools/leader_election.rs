@@ -1,7 +1,7 @@
 //! `barnabas leader-election`: elects preferred or unclean leaders, as `kafka-leader-election.sh`.
 
 use super::admin::{self, ClientFailure, exception, request_error};
-use super::json_file::{self, Json, syntax_error};
+use super::json_file::{self, Json, Keys, syntax_error};
 use super::lists::{duplicates, join, key_of};
 use barnabas_admin::Results;
 use barnabas_admin::reassignments::Election;
@@ -44,6 +44,11 @@ pub(crate) const TOOL: Tool = Tool::with_options(
     },
     |options| Box::pin(async move { admin::finish(execute(&options).await) }),
 );
+
+const KEYS: Keys = Keys {
+    list: "partitions",
+    entry: &["topic", "partition"],
+};
 
 const RUNTIME_EXCEPTION: &str = "java.lang.RuntimeException";
 
@@ -113,9 +118,9 @@ fn chosen_partitions(options: &Options) -> Result<Option<Vec<TopicPartition>>, E
 
 fn read_partitions(file: &str) -> Result<Vec<TopicPartition>, Exception> {
     let unchecked = |error: Exception| error.wrap(RUNTIME_EXCEPTION);
-    let document = json_file::read(file).map_err(unchecked)?;
+    let document = json_file::read(file, KEYS).map_err(unchecked)?;
     let document = document.map_err(|why| syntax_error(&why, "Replica election data is empty"))?;
-    let Some(list) = Json(&document).optional("partitions").map_err(unchecked)? else {
+    let Some(list) = document.root().optional(KEYS.list).map_err(unchecked)? else {
         let message = "Replica election data is missing \"partitions\" field";
         return Err(Exception::operation_failed(message));
     };

@@ -3,6 +3,9 @@
 //!
 //! - `admin`: connects the admin client, and words its errors as Java's.
 //! - `json_file`: reads files in JSON.
+//! - `json_places`: where the values of such a file stand.
+//! - `json_output`: the option `--json`.
+//! - `csv`: tables as spreadsheets save them.
 //! - `plan_file`: Kafka's JSON file with the replicas of partitions.
 //! - `moves`: the options that throttle moves of replicas.
 //! - `lists`: lists in messages.
@@ -21,12 +24,15 @@ pub mod capacity;
 mod cluster;
 mod configs;
 mod consumer_groups;
+mod csv;
 mod delete_records;
 pub mod features;
 mod get_offsets;
 mod groups;
 mod json_figures;
 mod json_file;
+mod json_output;
+mod json_places;
 mod leader_election;
 mod lists;
 mod log_dirs;
@@ -39,6 +45,7 @@ mod plan_file_test;
 mod reassign_partitions;
 mod share_groups;
 mod signals;
+mod streams_groups;
 pub mod top;
 mod topics;
 mod transactions;
@@ -67,6 +74,7 @@ pub const TOOLS: &[Tool] = &[
     barnabas_console_tools::consumer_perf::TOOL.with_summary("Measure the throughput of reads"),
     consumer_groups::TOOL.with_summary("Show consumer groups and their lag; reset offsets"),
     share_groups::TOOL.with_summary("The same for share groups"),
+    streams_groups::TOOL.with_summary("The same for streams groups, with their internal topics"),
     groups::TOOL.with_summary("List the groups of all kinds"),
     transactions::TOOL.with_summary("List, describe and abort transactions"),
     delete_records::TOOL.with_summary("Delete the oldest records of partitions"),

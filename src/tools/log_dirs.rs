@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::admin::exception;
+use super::json_output;
 use barnabas_admin::Admin;
-use barnabas_admin::log_dirs::LogDir;
+use barnabas_admin::log_dirs::{Log, LogDir};
 use barnabas_base::order::{CollectTree, OrderBy};
 use barnabas_client::Target;
 use barnabas_command::exception::Exception;
@@ -24,6 +26,7 @@ pub(crate) const TOOL: Tool = Tool::with_options(
         options: &[
             BOOTSTRAP_SERVER,
             COMMAND_CONFIG,
+            json_output::OPTION,
             OptionSpec::flag(
                 "describe",
                 "REQUIRED: print the log directories with the size of each replica, as JSON.",
@@ -40,7 +43,7 @@ pub(crate) const TOOL: Tool = Tool::with_options(
             ),
         ],
     },
-    |options| Box::pin(run(options)),
+    |options| Box::pin(json_output::with_options(options, &["describe"], run)),
 );
 
 // The fields of these structs are in the order of Kafka's output.
@@ -100,6 +103,14 @@ async fn execute(options: &Options) -> Result<(), Exception> {
     let mut admin = Admin::new(properties.connect(servers, "log-dirs-tool").await?);
     let ids = select_brokers(chosen, admin.node_ids())?;
 
+    if json_output::is_wanted() {
+        let mut brokers = Vec::new();
+        for id in ids {
+            brokers.push(broker_json(&mut admin, id, &topics).await);
+        }
+        json_output::print_list("brokers", brokers);
+        return Ok(());
+    }
     print_line("Querying brokers for log directories information");
     let mut brokers = Vec::new();
     for id in &ids {
@@ -154,12 +165,57 @@ async fn describe_broker(
     })
 }
 
-/// A directory with the replicas of some topics, or of all if `topics` is empty.
-fn directory(dir: &LogDir, topics: &BTreeSet<&str>) -> Directory {
+async fn broker_json(admin: &mut Admin, id: i32, topics: &BTreeSet<&str>) -> Value {
+    let unknown = |what: &str, error: Exception| {
+        print_error(format_args!(
+            "{what} of broker {id} cannot be read: {}",
+            error.message()
+        ));
+        json_output::note_failure();
+        Value::Null
+    };
+    let directory = |dir: &LogDir| {
+        let replicas = logs_of(dir, topics).into_iter().map(|log| {
+            json!({
+                "topic": log.partition.0,
+                "partition": log.partition.1,
+                "size_bytes": log.bytes,
+                "offset_lag": json_output::non_negative(log.offset_lag),
+                "future": log.is_future,
+            })
+        });
+        let replicas = match dir.error {
+            Some(code) => unknown(&dir.path, exception(code)),
+            None => replicas.collect(),
+        };
+        json!({
+            "path": dir.path,
+            "error": dir.error.map(|code| code.name()),
+            "total_bytes": dir.total_bytes,
+            "usable_bytes": dir.usable_bytes,
+            "partitions": replicas,
+        })
+    };
+    let log_dirs = match admin.describe_log_dirs(Target::Broker(id), None).await {
+        Ok(mut dirs) => {
+            dirs.order_by(|a, b| a.path.cmp(&b.path));
+            dirs.iter().map(directory).collect()
+        }
+        Err(error) => unknown("The log directories", error.into()),
+    };
+    json!({ "id": id, "log_dirs": log_dirs })
+}
+
+/// The sorted replicas of some topics, or of all if `topics` is empty.
+fn logs_of<'a>(dir: &'a LogDir, topics: &BTreeSet<&str>) -> Vec<&'a Log> {
     let mut logs = Vec::from_iter(&dir.logs);
     logs.retain(|log| topics.is_empty() || topics.contains(log.partition.0.as_str()));
     logs.order_by(|a, b| a.partition.cmp(&b.partition));
-    let replicas = logs.into_iter().map(|log| Replica {
+    logs
+}
+
+fn directory(dir: &LogDir, topics: &BTreeSet<&str>) -> Directory {
+    let replicas = logs_of(dir, topics).into_iter().map(|log| Replica {
         partition: format!("{}-{}", log.partition.0, log.partition.1),
         size: log.bytes,
         offset_lag: log.offset_lag,

@@ -5,14 +5,22 @@ use std::fmt;
 
 use serde_json::Value;
 
-use super::json_file::{self, Json};
+use super::json_file::{self, Document, Json, Keys};
 use super::lists::{duplicates, join};
 use barnabas_base::TopicPartition;
+use barnabas_base::logging::warn;
 use barnabas_base::order::CollectTree;
 use barnabas_command::exception::Exception;
 
+const LOGGER: &str = "barnabas::tools::json_file";
+
 /// The log directory that leaves the choice to the broker.
 const ANY_DIRECTORY: &str = "any";
+
+pub(super) const KEYS: Keys = Keys {
+    list: "partitions",
+    entry: &["topic", "partition", "replicas", "log_dirs"],
+};
 
 /// The brokers of each partition, the preferred leader first.
 pub(super) type Assignment = BTreeMap<TopicPartition, Vec<i32>>;
@@ -43,12 +51,12 @@ pub(super) struct Plan {
 
 impl Plan {
     pub(super) fn read(file: &str) -> Result<Self, Exception> {
-        Self::from_json(&json_file::read(file)?.map_err(Exception::operation_failed)?)
+        Self::from_json(&json_file::read(file, KEYS)?.map_err(Exception::operation_failed)?)
     }
 
-    pub(super) fn from_json(document: &Value) -> Result<Self, Exception> {
+    pub(super) fn from_json(document: &Document) -> Result<Self, Exception> {
         let mut plan = Self::default();
-        for entry in entries(document, "partitions")? {
+        for entry in entries(document, KEYS)? {
             plan.add(entry)?;
         }
         Ok(plan)
@@ -79,6 +87,14 @@ impl Plan {
             self.repeated.insert(partition);
         }
         Ok(())
+    }
+
+    /// Names the entries without effect, for the actions that accept such a plan.
+    pub(super) fn warn_of_repeated(&self) {
+        if !self.repeated.is_empty() {
+            let repeated = join(&self.repeated, ", ");
+            warn!("The plan has several entries for {repeated}, and only the last of each counts");
+        }
     }
 
     /// Returns an error if the plan cannot be executed in any cluster.
@@ -114,9 +130,9 @@ impl Plan {
 }
 
 /// The entries of a file in version 1, which is the default. A file without the list has none.
-pub(super) fn entries<'a>(document: &'a Value, list: &str) -> Result<Vec<Json<'a>>, Exception> {
-    Json(document).check_version()?;
-    match Json(document).optional(list)? {
+pub(super) fn entries(document: &Document, keys: Keys) -> Result<Vec<Json<'_>>, Exception> {
+    document.root().check_version()?;
+    match document.root().optional(keys.list)? {
         Some(list) => Ok(list.elements()?.collect()),
         None => Ok(Vec::new()),
     }

@@ -1,6 +1,5 @@
-use serde_json::Value;
-
-use super::plan_file::{Assignment, Plan, to_json};
+use super::json_file::Document;
+use super::plan_file::{Assignment, KEYS, Plan, to_json};
 use barnabas_base::TopicPartition;
 use barnabas_os::random::TestRng;
 
@@ -8,7 +7,7 @@ const PLAN: &str = r#"{"version":1,"partitions":[{"topic":"a","partition":0,"rep
     "log_dirs":["any","/d"]},{"topic":"b","partition":7,"replicas":[3]}]}"#;
 
 fn parse(text: &str) -> Plan {
-    Plan::from_json(&serde_json::from_str(text).unwrap()).unwrap()
+    Plan::from_json(&Document::parse("plan", text.to_owned(), KEYS).unwrap()).unwrap()
 }
 
 #[test]
@@ -40,7 +39,8 @@ fn a_damaged_plan_is_refused_or_has_distinct_replicas() {
             let at = random.next_below(bytes.len());
             bytes[at] = signs[random.next_below(signs.len())];
         }
-        let Ok(document) = serde_json::from_slice::<Value>(&bytes) else {
+        let text = String::from_utf8(bytes).unwrap();
+        let Ok(document) = Document::parse("plan", text.clone(), KEYS) else {
             continue;
         };
         match Plan::from_json(&document).and_then(|plan| plan.check().map(|()| plan)) {
@@ -50,7 +50,7 @@ fn a_damaged_plan_is_refused_or_has_distinct_replicas() {
                     [first, second] => first != second,
                     _ => true,
                 };
-                assert!(plan.partitions.values().all(is_valid), "{document}");
+                assert!(plan.partitions.values().all(is_valid), "{text}");
                 accepted += 1;
             }
             Err(_) => refused += 1,

@@ -7,9 +7,11 @@ use base64::DecodeError;
 use base64::alphabet::URL_SAFE;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
+use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::admin::{self, all_succeeded, exception};
+use super::json_output;
 use super::lists::join;
 use super::names::topic_filter;
 use barnabas_admin::configs::{Entry, Keys, Resource};
@@ -20,7 +22,7 @@ use barnabas_base::logging::error;
 use barnabas_base::order::OrderBy;
 use barnabas_command::exception::Exception;
 use barnabas_command::options::{OptionSpec, Options, Syntax};
-use barnabas_command::output::{print_error, print_line};
+use barnabas_command::output::{print_error, print_line, print_single_line};
 use barnabas_command::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG};
 use barnabas_command::tool::Tool;
 use barnabas_config::describe::ConfigSource;
@@ -35,6 +37,7 @@ pub(crate) const TOOL: Tool = Tool::with_options(
         options: &[
             BOOTSTRAP_SERVER,
             COMMAND_CONFIG,
+            json_output::OPTION,
             OptionSpec::flag("list", "List the names of the topics."),
             OptionSpec::flag(
                 "describe",
@@ -109,7 +112,13 @@ pub(crate) const TOOL: Tool = Tool::with_options(
             ),
         ],
     },
-    |options| Box::pin(run(options)),
+    |options| {
+        Box::pin(json_output::with_options(
+            options,
+            &["list", "describe"],
+            run,
+        ))
+    },
 );
 
 const ACTIONS: [&str; 5] = ["create", "list", "alter", "describe", "delete"];
@@ -204,10 +213,17 @@ async fn execute(options: &Options) -> Result<(), Exception> {
     let mut admin = admin::connect_with(options).await?;
     if options.has("list") {
         let names = matching_topics(&mut admin, options).await?;
-        print_line(names.join("\n"));
+        match json_output::is_wanted() {
+            true => json_output::print_list("topics", names.iter().map(|it| json!({ "name": it }))),
+            false => _ = print_line(names.join("\n")),
+        }
         Ok(())
     } else if options.has("describe") {
-        describe(&mut admin, options).await
+        let described = describe(&mut admin, options).await?;
+        if json_output::is_wanted() {
+            json_output::print_list("topics", described);
+        }
+        Ok(())
     } else if options.has("alter") {
         add_partitions(&mut admin, options).await
     } else {
@@ -406,9 +422,9 @@ async fn describe_partitions(
     }
 }
 
-/// The options of each topic that are not defaults, as `name=value`, and its `min.insync.replicas`.
+/// The options of each topic that are not defaults, and its `min.insync.replicas`.
 struct TopicConfig {
-    overrides: Vec<String>,
+    overrides: Vec<(String, Option<String>)>,
     min_insync_replicas: usize,
 }
 
@@ -416,7 +432,7 @@ impl TopicConfig {
     fn new(entries: &[Entry]) -> Self {
         let set = entries.iter();
         let set = set.filter(|it| it.source != Some(ConfigSource::Default));
-        let set = set.map(|it| format!("{}={}", it.name, it.value.as_deref().unwrap_or("null")));
+        let set = set.map(|it| (it.name.clone(), it.value.clone()));
         let minimum = entries.iter().find(|it| it.name == "min.insync.replicas");
         let minimum = minimum.and_then(|it| it.value.as_ref()?.parse().ok());
         Self {
@@ -433,7 +449,8 @@ async fn topic_configs(admin: &mut Admin, topics: &[Topic]) -> Result<Vec<TopicC
     configs.map(|it| Ok(TopicConfig::new(&it?))).collect()
 }
 
-async fn describe(admin: &mut Admin, options: &Options) -> Result<(), Exception> {
+/// Prints the topics, or returns them if JSON is wanted.
+async fn describe(admin: &mut Admin, options: &Options) -> Result<Vec<Value>, Exception> {
     let id = options.value("topic-id").map(parse_topic_id).transpose()?;
     let id = id.flatten();
     let names = match id {
@@ -446,7 +463,7 @@ async fn describe(admin: &mut Admin, options: &Options) -> Result<(), Exception>
     };
     let names: Vec<String> = names.into_iter().filter(|name| !name.is_empty()).collect();
     if names.is_empty() {
-        return Ok(());
+        return Ok(Vec::new());
     }
     let limit = parse_number(options, "partition-size-limit-per-response")?;
     let limit = limit.unwrap_or(PARTITIONS_PER_RESPONSE);
@@ -455,35 +472,79 @@ async fn describe(admin: &mut Admin, options: &Options) -> Result<(), Exception>
     let reassignments = reassignments(admin).await?;
     let only_some_partitions = REPORTS.iter().any(|report| options.has(report));
     let live = admin.node_ids();
+    let mut described = Vec::new();
     for (topic, config) in topics.iter_mut().zip(&configs) {
         let name = topic.name.clone();
         topic.partitions.order_by_key(|partition| partition.index);
-        if id.is_some() {
+        if id.is_some() && !json_output::is_wanted() {
             // Kafka's tool finds a topic by its id with a request that does not return these replicas.
             for partition in &mut topic.partitions {
                 partition.elr = None;
                 partition.last_known_elr = None;
             }
         }
-        let reassignment_of =
-            |partition: &PartitionState| reassignments.get(&(name.clone(), partition.index));
+        let reassignment_of = |partition: &PartitionState| {
+            reassignments
+                .as_ref()?
+                .get(&(name.clone(), partition.index))
+        };
         let replicas_of = |partition| replication_factor(partition, reassignment_of(partition));
-        let has_overrides = !config.overrides.is_empty();
-        if !only_some_partitions && (has_overrides || !options.has("topics-with-overrides")) {
-            let replicas = topic.partitions.first().map_or(0, replicas_of);
-            print_topic(&name, topic.id, topic.partitions.len(), replicas, config);
-        }
-        if options.has("topics-with-overrides") {
+        let replicas = topic.partitions.first().map_or(0, replicas_of);
+        let reported = topic.partitions.iter().filter(|it| {
+            !only_some_partitions || is_reported(it, replicas_of(it), config, &live, options)
+        });
+        let reported = Vec::from_iter(reported);
+        let only_overrides = options.has("topics-with-overrides");
+        if (only_overrides && config.overrides.is_empty())
+            || (only_some_partitions && reported.is_empty())
+        {
             continue;
         }
-        for partition in &topic.partitions {
-            let replicas = replicas_of(partition);
-            if !only_some_partitions || is_reported(partition, replicas, config, &live, options) {
-                print_partition(&name, partition, reassignment_of(partition));
-            }
+        if json_output::is_wanted() {
+            let partitions = reported.iter();
+            let partitions = partitions.map(|it| partition_json(&name, it, reassignments.as_ref()));
+            described.push(topic_json(
+                topic,
+                replicas,
+                config,
+                &Vec::from_iter(partitions),
+            ));
+            continue;
+        }
+        if !only_some_partitions {
+            print_topic(&name, topic.id, topic.partitions.len(), replicas, config);
+        }
+        for partition in reported.into_iter().filter(|_| !only_overrides) {
+            print_partition(&name, partition, reassignment_of(partition));
         }
     }
-    Ok(())
+    Ok(described)
+}
+
+fn topic_json(topic: &Topic, replicas: usize, config: &TopicConfig, partitions: &[Value]) -> Value {
+    json!({
+        "name": topic.name,
+        "id": BASE64_URL_SAFE_NO_PAD.encode(topic.id.as_bytes()),
+        "internal": topic.is_internal,
+        "partition_count": topic.partitions.len(),
+        "replication_factor": replicas,
+        "configs": Value::from_iter(config.overrides.iter().cloned()),
+        "partitions": partitions,
+    })
+}
+
+fn partition_json(topic: &str, partition: &PartitionState, all: Option<&Reassignments>) -> Value {
+    let change = all.map(|it| it.get(&(topic.to_owned(), partition.index)));
+    json!({
+        "partition": partition.index,
+        "leader": partition.leader,
+        "replicas": partition.replicas,
+        "isr": partition.isr,
+        "adding_replicas": change.map(|it| it.map_or(&[][..], |it| &it.adding)),
+        "removing_replicas": change.map(|it| it.map_or(&[][..], |it| &it.removing)),
+        "elr": partition.elr,
+        "last_known_elr": partition.last_known_elr,
+    })
 }
 
 /// Parses a topic id as Kafka writes it: 16 bytes in base64 for URLs. The id of zeros selects none.
@@ -548,14 +609,23 @@ fn is_reported(
 }
 
 /// As in Kafka, a client that may not list reassignments gets a description without them.
-async fn reassignments(admin: &mut Admin) -> Result<Reassignments, Exception> {
+async fn reassignments(admin: &mut Admin) -> Result<Option<Reassignments>, Exception> {
     let ignored = [
         ErrorCode::ClusterAuthorizationFailed,
         ErrorCode::UnsupportedVersion,
     ];
     match admin.list_reassignments().await.map_err(Exception::from) {
-        Err(error) if ignored.iter().any(|code| error.is(*code)) => Ok(Reassignments::new()),
-        listed => listed,
+        Err(error) if ignored.iter().any(|code| error.is(*code)) => {
+            if json_output::is_wanted() {
+                print_error(format_args!(
+                    "The reassignments are not known: {}",
+                    error.message()
+                ));
+                json_output::note_failure();
+            }
+            Ok(None)
+        }
+        listed => listed.map(Some),
     }
 }
 
@@ -574,11 +644,13 @@ fn ids(brokers: &[i32]) -> String {
 }
 
 fn print_topic(name: &str, id: Uuid, partitions: usize, replicas: usize, config: &TopicConfig) {
-    print_line(format_args!(
+    let configs = config.overrides.iter();
+    let configs = configs.map(|(key, it)| format!("{key}={}", it.as_deref().unwrap_or("null")));
+    print_single_line(format_args!(
         "Topic: {name}\tTopicId: {}\tPartitionCount: {partitions}\tReplicationFactor: {replicas}\t\
          Configs: {}",
         BASE64_URL_SAFE_NO_PAD.encode(id.as_bytes()),
-        config.overrides.join(",")
+        join(configs, ",")
     ));
 }
 

@@ -2,12 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde_json::json;
+
 use super::entries::{Entries, Entry, Pattern, lines};
 use crate::admin::{all_succeeded, request_error};
+use crate::json_output;
 use barnabas_admin::Admin;
 use barnabas_admin::acls::AclFilter;
 use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
-use barnabas_command::output::print_line;
+use barnabas_command::output::{print_line, print_single_line};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_security::acl::Acl;
 
@@ -95,14 +98,36 @@ pub(super) async fn list(
     for pattern in patterns {
         found.extend(describe(admin, Some(pattern)).await?);
     }
+    if json_output::is_wanted() {
+        print_json(&found, principals);
+        return Ok(());
+    }
     if principals.is_empty() {
         print_acls(&found, |_| true);
     }
     for principal in principals {
-        print_line(format_args!("ACLs for principal `{principal}`"));
+        print_single_line(format_args!("ACLs for principal `{principal}`"));
         print_acls(&found, |entry| entry.principal == *principal);
     }
     Ok(())
+}
+
+fn print_json(acls: &BTreeMap<Pattern, Entries>, principals: &BTreeSet<String>) {
+    let is_wanted = |it: &&Entry| principals.is_empty() || principals.contains(&it.principal);
+    let acls = acls.iter().flat_map(|(pattern, entries)| {
+        entries.iter().filter(is_wanted).map(move |entry| {
+            json!({
+                "resource_type": pattern.resource_type.to_string(),
+                "resource_name": pattern.name,
+                "pattern_type": pattern.pattern_type.to_string(),
+                "principal": entry.principal,
+                "host": entry.host,
+                "operation": entry.operation.to_string(),
+                "permission": entry.permission.to_string(),
+            })
+        })
+    });
+    json_output::print_list("acls", acls);
 }
 
 fn print_acls(acls: &BTreeMap<Pattern, Entries>, is_wanted: impl Fn(&Entry) -> bool) {

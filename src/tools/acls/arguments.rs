@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use super::entries::{Entries, Entry, Pattern};
+use crate::json_output;
 use barnabas_command::exception::Exception;
 use barnabas_command::options::{OptionSpec, Options, Syntax};
 use barnabas_command::session::{BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG};
@@ -18,6 +19,7 @@ pub(super) const SYNTAX: Syntax = Syntax {
         BOOTSTRAP_SERVER,
         COMMAND_CONFIG,
         BOOTSTRAP_CONTROLLER,
+        json_output::OPTION,
         OptionSpec::flag("add", "Add ACLs."),
         OptionSpec::flag("remove", "Remove ACLs."),
         OptionSpec::flag("list", "List the ACLs of the given resources, or all."),

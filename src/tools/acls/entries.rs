@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use barnabas_command::output::shown_cell;
 use barnabas_security::acl::{OperationCode, PatternType, Permission, ResourceType};
 
 /// The resources of an ACL or of a filter (ResourcePattern).
@@ -29,7 +30,9 @@ impl fmt::Display for Pattern {
         write!(
             f,
             "ResourcePattern(resourceType={}, name={}, patternType={})",
-            self.resource_type, self.name, self.pattern_type
+            self.resource_type,
+            shown_cell(self.name.clone()),
+            self.pattern_type
         )
     }
 }
@@ -39,7 +42,10 @@ pub(super) fn lines<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> String 
     let line = |it: &Entry| {
         format!(
             "\t(principal={}, host={}, operation={}, permissionType={})",
-            it.principal, it.host, it.operation, it.permission
+            shown_cell(it.principal.clone()),
+            shown_cell(it.host.clone()),
+            it.operation,
+            it.permission
         )
     };
     let lines: Vec<String> = entries.into_iter().map(line).collect();

@@ -11,13 +11,14 @@ mod entries;
 use std::process::ExitCode;
 
 use self::arguments::Failure;
-use super::admin;
+use super::{admin, json_output};
 use barnabas_command::options::Options;
 use barnabas_command::output::print_line;
 use barnabas_command::tool::Tool;
 
-pub(crate) const TOOL: Tool =
-    Tool::with_options("acls", arguments::SYNTAX, |options| Box::pin(run(options)));
+pub(crate) const TOOL: Tool = Tool::with_options("acls", arguments::SYNTAX, |options| {
+    Box::pin(json_output::with_options(options, &["list"], run))
+});
 
 async fn run(options: Options) -> ExitCode {
     match execute(&options).await {

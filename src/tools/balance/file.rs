@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use serde_json::Value;
-
-use super::super::json_file::Json;
+use super::super::json_file::Document;
 use super::super::plan_file::{self, Plan};
 use barnabas_base::TopicPartition;
 use barnabas_base::order::{CollectTree, OrderBy};
@@ -46,11 +44,11 @@ impl PlanFile {
     }
 
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, String> {
-        let document = serde_json::from_str::<Value>(&encoding::decode(bytes).text);
+        let document = Document::parse("The plan", encoding::decode(bytes).text, plan_file::KEYS);
         let document = document.map_err(|why| printable(&why.to_string()))?;
         let invalid = |error: Exception| printable(error.message());
         // Another kind of file must not pass for an empty plan.
-        Json(&document).field("partitions").map_err(invalid)?;
+        document.root().field("partitions").map_err(invalid)?;
         let plan = Plan::from_json(&document).map_err(invalid)?;
         let name = |it: &TopicPartition| partition_name(&it.topic, it.partition);
         if let Some(partition) = plan.repeated.first() {

@@ -2,12 +2,14 @@
 
 use std::num::NonZeroU32;
 
+use serde_json::{Value, json};
+
 use super::changes::Changes;
 use super::failure::{Failure, request_error};
 use crate::admin::all_succeeded;
 use barnabas_admin::Admin;
 use barnabas_admin::users::{CredentialChange, SaltedPassword};
-use barnabas_command::output::print_line;
+use barnabas_command::output::print_single_line;
 use barnabas_config::broker;
 use barnabas_config::key::ConfigKey;
 use barnabas_security::scram::{ITERATIONS, Mechanism};
@@ -27,13 +29,25 @@ pub(super) async fn describe(admin: &mut Admin, users: &[String]) -> Result<(), 
             let name = info.mechanism.map_or("UNKNOWN", Mechanism::name);
             format!("{name}=iterations={}", info.iterations)
         });
-        print_line(format_args!(
+        print_single_line(format_args!(
             "SCRAM credential configs for user-principal '{}' are {}",
             user.name,
             credentials.collect::<Vec<_>>().join(", ")
         ));
     }
     Ok(())
+}
+
+/// The same as a list with an object for each credential.
+pub(super) async fn to_json(admin: &mut Admin, users: &[String]) -> Result<Value, Failure> {
+    let users = admin.describe_users(users).await?;
+    let credentials = users.iter().flat_map(|user| {
+        user.credentials.iter().map(|it| {
+            let mechanism = it.mechanism.map(Mechanism::name);
+            json!({ "user": user.name, "mechanism": mechanism, "iterations": it.iterations })
+        })
+    });
+    Ok(credentials.collect())
 }
 
 /// Sets and removes credentials of a user. The cluster gets salted passwords only.

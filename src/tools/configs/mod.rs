@@ -20,9 +20,9 @@ use std::process::ExitCode;
 use self::changes::Changes;
 use self::entities::Entities;
 use self::failure::Failure;
-use super::admin;
+use super::{admin, json_output};
 use barnabas_command::options::{OptionSpec, Options, Syntax};
-use barnabas_command::output::{print_error, print_line};
+use barnabas_command::output::{print_error, print_line, print_single_line};
 use barnabas_command::session::{BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG};
 use barnabas_command::tool::Tool;
 
@@ -35,6 +35,7 @@ pub(crate) const TOOL: Tool = Tool::with_options(
             BOOTSTRAP_SERVER,
             COMMAND_CONFIG,
             BOOTSTRAP_CONTROLLER,
+            json_output::OPTION,
             OptionSpec::flag("describe", "List options that were set."),
             OptionSpec::flag("alter", "Set or remove options."),
             OptionSpec::flag(
@@ -90,7 +91,7 @@ pub(crate) const TOOL: Tool = Tool::with_options(
             ),
         ],
     },
-    |options| Box::pin(run(options)),
+    |options| Box::pin(json_output::with_options(options, &["describe"], run)),
 );
 
 async fn run(options: Options) -> ExitCode {
@@ -153,7 +154,7 @@ async fn execute(options: &Options) -> Result<(), Failure> {
         ));
     } else {
         let kind = kind.singular();
-        print_line(format_args!("Completed updating config for {kind} {name}."));
+        print_single_line(format_args!("Completed updating config for {kind} {name}."));
     }
     Ok(())
 }

@@ -1,13 +1,18 @@
 //! Quotas of users, clients and IP addresses.
 
+use serde_json::{Value, json};
+
 use super::changes::Changes;
 use super::credentials::{self, is_credential};
 use super::entities::{Entities, EntityType};
 use super::failure::{Failure, request_error};
+use super::resources::entity_json;
 use crate::admin::all_succeeded;
+use crate::json_figures::number;
+use crate::json_output;
 use barnabas_admin::quotas::{Match, QuotaChange, Quotas};
 use barnabas_admin::{Admin, Mode};
-use barnabas_command::output::print_line;
+use barnabas_command::output::print_single_line;
 use barnabas_config::key;
 use barnabas_config::quota::{CLIENT_QUOTA_KEYS, IP_QUOTA_KEYS};
 use barnabas_config::value::print_double;
@@ -29,7 +34,18 @@ fn protocol_name(kind: EntityType) -> &'static str {
 
 /// Prints the quotas of the entities, and the SCRAM credentials if only users are described.
 pub(super) async fn describe(admin: &mut Admin, entities: &Entities) -> Result<(), Failure> {
-    for entry in quotas(admin, entities).await? {
+    let quotas = quotas(admin, entities).await?;
+    let is_default = |name: &String| name.is_empty();
+    let has_users = entities.types == [EntityType::Users] && !entities.names.iter().any(is_default);
+    if json_output::is_wanted() {
+        let mut document = json!({ "quotas": Value::from_iter(quotas.iter().map(to_json)) });
+        if has_users {
+            document["credentials"] = credentials::to_json(admin, &entities.names).await?;
+        }
+        json_output::print(&document);
+        return Ok(());
+    }
+    for entry in quotas {
         let names = [USER, CLIENT_ID, IP].iter().filter_map(|kind| {
             let name = entry.entity.get(*kind)?;
             let kind = if *kind == USER {
@@ -44,17 +60,29 @@ pub(super) async fn describe(admin: &mut Admin, entities: &Entities) -> Result<(
         });
         let values = entry.values.iter();
         let values = values.map(|(key, value)| format!("{key}={}", print_double(*value)));
-        print_line(format_args!(
+        print_single_line(format_args!(
             "Quota configs for {} are {}",
             names.collect::<Vec<_>>().join(", "),
             values.collect::<Vec<_>>().join(", ")
         ));
     }
-    let is_default = |name: &String| name.is_empty();
-    if entities.types == [EntityType::Users] && !entities.names.iter().any(is_default) {
+    if has_users {
         credentials::describe(admin, &entities.names).await?;
     }
     Ok(())
+}
+
+fn to_json(quotas: &Quotas) -> Value {
+    let kinds = [EntityType::Users, EntityType::Clients, EntityType::Ips];
+    let entity = kinds.into_iter().filter_map(|kind| {
+        let name = quotas.entity.get(protocol_name(kind))?;
+        Some(entity_json(kind.name(), name.as_deref()))
+    });
+    let values = quotas
+        .values
+        .iter()
+        .map(|(key, it)| (key.as_str(), number(*it)));
+    json!({ "entity": Value::from_iter(entity), "values": Value::from_iter(values) })
 }
 
 async fn quotas(admin: &mut Admin, entities: &Entities) -> Result<Vec<Quotas>, Failure> {

@@ -2,15 +2,18 @@
 
 use std::collections::BTreeSet;
 
+use serde_json::{Value, json};
+
 use super::changes::Changes;
 use super::entities::{Entities, EntityType};
 use super::failure::{Failure, request_error};
 use crate::admin::{all_succeeded, exception};
+use crate::json_output::{self, merged, non_empty};
 use barnabas_admin::configs::{ConfigChange, Entry, Keys, Resource, ResourceType, own_source};
 use barnabas_admin::groups::GroupFilter;
 use barnabas_admin::{Admin, Mode, separate};
 use barnabas_base::order::OrderBy;
-use barnabas_command::output::print_line;
+use barnabas_command::output::print_single_line;
 use barnabas_config::describe::ConfigSource;
 use barnabas_metadata::names::validate_topic_name;
 use barnabas_protocol::error::ErrorCode;
@@ -26,26 +29,40 @@ pub(super) async fn describe(
     let names = match entities.names.first() {
         Some(name) => {
             if !with_defaults && !exists(admin, kind, name).await? {
-                print_line(format_args!(
+                print_single_line(format_args!(
                     "The {} '{name}' doesn't exist and doesn't have dynamic config.",
                     kind.singular()
                 ));
-                return Ok(());
+                json_output::note_failure();
+                Vec::new()
+            } else {
+                vec![name.clone()]
             }
-            vec![name.clone()]
         }
         None => all_names(admin, kind).await?,
     };
+    if json_output::is_wanted() {
+        let mut described = Vec::new();
+        // Loggers have no defaults for all brokers.
+        let has_defaults = kind != EntityType::BrokerLoggers;
+        for name in names.iter().filter(|it| has_defaults || !it.is_empty()) {
+            let configs = configs_of(admin, kind, resource_type, name, with_defaults).await?;
+            let configs = json!({ "configs": Value::from_iter(configs.iter().map(config_json)) });
+            described.push(merged(entity_json(kind.name(), non_empty(name)), configs));
+        }
+        json_output::print_list("entities", described);
+        return Ok(());
+    }
     for name in names {
         if name.is_empty() {
             let kind = kind.name();
-            print_line(format_args!(
+            print_single_line(format_args!(
                 "Default configs for {kind} in the cluster are:"
             ));
         } else {
             let which = if with_defaults { "All" } else { "Dynamic" };
             let kind = kind.singular();
-            print_line(format_args!("{which} configs for {kind} {name} are:"));
+            print_single_line(format_args!("{which} configs for {kind} {name} are:"));
         }
         let configs = configs_of(admin, kind, resource_type, &name, with_defaults).await?;
         for config in configs {
@@ -55,11 +72,28 @@ pub(super) async fn describe(
     Ok(())
 }
 
+/// An entity without a name stands for the defaults of its type.
+pub(super) fn entity_json(kind: &str, name: Option<&str>) -> Value {
+    json!({ "type": kind, "name": name, "default": name.is_none() })
+}
+
+fn config_json(config: &Entry) -> Value {
+    let entry = |it: &Entry| {
+        let source = it.source.map(|it| source_name(Some(it)));
+        json!({ "name": it.name, "value": it.value, "source": source })
+    };
+    let synonyms = Value::from_iter(config.synonyms.iter().map(entry));
+    merged(
+        entry(config),
+        json!({ "sensitive": config.is_sensitive, "synonyms": synonyms }),
+    )
+}
+
 fn print_config(config: &Entry) {
     let pair = |it: &Entry| format!("{}={}", it.name, it.value.as_deref().unwrap_or("null"));
     let synonyms = config.synonyms.iter();
     let synonyms = synonyms.map(|it| format!("{}:{}", source_name(it.source), pair(it)));
-    print_line(format_args!(
+    print_single_line(format_args!(
         "  {} sensitive={} synonyms={{{}}}",
         pair(config),
         config.is_sensitive,

@@ -17,7 +17,7 @@ const ACTIONS: [&str; 6] = [
 ];
 
 /// The options that say where offsets are reset to, in the order of Kafka's messages.
-pub(super) const SCENARIOS: [&str; 8] = [
+pub(crate) const SCENARIOS: [&str; 8] = [
     "to-offset",
     "to-current",
     "to-datetime",
@@ -76,11 +76,12 @@ pub(super) fn check(options: &Options) -> Result<(), ExitCode> {
     Ok(())
 }
 
-/// Refuses options that belong to an action without that action.
+/// Refuses options that belong to an action without that action, and two forms of output.
 pub(crate) fn check_availability(options: &Options) -> Result<(), ExitCode> {
-    let requirements: [(&str, &[&str]); 5] = [
+    let requirements: [(&str, &[&str]); 6] = [
         ("members", &["describe"]),
         ("offsets", &["describe"]),
+        ("topology", &["describe"]),
         ("verbose", &["describe"]),
         ("state", &["describe", "list"]),
         ("type", &["list"]),
@@ -93,7 +94,7 @@ pub(crate) fn check_availability(options: &Options) -> Result<(), ExitCode> {
             return Err(ExitCode::FAILURE);
         }
     }
-    Ok(())
+    options.forbid("json", &["export"])
 }
 
 pub(crate) fn check_describe(options: &Options) -> Result<(), ExitCode> {

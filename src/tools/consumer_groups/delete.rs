@@ -8,7 +8,7 @@ use barnabas_admin::Admin;
 use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_command::options::Options;
 use barnabas_command::output::Width::{Fit, Fixed};
-use barnabas_command::output::{print_line, print_table};
+use barnabas_command::output::{print_line, print_single_line, print_table};
 use barnabas_protocol::error::ErrorCode;
 
 pub(super) async fn delete_groups(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
@@ -17,12 +17,17 @@ pub(super) async fn delete_groups(admin: &mut Admin, options: &Options) -> Resul
         let result = admin.delete_group(&id).await.map_err(Exception::from);
         results.push((id, result));
     }
-    print_deletions("consumer", results);
+    print_deletions("consumer", results, "");
     Ok(())
 }
 
-/// Prints which groups of a type were deleted, and why the others were not.
-pub(crate) fn print_deletions(kind: &str, results: Vec<(String, Result<(), Exception>)>) {
+/// Prints which groups of a type were deleted, and why the others were not. `ending` follows the
+/// list of a partial success.
+pub(crate) fn print_deletions(
+    kind: &str,
+    results: Vec<(String, Result<(), Exception>)>,
+    ending: &str,
+) {
     let (mut deleted, mut failed) = (Vec::new(), Vec::new());
     for (id, result) in results {
         match result {
@@ -32,27 +37,35 @@ pub(crate) fn print_deletions(kind: &str, results: Vec<(String, Result<(), Excep
     }
     let deleted = deleted.join(", ");
     if failed.is_empty() {
-        print_line(format_args!(
+        print_single_line(format_args!(
             "Deletion of requested {kind} groups ({deleted}) was successful."
         ));
         return;
     }
     print_failure(format_args!("Deletion of some {kind} groups failed:"));
     for (id, error) in failed {
-        print_line(format_args!(
+        print_single_line(format_args!(
             "* Group '{id}' could not be deleted due to: {error}"
         ));
     }
     if !deleted.is_empty() {
-        print_line(format_args!(
-            "\nThese {kind} groups were deleted successfully: {deleted}"
+        print_line("");
+        print_single_line(format_args!(
+            "These {kind} groups were deleted successfully: {deleted}{ending}"
         ));
     }
 }
 
 pub(super) async fn delete_offsets(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
     let id = options.value("group").unwrap_or_default();
-    let selection = Selection::parse(options.values("topic"))?;
+    delete_selected(admin, id, Selection::parse(options.values("topic"))?).await
+}
+
+pub(crate) async fn delete_selected(
+    admin: &mut Admin,
+    id: &str,
+    selection: Selection<'_>,
+) -> Result<(), Failure> {
     let mut partitions = selection.partitions;
     let mut missing: Vec<(&str, Exception)> = Vec::new();
     for (topic, found) in partitions_of(admin, &selection.whole_topics).await? {
@@ -105,7 +118,7 @@ fn print_summary(id: &str, code: ErrorCode) {
             | ErrorCode::UnknownTopicOrPartition
     );
     if code == ErrorCode::None {
-        print_line(format_args!(
+        print_single_line(format_args!(
             "Request succeeded for deleting offsets from group {id}."
         ));
     } else if is_of_group {

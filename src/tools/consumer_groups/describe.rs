@@ -1,11 +1,13 @@
 //! `--describe`: tables with the offsets, the members or the state of groups.
 
-use std::collections::BTreeMap;
+use serde_json::{Value, json};
 
-use super::failure::{Failure, print_failure};
+use super::failure::{Failure, print_failure, print_remark};
 use super::groups::{describe_group, without_failed};
+use super::json;
 use super::list::selected_groups;
 use super::reset::{nested, offsets_at};
+use crate::json_output::{self, merged};
 use barnabas_admin::groups::{Group, Member};
 use barnabas_admin::{Admin, Partition};
 use barnabas_base::order::OrderBy;
@@ -13,7 +15,7 @@ use barnabas_client::{LATEST, NextOffset};
 use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_command::options::Options;
 use barnabas_command::output::Width::{Fit, Fixed};
-use barnabas_command::output::{print_error, print_line, print_table};
+use barnabas_command::output::{print_line, print_table};
 
 /// What stands in a cell without a value.
 const MISSING: &str = "-";
@@ -25,13 +27,26 @@ pub(super) async fn describe(admin: &mut Admin, options: &Options) -> Result<(),
         let group = describe_group(admin, &id).await;
         groups.push(group.map_err(|error| error.wrap(EXECUTION_EXCEPTION))?);
     }
-    if options.has("members") {
+    if json_output::is_wanted() {
+        let mut described = Vec::new();
+        for group in &groups {
+            if group.state == "Dead" {
+                announce_state(group)?;
+            } else {
+                described.push(json::described(
+                    group,
+                    json_fields(admin, group, options).await?,
+                ));
+            }
+        }
+        json_output::print_list("groups", described);
+    } else if options.has("members") {
         for group in &groups {
             print_members(group, is_verbose)?;
         }
     } else if options.has("state") {
         for group in &groups {
-            let address = coordinator_address(admin, &group.id).await?;
+            let address = coordinator_address(admin, &group.id, "  ").await?;
             print_state(group, address, is_verbose)?;
         }
     } else {
@@ -40,10 +55,45 @@ pub(super) async fn describe(admin: &mut Admin, options: &Options) -> Result<(),
             tables.push(offset_rows(admin, group).await?);
         }
         for (group, rows) in groups.iter().zip(tables) {
-            print_offsets(group, rows, is_verbose)?;
+            print_offsets(group, &rows, is_verbose)?;
         }
     }
     Ok(())
+}
+
+/// The fields of the form that the options select.
+async fn json_fields(
+    admin: &mut Admin,
+    group: &Group,
+    options: &Options,
+) -> Result<Value, Exception> {
+    if options.has("state") {
+        return json::coordinator(admin, &group.id).await;
+    }
+    if options.has("members") {
+        let members = group.members.iter().map(|member| {
+            // A classic group has no target.
+            let target = group
+                .epochs
+                .map(|_| json_output::partitions(&member.target_assignment));
+            json::member(
+                member,
+                json!({ "target_assignment": target, "upgraded": member.is_upgraded }),
+            )
+        });
+        return Ok(json!({ "members": Value::from_iter(members) }));
+    }
+    let mut rows = offset_rows(admin, group).await?;
+    rows.order_by(|a, b| a.partition.cmp(&b.partition));
+    let rows = rows.iter().map(|row| {
+        let reader = json!({
+            "member_id": row.reader.map(|it| &it.id),
+            "host": row.reader.map(|it| &it.host),
+            "client_id": row.reader.map(|it| &it.client_id),
+        });
+        merged(row.to_json(), reader)
+    });
+    Ok(json!({ "offsets": Value::from_iter(rows) }))
 }
 
 /// Prints what the state of a group means for its table. Returns whether the group exists.
@@ -51,12 +101,10 @@ fn announce_state(group: &Group) -> Result<bool, Exception> {
     let id = &group.id;
     match group.state.as_str() {
         "Dead" => print_failure(format_args!("Consumer group '{id}' does not exist.")),
-        "Empty" => print_error(format_args!(
-            "\nConsumer group '{id}' has no active members."
-        )),
+        "Empty" => print_remark(format_args!("Consumer group '{id}' has no active members.")),
         "PreparingRebalance" | "CompletingRebalance" | "Assigning" | "Reconciling" => {
-            print_error(format_args!(
-                "\nWarning: Consumer group '{id}' is rebalancing."
+            print_remark(format_args!(
+                "Warning: Consumer group '{id}' is rebalancing."
             ));
         }
         "Stable" => {}
@@ -74,9 +122,49 @@ pub(crate) fn cell(value: Option<impl ToString>) -> String {
     value.map_or_else(|| MISSING.to_owned(), |value| value.to_string())
 }
 
+/// The position of a group in a partition.
+pub(crate) struct OffsetRow<'a> {
+    pub(crate) partition: Partition,
+    pub(crate) committed: Option<NextOffset>,
+    pub(crate) end: Option<i64>,
+    pub(crate) lag: Option<i64>,
+    pub(crate) reader: Option<&'a Member>,
+}
+
+impl OffsetRow<'_> {
+    pub(crate) fn to_json(&self) -> Value {
+        json!({
+            "topic": self.partition.0,
+            "partition": self.partition.1,
+            "current_offset": self.committed.map(|it| it.offset),
+            "leader_epoch": self.committed.and_then(|it| it.leader_epoch),
+            "log_end_offset": self.end,
+            "lag": self.lag,
+        })
+    }
+
+    fn cells(&self, group: &Group) -> Vec<String> {
+        vec![
+            group.id.clone(),
+            self.partition.0.clone(),
+            self.partition.1.to_string(),
+            cell(self.committed.and_then(|it| it.leader_epoch)),
+            cell(self.committed.map(|it| it.offset)),
+            cell(self.end),
+            cell(self.lag),
+            cell(self.reader.map(|it| &it.id)),
+            cell(self.reader.map(|it| &it.host)),
+            cell(self.reader.map(|it| &it.client_id)),
+        ]
+    }
+}
+
 /// The rows of assigned partitions, those of the member with most partitions first, and then those
-/// of other partitions with an offset. The column of leader epochs is included.
-async fn offset_rows(admin: &mut Admin, group: &Group) -> Result<Vec<Vec<String>>, Exception> {
+/// of other partitions with an offset.
+async fn offset_rows<'a>(
+    admin: &mut Admin,
+    group: &'a Group,
+) -> Result<Vec<OffsetRow<'a>>, Exception> {
     let committed = admin.committed_offsets(&group.id).await;
     let mut committed = without_failed(committed.map_err(|error| nested(&error.into()))?);
     let assigned = group.members.iter().flat_map(|member| &member.assignment);
@@ -84,60 +172,42 @@ async fn offset_rows(admin: &mut Admin, group: &Group) -> Result<Vec<Vec<String>
     partitions.sort();
     partitions.dedup();
     let ends = offsets_at(admin, &partitions, LATEST).await?;
+    let row = |partition: Partition, committed: Option<NextOffset>, reader| {
+        let end = ends.get(&partition).copied();
+        let lag = committed.zip(end).map(|(it, end)| end - it.offset);
+        OffsetRow {
+            partition,
+            committed,
+            end,
+            lag,
+            reader,
+        }
+    };
     let mut members: Vec<&Member> = group.members.iter().collect();
     members.order_by_key(|member| std::cmp::Reverse(member.assignment.len()));
     let mut rows = Vec::new();
     for member in members {
-        let reader = [&member.id, &member.host, &member.client_id].map(String::as_str);
         for partition in &member.assignment {
-            let offset = committed.remove(partition);
-            rows.push(offset_row(group, partition, offset, &ends, reader));
+            rows.push(row(
+                partition.clone(),
+                committed.remove(partition),
+                Some(member),
+            ));
         }
     }
-    for (partition, offset) in &committed {
-        rows.push(offset_row(
-            group,
-            partition,
-            Some(*offset),
-            &ends,
-            [MISSING; 3],
-        ));
-    }
+    rows.extend(
+        committed
+            .into_iter()
+            .map(|(at, offset)| row(at, Some(offset), None)),
+    );
     Ok(rows)
 }
 
-fn offset_row(
-    group: &Group,
-    partition: &Partition,
-    committed: Option<NextOffset>,
-    ends: &BTreeMap<Partition, i64>,
-    reader: [&str; 3],
-) -> Vec<String> {
-    let end = ends.get(partition).copied();
-    let offset = committed.map(|committed| committed.offset);
-    let lag = offset.and_then(|offset| Some(end? - offset));
-    let (topic, index) = partition;
-    let mut row = vec![
-        group.id.clone(),
-        topic.clone(),
-        index.to_string(),
-        cell(committed.and_then(|committed| committed.leader_epoch)),
-        cell(offset),
-        cell(end),
-        cell(lag),
-    ];
-    row.extend(reader.map(str::to_owned));
-    row
-}
-
-fn print_offsets(
-    group: &Group,
-    mut rows: Vec<Vec<String>>,
-    is_verbose: bool,
-) -> Result<(), Exception> {
+fn print_offsets(group: &Group, rows: &[OffsetRow<'_>], is_verbose: bool) -> Result<(), Exception> {
     if !announce_state(group)? || rows.is_empty() {
         return Ok(());
     }
+    let mut rows = Vec::from_iter(rows.iter().map(|row| row.cells(group)));
     let header = [
         "GROUP",
         "TOPIC",
@@ -240,12 +310,16 @@ pub(crate) fn assignment_text(partitions: &[Partition]) -> String {
     }
 }
 
-/// The address and the id of the broker that coordinates a group.
-pub(crate) async fn coordinator_address(admin: &mut Admin, id: &str) -> Result<String, Exception> {
+/// The address and the id of the broker that coordinates a group, with `gap` between them.
+pub(crate) async fn coordinator_address(
+    admin: &mut Admin,
+    id: &str,
+    gap: &str,
+) -> Result<String, Exception> {
     let node_id = admin.group_coordinator(id).await?;
     let broker = admin.nodes().into_iter().find(|node| node.id == node_id);
     let address = broker.map(|broker| format!("{}:{}", broker.host, broker.port));
-    Ok(format!("{}  ({node_id})", address.unwrap_or_default()))
+    Ok(format!("{}{gap}({node_id})", address.unwrap_or_default()))
 }
 
 fn print_state(group: &Group, coordinator: String, is_verbose: bool) -> Result<(), Exception> {

@@ -1,7 +1,8 @@
 //! Why an action fails, and how that is printed.
 
+use crate::json_output;
 use barnabas_command::exception::Exception;
-use barnabas_command::output::print_line;
+use barnabas_command::output::{print_error, print_line, print_single_error, print_single_line};
 
 /// Why the tool ends.
 #[derive(Debug)]
@@ -20,5 +21,24 @@ impl<E: Into<Exception>> From<E> for Failure {
 
 /// Prints an error as Kafka's tool does: on standard output, after an empty line.
 pub(crate) fn print_failure(message: impl std::fmt::Display) {
-    print_line(format_args!("\nError: {message}"));
+    print_line("");
+    print_single_line(format_args!("Error: {message}"));
+    json_output::note_failure();
+}
+
+/// Prints the error that has ended the tool for a type of groups.
+pub(crate) fn print_exception(kind: &str, error: &Exception) {
+    print_failure(format_args!(
+        "Executing {kind} group command failed due to {}",
+        error.message()
+    ));
+    if !json_output::is_wanted() {
+        print_single_error(error);
+    }
+}
+
+/// Prints a remark about a group on standard error, after an empty line.
+pub(crate) fn print_remark(message: impl std::fmt::Display) {
+    print_error("");
+    print_single_error(message);
 }

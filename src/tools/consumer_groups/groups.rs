@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::admin::exception;
+use crate::json_output;
 use barnabas_admin::groups::{Group, GroupFilter, ListedGroup};
 use barnabas_admin::{Admin, Partition, Results};
 use barnabas_base::logging::warn;
@@ -25,7 +26,7 @@ pub(super) const STATES: [&str; 7] = [
 ];
 
 /// The name of a type or state that this tool does not know.
-const UNKNOWN: &str = "Unknown";
+pub(super) const UNKNOWN: &str = "Unknown";
 
 fn known_name(name: &str, known: &[&str]) -> String {
     let found = known.iter().find(|it| it.eq_ignore_ascii_case(name));
@@ -71,10 +72,11 @@ pub(crate) fn without_failed<T>(results: Results<T>) -> BTreeMap<Partition, T> {
     for ((topic, index), result) in results {
         match result {
             Ok(offset) => _ = known.insert((topic, index), offset),
-            Err(refusal) => warn!(
-                "Skipping return offset for {topic}-{index} due to error {}.",
-                refusal.code.name()
-            ),
+            Err(refusal) => {
+                let error = refusal.code.name();
+                warn!("Skipping return offset for {topic}-{index} due to error {error}.");
+                json_output::note_failure();
+            }
         }
     }
     known

@@ -2,11 +2,14 @@
 
 use super::failure::Failure;
 use super::groups::{GROUP_TYPES, STATES, list_groups};
+use super::json;
+use crate::json_output;
 use barnabas_admin::Admin;
+use barnabas_admin::groups::{GroupFilter, ListedGroup};
 use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_command::options::Options;
-use barnabas_command::output::Width::Fixed;
-use barnabas_command::output::{print_line, print_table};
+use barnabas_command::output::Width::{Fit, Fixed};
+use barnabas_command::output::{print_single_line, print_table, shown_cell};
 
 /// The minimum width of the column of group ids, and the space that follows the longest id.
 const ID_WIDTH_MIN: usize = 15;
@@ -14,16 +17,24 @@ const ID_SPACE: usize = 10;
 
 pub(super) async fn list(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
     let (has_type, has_state) = (options.has("type"), options.has("state"));
-    if !has_type && !has_state {
+    if !has_type && !has_state && !json_output::is_wanted() {
         for id in group_ids(admin).await? {
-            print_line(id);
+            print_single_line(id);
         }
         return Ok(());
     }
     let types = parse_filter(options.value("type"), "types", &GROUP_TYPES)?;
     let states = parse_filter(options.value("state"), "state", &STATES)?;
+    let types = match has_type || has_state {
+        true => types,
+        false => GROUP_TYPES.to_vec(),
+    };
     let groups = list_groups(admin, &states, &types).await;
     let groups = groups.map_err(|error| error.wrap(EXECUTION_EXCEPTION))?;
+    if json_output::is_wanted() {
+        json::print_list(&groups);
+        return Ok(());
+    }
     let cells = |id: &str, kind: &str, state: &str| {
         let cells = [(true, id), (has_type, kind), (has_state, state)].into_iter();
         cells
@@ -35,13 +46,37 @@ pub(super) async fn list(admin: &mut Admin, options: &Options) -> Result<(), Fai
     let rows = groups
         .iter()
         .map(|group| cells(&group.id, &group.kind, &group.state));
-    let longest = groups.iter().map(|group| group.id.chars().count()).max();
+    let ids = groups.iter().map(|group| shown_cell(group.id.clone()));
+    let longest = ids.map(|id| id.chars().count()).max();
     let id_width = longest.unwrap_or_default().max(ID_WIDTH_MIN) + ID_SPACE;
     print_table(
         &[Fixed(id_width), Fixed(20), Fixed(20)],
         std::iter::once(header).chain(rows).collect(),
     );
     Ok(())
+}
+
+/// The groups of a type, such as `Share`, sorted by id. An empty filter selects all states.
+pub(crate) async fn groups_of_type(
+    admin: &mut Admin,
+    kind: &str,
+    states: &[&str],
+) -> Result<Vec<ListedGroup>, Exception> {
+    let types = &[kind];
+    Ok(admin.list_groups(GroupFilter { states, types }).await?)
+}
+
+/// Prints the result of `--list` for share groups or streams groups.
+pub(crate) fn print_groups_of_type(groups: Vec<ListedGroup>, options: &Options) {
+    if json_output::is_wanted() {
+        json::print_list(&groups);
+    } else if options.has("state") {
+        let mut rows = vec![vec!["GROUP".to_owned(), "STATE".to_owned()]];
+        rows.extend(groups.into_iter().map(|it| vec![it.id, it.state]));
+        print_table(&[Fit(15), Fixed(0)], rows);
+    } else {
+        groups.iter().for_each(|it| print_single_line(&it.id));
+    }
 }
 
 /// The ids of all groups of consumers.

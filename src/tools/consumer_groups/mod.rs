@@ -1,15 +1,16 @@
 //! `barnabas consumer-groups`: lists, describes and deletes consumer groups and resets their offsets,
-//! as `kafka-consumer-groups.sh`. `share_groups` uses the parts that both of Kafka's tools have.
+//! as `kafka-consumer-groups.sh`. `share_groups` and `streams_groups` use its parts.
 //!
 //! - `groups`: groups and their offsets as the tool sees them.
 //! - `partitions`: the partitions that `--topic` selects.
-//! - `specs`: the options that `share-groups` has too.
+//! - `specs`: the options that the other two tools have too.
 //! - `arguments`: the options that must or must not be given together.
 //! - `list`: lists groups.
 //! - `describe`: describes offsets, members and states.
 //! - `delete`: deletes groups and offsets.
 //! - `reset`: resets offsets.
 //! - `failure`: why an action fails.
+//! - `json`: the documents of `--json`.
 //! - `plan`: offsets as comma-separated values.
 
 pub(super) mod arguments;
@@ -17,6 +18,7 @@ pub(super) mod delete;
 pub(super) mod describe;
 pub(super) mod failure;
 pub(super) mod groups;
+pub(super) mod json;
 pub(super) mod list;
 pub(super) mod partitions;
 pub(super) mod plan;
@@ -26,11 +28,12 @@ pub(super) mod specs;
 use std::process::ExitCode;
 
 use self::arguments::{check, number};
-use self::failure::{Failure, print_failure};
+use self::failure::{Failure, print_exception};
+use super::json_output;
 use barnabas_admin::Admin;
 use barnabas_base::re2::TopicRegex;
 use barnabas_command::options::{OptionSpec, Options, Syntax};
-use barnabas_command::output::{print_error, print_line};
+use barnabas_command::output::print_line;
 use barnabas_command::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use barnabas_command::tool::Tool;
 
@@ -42,6 +45,7 @@ pub(crate) const TOOL: Tool = Tool::with_options(
         options: &[
             BOOTSTRAP_SERVER,
             COMMAND_CONFIG,
+            json_output::OPTION,
             specs::LIST,
             OptionSpec::flag(
                 "describe",
@@ -88,21 +92,13 @@ pub(crate) const TOOL: Tool = Tool::with_options(
             specs::TO_LATEST,
             specs::TO_CURRENT,
             specs::TO_OFFSET,
-            OptionSpec::with_value(
-                "shift-by",
-                "Long: number-of-offsets",
-                "Move the current offset forward, or back by a negative number.",
-            ),
+            specs::SHIFT_BY,
             specs::TO_DATETIME,
-            OptionSpec::with_value(
-                "by-duration",
-                "String: duration",
-                "Reset to the first record of the last time span: PnDTnHnMnS.",
-            ),
+            specs::BY_DURATION,
             specs::FROM_FILE,
         ],
     },
-    |options| Box::pin(run(options)),
+    |options| Box::pin(json_output::with_options(options, json::ACTIONS, run)),
 );
 
 const TIMEOUT_MS: i64 = 30_000;
@@ -125,11 +121,7 @@ pub(super) fn exit_code(kind: &str, options: &Options, result: Result<(), Failur
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure::Usage(message)) => options.reject(&message),
         Err(Failure::Failed(error)) => {
-            print_failure(format_args!(
-                "Executing {kind} group command failed due to {}",
-                error.message()
-            ));
-            print_error(error);
+            print_exception(kind, &error);
             ExitCode::SUCCESS
         }
     }

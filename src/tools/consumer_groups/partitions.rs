@@ -1,6 +1,9 @@
 //! The partitions that the option `--topic` selects: whole topics, or partitions as `topic:0,1`.
 
+use std::collections::BTreeSet;
+
 use super::failure::Failure;
+use super::reset::nested;
 use crate::admin::exception;
 use barnabas_admin::{Admin, Partition};
 use barnabas_command::exception::Exception;
@@ -8,13 +11,13 @@ use barnabas_protocol::error::ErrorCode;
 
 /// The values of `--topic`.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Selection<'a> {
-    pub(super) partitions: Vec<Partition>,
-    pub(super) whole_topics: Vec<&'a str>,
+pub(crate) struct Selection<'a> {
+    pub(crate) partitions: Vec<Partition>,
+    pub(crate) whole_topics: Vec<&'a str>,
 }
 
 impl<'a> Selection<'a> {
-    pub(super) fn parse(values: impl Iterator<Item = &'a str>) -> Result<Self, Failure> {
+    pub(crate) fn parse(values: impl Iterator<Item = &'a str>) -> Result<Self, Failure> {
         let mut selection = Self::default();
         for value in values {
             match value.contains(':') {
@@ -67,6 +70,26 @@ pub(crate) async fn partitions_of<'a>(
         (*name, partitions)
     });
     Ok(partitions.collect())
+}
+
+/// Returns an error unless all of these sorted partitions exist.
+pub(crate) async fn check_existence(
+    admin: &mut Admin,
+    partitions: &[Partition],
+) -> Result<(), Exception> {
+    let mut topics: Vec<_> = partitions.iter().map(|(topic, _)| topic.as_str()).collect();
+    topics.dedup();
+    let mut existing = BTreeSet::new();
+    for (_, found) in partitions_of(admin, &topics).await? {
+        existing.extend(found.map_err(|error| nested(&error))?);
+    }
+    let missing = partitions.iter().filter(|it| !existing.contains(*it));
+    let missing: Vec<_> = missing.map(|(topic, at)| format!("{topic}-{at}")).collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let message = format!("The partitions \"{}\" do not exist", missing.join(","));
+    Exception::check(ErrorCode::UnknownTopicOrPartition.code(), Some(&message))
 }
 
 #[cfg(test)]

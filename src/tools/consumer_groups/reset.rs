@@ -6,10 +6,12 @@ use std::collections::BTreeMap;
 use super::arguments::{SCENARIOS, number};
 use super::failure::{Failure, print_failure};
 use super::groups::{all_known, describe_group, first_failure};
+use super::json;
 use super::list::selected_groups;
 use super::partitions::{Selection, partitions_of};
-use super::plan::{self, PlannedOffset};
+use super::plan::{self, Plan};
 use crate::admin::exception;
+use crate::json_output;
 use barnabas_admin::{Admin, Partition};
 use barnabas_base::logging::warn;
 use barnabas_base::order::CollectTree;
@@ -19,6 +21,7 @@ use barnabas_command::options::Options;
 use barnabas_command::output::Width::Fixed;
 use barnabas_command::output::{print_line, print_table};
 use barnabas_command::time;
+use barnabas_config::release::Release;
 use barnabas_os::clock;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
@@ -38,11 +41,12 @@ pub(crate) enum Scenario {
     Shift(i64),
     /// The first record since this time in milliseconds since 1970.
     Timestamp(i64),
-    Plan(Vec<PlannedOffset>),
+    /// The offsets of a file, for the tool of this release.
+    Plan(Plan, Release),
 }
 
 impl Scenario {
-    pub(crate) fn parse(options: &Options) -> Result<Self, Failure> {
+    pub(crate) fn parse(options: &Options, release: Release) -> Result<Self, Failure> {
         if let Some(offset) = number(options, "to-offset")? {
             Ok(Self::Offset(offset))
         } else if let Some(count) = number(options, "shift-by")? {
@@ -55,7 +59,7 @@ impl Scenario {
         } else if let Some(file) = options.value("from-file") {
             let mut groups = options.values("group");
             let single_group = groups.next().filter(|_| groups.next().is_none());
-            Ok(Self::Plan(plan::read(file, single_group)?))
+            Ok(Self::Plan(Plan::read(file, single_group)?, release))
         } else if options.has("to-earliest") {
             Ok(Self::Earliest)
         } else if options.has("to-latest") {
@@ -69,6 +73,18 @@ impl Scenario {
             )))
         }
     }
+
+    /// Compares the rows of a file with the selected groups and with the cluster.
+    pub(crate) async fn check(
+        &self,
+        admin: &mut Admin,
+        groups: &[String],
+    ) -> Result<(), Exception> {
+        if let Self::Plan(plan, _) = self {
+            plan.check(admin, groups).await?;
+        }
+        Ok(())
+    }
 }
 
 pub(super) async fn reset_offsets(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
@@ -80,29 +96,29 @@ pub(super) async fn reset_offsets(admin: &mut Admin, options: &Options) -> Resul
             "One of the reset scopes should be defined: --all-topics, --topic.".to_owned(),
         ));
     }
-    let scenario = Scenario::parse(options)?;
+    let scenario = Scenario::parse(options, Release::V4_1)?;
+    let ids = selected_groups(admin, options).await?;
+    scenario.check(admin, &ids).await?;
     let mut resets: Vec<(String, Offsets)> = Vec::new();
-    for id in selected_groups(admin, options).await? {
+    for id in ids {
         let offsets = match state_with_members(admin, &id).await? {
             None => reset_group(admin, options, &id, &scenario).await?,
             Some(state) => {
-                print_failure(format_args!(
-                    "Assignments can only be reset if the group '{id}' is inactive, but the current \
-                     state is {state}."
-                ));
+                refuse_active_group(&id, &state);
                 Offsets::new()
             }
         };
         resets.push((id, offsets));
     }
-    match options.has("export") {
-        true => {
-            let has_single_group = options.values("group").count() == 1;
-            print_line(plan::write(&resets, has_single_group));
-        }
-        false => print_resets(&resets),
-    }
+    print_resets(&resets, options);
     Ok(())
+}
+
+pub(crate) fn refuse_active_group(id: &str, state: &str) {
+    print_failure(format_args!(
+        "Assignments can only be reset if the group '{id}' is inactive, but the current state is \
+         {state}."
+    ));
 }
 
 /// The state of a group with members. A group that does not exist yet has none.
@@ -135,31 +151,44 @@ async fn reset_group(
         committed.extend(found.map(|(partition, next)| (partition, next.offset)));
     }
     // A plan has its own partitions.
-    let partitions = if matches!(scenario, Scenario::Plan(_)) {
+    let partitions = if matches!(scenario, Scenario::Plan(..)) {
         Vec::new()
     } else if options.has("all-topics") {
         committed.keys().cloned().collect()
     } else {
-        selected_partitions(admin, options).await?
+        selected_partitions(admin, options, "topic").await?
     };
     let offsets = new_offsets(admin, id, &partitions, &committed, scenario).await?;
-    if options.has("execute") && !offsets.is_empty() {
-        let results = admin.commit_offsets(id, &offsets).await?;
-        if let Some((first, names)) = first_failure(&results) {
-            let message = format!(
-                "Failed altering consumer group offsets for the following partitions: [{names}]"
-            );
-            return Err(exception(Refusal::new(first.code, message)).into());
-        }
+    if options.has("execute") {
+        commit(admin, id, &offsets).await?;
     }
     Ok(offsets)
 }
 
+pub(crate) async fn commit(
+    admin: &mut Admin,
+    id: &str,
+    offsets: &Offsets,
+) -> Result<(), Exception> {
+    if offsets.is_empty() {
+        return Ok(());
+    }
+    let results = admin.commit_offsets(id, offsets).await?;
+    let Some((first, names)) = first_failure(&results) else {
+        return Ok(());
+    };
+    let message =
+        format!("Failed altering consumer group offsets for the following partitions: [{names}]");
+    Err(exception(Refusal::new(first.code, message)))
+}
+
+/// The partitions that the values of an option select.
 pub(crate) async fn selected_partitions(
     admin: &mut Admin,
     options: &Options,
+    option: &str,
 ) -> Result<Vec<Partition>, Failure> {
-    let selection = Selection::parse(options.values("topic"))?;
+    let selection = Selection::parse(options.values(option))?;
     let mut partitions = selection.partitions;
     for (_, found) in partitions_of(admin, &selection.whole_topics).await? {
         partitions.extend(found?);
@@ -223,13 +252,11 @@ pub(crate) async fn new_offsets(
             }));
             Ok(offsets)
         }
-        Scenario::Plan(plan) => {
-            let planned = plan.iter().filter(|planned| planned.group == id);
-            let planned: Offsets = planned
-                .map(|planned| (planned.partition.clone(), planned.offset))
-                .collect_tree();
+        Scenario::Plan(plan, release) => {
+            let planned = plan.offsets_of(id);
             if planned.is_empty() {
-                print_failure(format_args!("No reset plan for group {id} found"));
+                let ending = if *release < Release::V4_4 { "" } else { "." };
+                print_failure(format_args!("No reset plan for group {id} found{ending}"));
             }
             Ok(within_log(admin, planned).await?)
         }
@@ -237,7 +264,7 @@ pub(crate) async fn new_offsets(
 }
 
 /// The offset of each partition at a timestamp, `EARLIEST` or `LATEST`; -1 if no record is that new.
-pub(super) async fn offsets_at(
+pub(crate) async fn offsets_at(
     admin: &mut Admin,
     partitions: &[Partition],
     timestamp: i64,
@@ -274,7 +301,15 @@ async fn within_log(admin: &mut Admin, offsets: Offsets) -> Result<Offsets, Exce
     Ok(limited.collect_tree())
 }
 
-fn print_resets(resets: &[(String, Offsets)]) {
+/// Prints the new offsets in the form that the options select.
+pub(crate) fn print_resets(resets: &[(String, Offsets)], options: &Options) {
+    if json_output::is_wanted() {
+        return json::print_resets(resets, options);
+    }
+    if options.has("export") {
+        print_line(plan::write(resets, options.values("group").count() == 1));
+        return;
+    }
     print_line("");
     if resets.is_empty() {
         return;

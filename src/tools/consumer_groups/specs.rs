@@ -1,4 +1,4 @@
-//! The options that `consumer-groups` and `share-groups` both have.
+//! The options that several of the tools for groups have.
 
 use barnabas_command::options::OptionSpec;
 
@@ -42,6 +42,16 @@ pub(crate) const TO_DATETIME: OptionSpec = OptionSpec::with_value(
     "String: datetime",
     "Reset to the first record since a time: YYYY-MM-DDThh:mm:ss.sss, in UTC unless a \
                  time zone follows.",
+);
+pub(crate) const SHIFT_BY: OptionSpec = OptionSpec::with_value(
+    "shift-by",
+    "Long: number-of-offsets",
+    "Move the current offset forward, or back by a negative number.",
+);
+pub(crate) const BY_DURATION: OptionSpec = OptionSpec::with_value(
+    "by-duration",
+    "String: duration",
+    "Reset to the first record of the last time span: PnDTnHnMnS.",
 );
 pub(crate) const FROM_FILE: OptionSpec = OptionSpec::with_value(
     "from-file",

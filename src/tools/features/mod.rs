@@ -6,10 +6,14 @@
 pub mod releases;
 mod update;
 
+use serde_json::{Value, json};
+
 use super::admin::{self, request_error};
+use super::json_output;
+use barnabas_admin::features::Versions;
 use barnabas_client::Target;
 use barnabas_command::exception::Exception;
-use barnabas_command::output::print_line;
+use barnabas_command::output::{print_error, print_line};
 use barnabas_command::session::ClientProperties;
 use barnabas_command::subcommands::{Argument, Call, Command, Parser};
 use barnabas_command::tool::Tool;
@@ -46,7 +50,7 @@ pub(crate) const TOOL: Tool = Tool::with_subcommands(
             Command {
                 name: "describe",
                 text: "Print the supported and the current levels.",
-                arguments: &[NODE_ID],
+                arguments: &[NODE_ID, json_output::ARGUMENT],
             },
             Command {
                 name: "upgrade",
@@ -79,7 +83,11 @@ pub(crate) const TOOL: Tool = Tool::with_subcommands(
             },
         ],
     },
-    |call| Box::pin(async move { admin::finish(execute(&call).await) }),
+    |call| {
+        Box::pin(json_output::with_call(call, async |call| {
+            admin::finish(execute(&call).await)
+        }))
+    },
 );
 
 async fn execute(call: &Call) -> Result<(), Exception> {
@@ -114,6 +122,10 @@ async fn describe(call: &Call, properties: &ClientProperties) -> Result<(), Exce
     };
     let mut admin = admin::connect(call, properties).await?;
     let versions = admin.versions(target).await.map_err(request_error)?;
+    if json_output::is_wanted() {
+        json_output::print(&to_json(&versions));
+        return Ok(());
+    }
     let epoch = versions.finalized_epoch;
     let epoch = epoch.map_or_else(|| "-".to_owned(), |epoch| epoch.to_string());
     for (name, supported) in &versions.supported {
@@ -126,6 +138,27 @@ async fn describe(call: &Call, properties: &ClientProperties) -> Result<(), Exce
         ));
     }
     Ok(())
+}
+
+/// A node without an epoch has not read the levels of the cluster yet.
+fn to_json(versions: &Versions) -> Value {
+    if versions.finalized_epoch.is_none() {
+        print_error("The node does not know the levels of the cluster yet.");
+        json_output::note_failure();
+    }
+    let features = versions.supported.iter().map(|(name, supported)| {
+        let level = versions.finalized.get(name).copied().unwrap_or(0);
+        let level = versions.finalized_epoch.map(|_| level);
+        let release = level.filter(|_| name == METADATA_VERSION);
+        json!({
+            "name": name,
+            "supported_min_version": supported.start(),
+            "supported_max_version": supported.end(),
+            "finalized_level": level,
+            "finalized_release": release.and_then(|it| MetadataVersion(it).name()),
+        })
+    });
+    json!({ "epoch": versions.finalized_epoch, "features": Value::from_iter(features) })
 }
 
 fn level_name(feature: &str, level: i16) -> String {

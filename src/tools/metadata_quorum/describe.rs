@@ -2,7 +2,10 @@
 
 use std::slice;
 
+use serde_json::{Value, json};
+
 use crate::admin::{self, request_error};
+use crate::json_output::{self, non_negative};
 use crate::lists::join;
 use barnabas_admin::quorum::{Quorum, Replica};
 use barnabas_base::Uuid;
@@ -24,7 +27,8 @@ const HUMAN_READABLE: Argument = Argument::flag(
     "",
     "With --replication, print ages instead of timestamps.",
 );
-pub(super) const ARGUMENTS: &[Argument] = &[STATUS, REPLICATION, HUMAN_READABLE];
+pub(super) const ARGUMENTS: &[Argument] =
+    &[STATUS, REPLICATION, HUMAN_READABLE, json_output::ARGUMENT];
 
 /// The timestamp of an event that has not happened.
 const NEVER: i64 = -1;
@@ -32,10 +36,13 @@ const NEVER: i64 = -1;
 pub(super) async fn run(call: &Call, properties: &ClientProperties) -> Result<(), Exception> {
     check_arguments(call).map_err(Exception::terse)?;
     let mut admin = admin::connect(call, properties).await?;
-    if call.has(STATUS.long) {
+    if call.has(STATUS.long) || json_output::is_wanted() {
         let cluster = admin.describe_cluster(false).await.map_err(request_error)?;
         let quorum = admin.describe_quorum().await.map_err(request_error)?;
-        print_line(status(&quorum, &cluster.id));
+        match json_output::is_wanted() {
+            true => json_output::print(&to_json(&quorum, &cluster.id)),
+            false => _ = print_line(status(&quorum, &cluster.id)),
+        }
         return Ok(());
     }
     let quorum = admin.describe_quorum().await.map_err(request_error)?;
@@ -64,18 +71,55 @@ fn check_arguments(call: &Call) -> Result<(), &'static str> {
         [true, false, true] => {
             Err("The option --human-readable is only supported along with --replication")
         }
+        [_, _, true] if json_output::is_wanted() => {
+            Err("The option --human-readable cannot be used with --json")
+        }
         [true, false, false] | [false, true, _] => Ok(()),
     }
 }
 
-fn status(quorum: &Quorum, cluster_id: &str) -> String {
+/// The voter that is furthest behind, and for how long if that is known.
+fn slowest_voter(quorum: &Quorum) -> (&Replica, Option<i64>) {
     let slowest = quorum.voters.iter().min_by_key(|it| it.log_end_offset);
     let slowest = slowest.unwrap_or(&quorum.leader);
     let lag_ms = match [&quorum.leader, slowest].map(|it| it.last_caught_up_ms) {
-        _ if *slowest == quorum.leader => 0,
-        [None, _] | [_, None] => -1,
-        [Some(leader), Some(follower)] => leader.saturating_sub(follower),
+        _ if *slowest == quorum.leader => Some(0),
+        [None, _] | [_, None] => None,
+        [Some(leader), Some(follower)] => Some(leader.saturating_sub(follower)),
     };
+    (slowest, lag_ms)
+}
+
+/// One document has the facts of both `--status` and `--replication`.
+fn to_json(quorum: &Quorum, cluster_id: &str) -> Value {
+    let known_lag = |it: &Replica| non_negative(it.log_end_offset).map(|_| lag(quorum, it));
+    let replica = |it: &Replica| {
+        let endpoints = it.endpoints.iter().map(slice::from_ref);
+        json!({
+            "id": it.id,
+            "directory_id": (it.directory != Uuid::ZERO).then(|| it.directory.to_string()),
+            "endpoints": Value::from_iter(endpoints.map(print_endpoints)),
+            "log_end_offset": non_negative(it.log_end_offset),
+            "lag": known_lag(it),
+            "last_fetch_timestamp_ms": it.last_fetch_ms,
+            "last_caught_up_timestamp_ms": it.last_caught_up_ms,
+        })
+    };
+    let (slowest, lag_ms) = slowest_voter(quorum);
+    json!({
+        "cluster_id": cluster_id,
+        "leader_id": quorum.leader.id,
+        "leader_epoch": quorum.leader_epoch,
+        "high_watermark": non_negative(quorum.high_watermark),
+        "max_follower_lag": known_lag(slowest),
+        "max_follower_lag_time_ms": lag_ms,
+        "voters": Value::from_iter(quorum.voters.iter().map(replica)),
+        "observers": Value::from_iter(quorum.observers.iter().map(replica)),
+    })
+}
+
+fn status(quorum: &Quorum, cluster_id: &str) -> String {
+    let (slowest, lag_ms) = slowest_voter(quorum);
     let list = |replicas: &[Replica]| format!("[{}]", join(replicas.iter().map(object), ", "));
     let lines = [
         ("ClusterId:", cluster_id.to_owned()),
@@ -83,7 +127,7 @@ fn status(quorum: &Quorum, cluster_id: &str) -> String {
         ("LeaderEpoch:", quorum.leader_epoch.to_string()),
         ("HighWatermark:", quorum.high_watermark.to_string()),
         ("MaxFollowerLag:", lag(quorum, slowest).to_string()),
-        ("MaxFollowerLagTimeMs:", lag_ms.to_string()),
+        ("MaxFollowerLagTimeMs:", lag_ms.unwrap_or(-1).to_string()),
         ("CurrentVoters:", list(&quorum.voters)),
         ("CurrentObservers:", list(&quorum.observers)),
     ];

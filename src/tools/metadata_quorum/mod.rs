@@ -9,7 +9,7 @@ mod voters;
 
 use std::path::Path;
 
-use super::admin;
+use super::{admin, json_output};
 use barnabas_command::exception::Exception;
 use barnabas_command::session::ClientProperties;
 use barnabas_command::subcommands::{Argument, Call, Command, Parser};
@@ -52,7 +52,11 @@ pub(crate) const TOOL: Tool = Tool::with_subcommands(
             },
         ],
     },
-    |call| Box::pin(async move { admin::finish(execute(&call).await) }),
+    |call| {
+        Box::pin(json_output::with_call(call, async |call| {
+            admin::finish(execute(&call).await)
+        }))
+    },
 );
 
 async fn execute(call: &Call) -> Result<(), Exception> {

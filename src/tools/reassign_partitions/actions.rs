@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::json;
+
 use super::arguments::Settings;
 use super::directories;
 use super::replicas::{self, MissingTopic};
 use super::throttles;
+use crate::json_output;
 use crate::lists::{join, plural};
 use crate::plan_file::{self, Assignment, Directories, Plan};
 use barnabas_admin::Admin;
@@ -200,6 +203,19 @@ async fn clear_throttles(admin: &mut Admin, plan: &Plan) -> Result<(), Exception
 
 pub(super) async fn list(admin: &mut Admin) -> Result<(), Exception> {
     let ongoing = replicas::list(admin).await?;
+    if json_output::is_wanted() {
+        let listed = ongoing.iter().map(|(at, it)| {
+            json!({
+                "topic": &*at.topic,
+                "partition": at.partition,
+                "replicas": it.replicas,
+                "adding_replicas": it.adding,
+                "removing_replicas": it.removing,
+            })
+        });
+        json_output::print_list("reassignments", listed);
+        return Ok(());
+    }
     print_line(match ongoing.is_empty() {
         true => "No partition reassignments found.",
         false => "Current partition reassignments:",

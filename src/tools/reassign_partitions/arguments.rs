@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
+use crate::json_output;
 use crate::lists::join;
 use barnabas_command::exception::Exception;
 use barnabas_command::options::{OptionSpec, Options, Syntax};
@@ -27,6 +28,7 @@ pub(super) const SYNTAX: Syntax = Syntax {
         BOOTSTRAP_SERVER,
         BOOTSTRAP_CONTROLLER,
         COMMAND_CONFIG,
+        json_output::OPTION,
         OptionSpec::flag("generate", "Print a plan. Nothing is moved."),
         OptionSpec::flag("execute", "Start the moves of a plan."),
         OptionSpec::flag(
@@ -134,7 +136,7 @@ const RULES: [Rule; 5] = [
         action: Action::List,
         name: "list",
         required: &[],
-        permitted: &[BOOTSTRAP_CONTROLLER.name],
+        permitted: &[BOOTSTRAP_CONTROLLER.name, json_output::OPTION.name],
     },
 ];
 

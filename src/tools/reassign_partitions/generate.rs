@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::arguments::{BROKER_LIST, IGNORE_RACKS, TOPICS_FILE};
 use super::replicas::{self, MissingTopic};
-use crate::json_file;
+use crate::json_file::{self, Keys};
 use crate::lists::{by_topic, duplicates, join};
 use crate::plan_file::{self, Assignment};
 use barnabas_admin::{Admin, Node};
@@ -16,6 +16,11 @@ use barnabas_command::options::Options;
 use barnabas_command::output::print_line;
 use barnabas_metadata::placement::{UsableBroker, place_replicas};
 use barnabas_os::random::random_below;
+
+const KEYS: Keys = Keys {
+    list: "topics",
+    entry: &["topic"],
+};
 
 pub(super) struct Request {
     topics: Vec<String>,
@@ -31,10 +36,10 @@ impl Request {
         let brokers = ids.collect::<Result<Vec<i32>, _>>()?;
         refuse_duplicates("Broker list", &brokers)?;
         let file = options.value(TOPICS_FILE).unwrap_or_default();
-        let document = json_file::read(file)?
+        let document = json_file::read(file, KEYS)?
             .map_err(|why| json_file::syntax_error(&why, "The input string is not a valid JSON"))?;
         let mut topics = Vec::new();
-        for entry in plan_file::entries(&document, "topics")? {
+        for entry in plan_file::entries(&document, KEYS)? {
             topics.push(entry.field("topic")?.string()?.to_owned());
         }
         refuse_duplicates("List of topics to reassign", &topics)?;

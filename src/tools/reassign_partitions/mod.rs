@@ -19,8 +19,8 @@ use std::process::ExitCode;
 
 use self::arguments::Action;
 use self::generate::Request;
-use super::admin;
 use super::plan_file::Plan;
+use super::{admin, json_output};
 use barnabas_command::exception::Exception;
 use barnabas_command::options::Options;
 use barnabas_command::output::print_line;
@@ -29,7 +29,7 @@ use barnabas_command::tool::Tool;
 
 pub(crate) const TOOL: Tool =
     Tool::with_options("reassign-partitions", arguments::SYNTAX, |options| {
-        Box::pin(run(options))
+        Box::pin(json_output::with_options(options, &["list"], run))
     });
 
 async fn run(options: Options) -> ExitCode {
@@ -66,10 +66,12 @@ async fn execute(action: Action, options: &Options) -> Result<(), Exception> {
         }
         Action::Verify => {
             let plan = plan()?;
+            plan.warn_of_repeated();
             actions::verify(&mut connect.await?, &plan, &settings).await
         }
         Action::Cancel => {
             let plan = plan()?;
+            plan.warn_of_repeated();
             actions::cancel(&mut connect.await?, &plan, &settings).await
         }
         Action::List => actions::list(&mut connect.await?).await,

@@ -7,20 +7,23 @@ use crate::admin::exception;
 use crate::consumer_groups::delete::print_deletions;
 use crate::consumer_groups::failure::{Failure, print_failure};
 use crate::consumer_groups::groups::{all_known, first_failure};
-use crate::consumer_groups::partitions::partitions_of;
-use crate::consumer_groups::plan;
-use crate::consumer_groups::reset::{Offsets, Scenario, nested, new_offsets, selected_partitions};
+use crate::consumer_groups::partitions::check_existence;
+use crate::consumer_groups::reset::{
+    Offsets, Scenario, new_offsets, print_resets, selected_partitions,
+};
+use crate::json_output;
 use barnabas_admin::{Admin, Partition};
 use barnabas_base::order::CollectTree;
 use barnabas_command::exception::Exception;
 use barnabas_command::options::Options;
 use barnabas_command::output::Width::{Fit, Fixed};
 use barnabas_command::output::print_line;
+use barnabas_config::release::Release;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// DeleteGroups deletes groups of any type, so the list of share groups is checked first.
 pub(super) async fn delete_groups(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
-    let states = list_groups(admin, &[]).await?;
+    let states = list_groups(admin).await?;
     let ids: BTreeSet<&str> = match options.has("all-groups") {
         true => states.keys().map(String::as_str).collect_tree(),
         false => options.values("group").collect_tree(),
@@ -41,7 +44,7 @@ pub(super) async fn delete_groups(admin: &mut Admin, options: &Options) -> Resul
         };
         results.push((id.to_owned(), result));
     }
-    print_deletions("share", results);
+    print_deletions("share", results, "");
     Ok(())
 }
 
@@ -98,13 +101,14 @@ pub(super) async fn reset_offsets(
     id: &str,
     options: &Options,
 ) -> Result<(), Failure> {
-    let scenario = Scenario::parse(options)?;
+    let scenario = Scenario::parse(options, Release::V4_4)?;
+    scenario.check(admin, &[id.to_owned()]).await?;
     let mut stored = BTreeMap::new();
     if options.has("all-topics") || matches!(scenario, Scenario::Current) {
         stored = all_known(admin.share_offsets(id).await?)?;
     }
     let partitions = match options.has("topic") {
-        true => selected_partitions(admin, options).await?,
+        true => selected_partitions(admin, options, "topic").await?,
         false => stored.keys().cloned().collect(),
     };
     check_existence(admin, &partitions).await?;
@@ -132,8 +136,8 @@ pub(super) async fn reset_offsets(
             return Err(exception(Refusal::new(first.code, message)).into());
         }
     }
-    if options.has("export") {
-        print_line(plan::write(&[(id.to_owned(), offsets)], true));
+    if options.has("export") || json_output::is_wanted() {
+        print_resets(&[(id.to_owned(), offsets)], options);
     } else if offsets.is_empty() {
         print_line("");
     } else {
@@ -149,20 +153,4 @@ pub(super) async fn reset_offsets(
         print_columns(columns, rows, false);
     }
     Ok(())
-}
-
-async fn check_existence(admin: &mut Admin, partitions: &[Partition]) -> Result<(), Exception> {
-    let mut topics: Vec<_> = partitions.iter().map(|(topic, _)| topic.as_str()).collect();
-    topics.dedup();
-    let mut existing = BTreeSet::new();
-    for (_, found) in partitions_of(admin, &topics).await? {
-        existing.extend(found.map_err(|error| nested(&error))?);
-    }
-    let missing = partitions.iter().filter(|it| !existing.contains(*it));
-    let missing: Vec<_> = missing.map(|(topic, at)| format!("{topic}-{at}")).collect();
-    if missing.is_empty() {
-        return Ok(());
-    }
-    let message = format!("The partitions \"{}\" do not exist", missing.join(","));
-    Exception::check(ErrorCode::UnknownTopicOrPartition.code(), Some(&message))
 }

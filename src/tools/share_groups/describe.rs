@@ -2,59 +2,64 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde_json::{Value, json};
+
 use crate::admin::request_error;
 use crate::consumer_groups::describe::{assignment_text, cell, coordinator_address};
-use crate::consumer_groups::failure::Failure;
+use crate::consumer_groups::failure::{Failure, print_remark};
 use crate::consumer_groups::groups::without_failed;
-use crate::consumer_groups::list::parse_filter;
+use crate::consumer_groups::json;
+use crate::consumer_groups::list::{groups_of_type, parse_filter, print_groups_of_type};
+use crate::json_output;
 use barnabas_admin::Admin;
-use barnabas_admin::groups::{Group, GroupFilter};
+use barnabas_admin::groups::Group;
 use barnabas_base::order::CollectTree;
-use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
+use barnabas_command::exception::Exception;
 use barnabas_command::options::Options;
 use barnabas_command::output::Width::{self, Fit, Fixed};
-use barnabas_command::output::{print_error, print_line, print_table};
+use barnabas_command::output::{print_line, print_single_line, print_table};
 
 const STATES: [&str; 3] = ["Stable", "Dead", "Empty"];
 
-/// The states of the share groups by id. An empty filter selects all states.
-pub(super) async fn list_groups(
-    admin: &mut Admin,
-    states: &[&str],
-) -> Result<BTreeMap<String, String>, Exception> {
-    let types = &["Share"];
-    let groups = admin.list_groups(GroupFilter { states, types }).await?;
-    Ok(groups
-        .into_iter()
-        .map(|it| (it.id, it.state))
-        .collect_tree())
+const TYPE: &str = "Share";
+
+/// The states of all share groups by id.
+pub(super) async fn list_groups(admin: &mut Admin) -> Result<BTreeMap<String, String>, Exception> {
+    let groups = groups_of_type(admin, TYPE, &[]).await?.into_iter();
+    Ok(groups.map(|it| (it.id, it.state)).collect_tree())
 }
 
 pub(super) async fn list(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
-    if !options.has("state") {
-        for id in list_groups(admin, &[]).await?.keys() {
-            print_line(id);
-        }
-        return Ok(());
-    }
     let states = parse_filter(options.value("state"), "state", &STATES)?;
-    let groups = list_groups(admin, &states).await;
-    let groups = groups.map_err(|error| error.wrap(EXECUTION_EXCEPTION))?;
-    let mut rows = vec![vec!["GROUP".to_owned(), "STATE".to_owned()]];
-    rows.extend(groups.into_iter().map(|(id, state)| vec![id, state]));
-    print_table(&[Fit(15), Fixed(0)], rows);
+    let groups = groups_of_type(admin, TYPE, &states).await;
+    let groups = groups.map_err(|error| match options.has("state") {
+        true => request_error(error),
+        false => error,
+    })?;
+    print_groups_of_type(groups, options);
     Ok(())
 }
 
 pub(super) async fn describe(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
     let ids: BTreeSet<String> = match options.has("all-groups") {
-        true => list_groups(admin, &[]).await?.into_keys().collect_tree(),
+        true => list_groups(admin).await?.into_keys().collect_tree(),
         false => options.values("group").map(str::to_owned).collect_tree(),
     };
     let mut groups = BTreeMap::new();
     for id in &ids {
         let group = admin.describe_share_group(id).await;
         groups.insert(id, group.map_err(request_error)?);
+    }
+    if json_output::is_wanted() {
+        let mut described = Vec::new();
+        for group in groups.values() {
+            described.push(json::described(
+                group,
+                json_fields(admin, group, options).await?,
+            ));
+        }
+        json_output::print_list("groups", described);
+        return Ok(());
     }
     let is_verbose = options.has("verbose");
     for (id, group) in groups {
@@ -63,16 +68,42 @@ pub(super) async fn describe(admin: &mut Admin, options: &Options) -> Result<(),
             continue;
         }
         if group.members.is_empty() {
-            print_error(format_args!("\nShare group '{id}' has no active members."));
+            print_remark(format_args!("Share group '{id}' has no active members."));
         }
         if options.has("state") {
-            let coordinator = coordinator_address(admin, id).await?;
+            let coordinator = coordinator_address(admin, id, "  ").await?;
             print_state(&group, coordinator, is_verbose);
         } else if !group.members.is_empty() {
             print_members(&group, is_verbose);
         }
     }
     Ok(())
+}
+
+/// The fields of the form that the options select.
+async fn json_fields(
+    admin: &mut Admin,
+    group: &Group,
+    options: &Options,
+) -> Result<Value, Exception> {
+    if options.has("state") {
+        return json::coordinator(admin, &group.id).await;
+    }
+    if options.has("members") {
+        let members = group.members.iter().map(|it| json::member(it, json!({})));
+        return Ok(json!({ "members": Value::from_iter(members) }));
+    }
+    let offsets = without_failed(admin.share_offsets(&group.id).await?).into_iter();
+    let offsets = offsets.map(|((topic, index), found)| {
+        json!({
+            "topic": topic,
+            "partition": index,
+            "start_offset": found.start,
+            "leader_epoch": found.leader_epoch,
+            "lag": found.lag,
+        })
+    });
+    Ok(json!({ "offsets": Value::from_iter(offsets) }))
 }
 
 /// Prints an empty line and a table. The columns with epochs are shown only if `is_verbose`.
@@ -94,8 +125,9 @@ pub(super) fn print_columns<const N: usize>(
 async fn print_offsets(admin: &mut Admin, id: &str, is_verbose: bool) -> Result<(), Exception> {
     let offsets = without_failed(admin.share_offsets(id).await?);
     if offsets.is_empty() {
-        print_line(format_args!(
-            "\nShare group '{id}' has no offset information."
+        print_line("");
+        print_single_line(format_args!(
+            "Share group '{id}' has no offset information."
         ));
         return Ok(());
     }

@@ -12,9 +12,10 @@ mod describe;
 use std::process::ExitCode;
 
 use super::consumer_groups::failure::Failure;
-use super::consumer_groups::{connect, exit_code, specs};
+use super::consumer_groups::{connect, exit_code, json, specs};
+use super::json_output;
 use barnabas_command::options::{OptionSpec, Options, Syntax};
-use barnabas_command::output::print_error;
+use barnabas_command::output::print_single_error;
 use barnabas_command::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG};
 use barnabas_command::tool::Tool;
 
@@ -25,6 +26,7 @@ pub(crate) const TOOL: Tool = Tool::with_options(
         options: &[
             BOOTSTRAP_SERVER,
             COMMAND_CONFIG,
+            json_output::OPTION,
             specs::LIST,
             OptionSpec::flag(
                 "describe",
@@ -66,7 +68,7 @@ pub(crate) const TOOL: Tool = Tool::with_options(
             specs::FROM_FILE,
         ],
     },
-    |options| Box::pin(run(options)),
+    |options| Box::pin(json_output::with_options(options, json::ACTIONS, run)),
 );
 
 async fn run(options: Options) -> ExitCode {
@@ -75,7 +77,7 @@ async fn run(options: Options) -> ExitCode {
     }
     match execute(&options).await {
         Ok(Some(refusal)) => {
-            print_error(refusal);
+            print_single_error(refusal);
             ExitCode::FAILURE
         }
         result => exit_code("share", &options, result.map(drop)),

@@ -1,6 +1,7 @@
 //! The sub-commands of the tool with their arguments, and the cluster that these name.
 
 use super::report::failed;
+use crate::json_output::ARGUMENT as JSON;
 use barnabas_admin::{Admin, Partition};
 use barnabas_command::session::ClientProperties;
 use barnabas_command::subcommands::{Argument, Call, Command, Parser, VERSION};
@@ -38,12 +39,16 @@ pub(super) const PARSER: Parser = Parser {
                     "REGEX",
                     "Only the ids that match.",
                 ),
+                JSON,
             ],
         },
         Command {
             name: "describe",
             text: "Describe the transaction of a transactional id.",
-            arguments: &[value("--transactional-id", "ID", "The transactional id.").required()],
+            arguments: &[
+                value("--transactional-id", "ID", "The transactional id.").required(),
+                JSON,
+            ],
         },
         Command {
             name: "describe-producers",
@@ -57,6 +62,7 @@ pub(super) const PARSER: Parser = Parser {
                 .number::<i32>(),
                 TOPIC.required(),
                 PARTITION.required(),
+                JSON,
             ],
         },
         Command {
@@ -99,6 +105,7 @@ pub(super) const PARSER: Parser = Parser {
                 .number::<i32>(),
                 TOPIC,
                 PARTITION,
+                JSON,
             ],
         },
         Command {

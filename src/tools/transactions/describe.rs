@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::json;
+
 use super::arguments::{connect, partition};
-use super::report::{failed, number_or_none};
+use super::report::{failed, number_or_none, producer_json};
 use crate::admin::exception;
+use crate::json_output;
 use barnabas_admin::transactions::{Producer, TransactionFilter};
 use barnabas_admin::{Admin, Partition};
 use barnabas_command::exception::Exception;
@@ -23,6 +26,18 @@ pub(super) async fn list(call: &Call) -> Result<(), String> {
     let admin = &mut connect(call, action).await?;
     let listed = admin.list_transactions(filter).await;
     let rows = listed.map_err(failed(action))?.into_iter();
+    if json_output::is_wanted() {
+        let rows = rows.map(|it| {
+            json!({
+                "transactional_id": it.id,
+                "coordinator": it.coordinator,
+                "producer_id": it.producer_id,
+                "state": it.state,
+            })
+        });
+        json_output::print_list("transactions", rows);
+        return Ok(());
+    }
     let rows = rows.map(|transaction| {
         [
             transaction.id,
@@ -52,7 +67,21 @@ pub(super) async fn transaction(call: &Call) -> Result<(), String> {
     let partitions = transaction.partitions.iter();
     let partitions = partitions.map(|(topic, index)| format!("{topic}-{index}"));
     let start_ms = transaction.start_ms;
-    let duration = number_or_none(start_ms.map(|start_ms| clock::wall_ms() - start_ms));
+    let duration_ms = start_ms.map(|start_ms| clock::wall_ms() - start_ms);
+    if json_output::is_wanted() {
+        json_output::print(&json!({
+            "transactional_id": id,
+            "coordinator": transaction.coordinator,
+            "producer_id": transaction.producer_id,
+            "producer_epoch": transaction.producer_epoch,
+            "state": transaction.state,
+            "timeout_ms": transaction.timeout_ms,
+            "start_timestamp_ms": start_ms,
+            "duration_ms": duration_ms,
+            "partitions": json_output::partitions(&transaction.partitions),
+        }));
+        return Ok(());
+    }
     let columns = [
         ("CoordinatorId", transaction.coordinator.to_string()),
         ("TransactionalId", id.to_owned()),
@@ -61,7 +90,7 @@ pub(super) async fn transaction(call: &Call) -> Result<(), String> {
         ("TransactionState", transaction.state),
         ("TransactionTimeoutMs", transaction.timeout_ms.to_string()),
         ("CurrentTransactionStartTimeMs", number_or_none(start_ms)),
-        ("TransactionDurationMs", duration),
+        ("TransactionDurationMs", number_or_none(duration_ms)),
         ("TopicPartitions", partitions.collect::<Vec<_>>().join(",")),
     ];
     let titles = columns.each_ref().map(|(title, _)| *title);
@@ -77,6 +106,10 @@ pub(super) async fn producers(call: &Call) -> Result<(), String> {
     let admin = &mut connect(call, action).await?;
     let described = describe_producers(admin, &[(topic, index)], replica).await;
     let producers = described.map_err(failed(action))?.into_values().flatten();
+    if json_output::is_wanted() {
+        json_output::print_list("producers", producers.map(|it| producer_json(&it)));
+        return Ok(());
+    }
     let rows = producers.map(|producer| {
         [
             producer.id.to_string(),

@@ -2,10 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use serde_json::json;
+
 use super::arguments::connect;
 use super::describe::describe_producers;
-use super::report::{failed, number_or_none};
+use super::report::{failed, number_or_none, producer_json};
 use crate::admin::exception;
+use crate::json_output::{self, merged};
 use barnabas_admin::transactions::{Producer, TransactionFilter};
 use barnabas_admin::{Admin, Partition};
 use barnabas_base::order::CollectTree;
@@ -124,6 +127,13 @@ async fn coordinated_partitions(
 }
 
 fn print(hanging: Vec<(Partition, Producer)>) {
+    if json_output::is_wanted() {
+        let rows = hanging.iter().map(|((topic, index), producer)| {
+            let more = json!({ "topic": topic, "partition": index, "idle_ms": idle_ms(producer) });
+            merged(producer_json(producer), more)
+        });
+        return json_output::print_list("transactions", rows);
+    }
     let rows = hanging.into_iter().map(|((topic, index), producer)| {
         [
             topic,

@@ -16,12 +16,14 @@ mod report;
 use std::process::ExitCode;
 
 use self::arguments::PARSER;
-use barnabas_command::output::print_error;
+use super::json_output;
+use barnabas_command::output::print_single_error;
 use barnabas_command::subcommands::Call;
 use barnabas_command::tool::Tool;
 
-pub(crate) const TOOL: Tool =
-    Tool::with_subcommands("transactions", PARSER, |call| Box::pin(run(call)));
+pub(crate) const TOOL: Tool = Tool::with_subcommands("transactions", PARSER, |call| {
+    Box::pin(json_output::with_call(call, run))
+});
 
 async fn run(call: Call) -> ExitCode {
     let ended = match call.command.name {
@@ -36,7 +38,7 @@ async fn run(call: Call) -> ExitCode {
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(message) => {
-            print_error(message);
+            print_single_error(message);
             ExitCode::FAILURE
         }
     }

@@ -13,5 +13,7 @@ mod prometheus_reads_the_metrics;
 mod reported_administration_bugs_are_absent;
 mod telemetry_requests_match_kafka;
 mod tools_match_kafka;
+mod tools_print_json;
+mod tools_read_every_row;
 mod tools_report_only_what_they_see;
 mod top_and_capacity_read_a_cluster;
