@@ -122,7 +122,10 @@ fn run_step(broker: &Broker, step: &ToolCall) -> ToolOutput {
 pub fn run_built_in_tool(script: &str, arguments: &[&str], input: &[u8]) -> ToolOutput {
     let name = script.strip_prefix("kafka-").unwrap_or(script);
     let mut command = Command::new(binary());
-    command.arg(name).args(arguments);
+    // Only by the name of its script does a tool miss the address, as Kafka's does.
+    let has_address = arguments.iter().any(|it| it.starts_with("--bootstrap-"));
+    let suffix = if has_address || name == "format" { "" } else { ".sh" };
+    command.arg(format!("{name}{suffix}")).args(arguments);
     let output = run(name, without_kafka_variables(&mut command), input, LIMIT);
     ToolOutput {
         status: output
