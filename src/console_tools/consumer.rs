@@ -8,6 +8,7 @@ use crate::printer::{
     TOPIC, VALUE_DESERIALIZER, fail,
 };
 use crate::sources::{Partitions, Stream, Tail};
+use barnabas_base::logging::warn;
 use barnabas_client::NextOffset;
 use barnabas_command::client_options::ClientKind;
 use barnabas_command::options::{OptionSpec, Options, Syntax, key_values};
@@ -16,6 +17,8 @@ use barnabas_command::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperti
 use barnabas_command::tool::{Running, Tool};
 use barnabas_consumer::{Consumer, GroupMember, Subscriber};
 use barnabas_os::random;
+
+const LOGGER: &str = "barnabas::tools::console_consumer";
 
 pub const TOOL: Tool = Tool::with_options(
     "console-consumer",
@@ -198,6 +201,14 @@ fn client_properties(options: &Options) -> Result<(ClientProperties, Option<Stri
     }
     let group_id = group_id(options, &properties)?;
     let from_beginning = options.has("from-beginning");
+    let is_latest = |reset: &str| reset.eq_ignore_ascii_case("latest");
+    if options.has("until-end")
+        && !options.has("offset")
+        && properties.get("auto.offset.reset").is_some_and(is_latest)
+    {
+        warn!("--until-end replaces auto.offset.reset=latest, with which it would print nothing");
+        properties.set("auto.offset.reset", "earliest");
+    }
     if let Some(reset) = properties
         .get("auto.offset.reset")
         .filter(|it| from_beginning && *it != "earliest")

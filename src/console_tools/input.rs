@@ -3,6 +3,7 @@
 use std::io::{self, BufRead, ErrorKind, IsTerminal};
 
 use tokio::sync::mpsc::{self, Receiver};
+use tokio::sync::watch;
 
 use barnabas_command::exception::Exception;
 use barnabas_command::output::print_text;
@@ -12,17 +13,38 @@ use barnabas_os::tasks;
 const QUEUED_LINES: usize = 10_000;
 
 pub(super) type Line = Result<Vec<u8>, Exception>;
-pub(super) type Lines = Receiver<Line>;
+
+pub(super) struct Lines {
+    queue: Receiver<Line>,
+    is_stopped: watch::Receiver<bool>,
+}
+
+impl Lines {
+    /// Returns `None` at the end of the input, and once the tool is stopped.
+    pub(super) async fn recv(&mut self) -> Option<Line> {
+        tokio::select! {
+            biased;
+            _ = self.is_stopped.wait_for(|it| *it) => None,
+            line = self.queue.recv() => line,
+        }
+    }
+
+    /// The next line if it is read already.
+    pub(super) fn try_recv(&mut self) -> Option<Line> {
+        let is_stopped = *self.is_stopped.borrow();
+        (!is_stopped).then(|| self.queue.try_recv().ok())?
+    }
+}
 
 /// Reads on another thread until the input ends or fails, or nobody receives the lines any more.
-pub(super) fn read_lines() -> Result<Lines, Exception> {
+pub(super) fn read_lines(is_stopped: watch::Receiver<bool>) -> Result<Lines, Exception> {
     let failed = |why: io::Error| {
         Exception::new(
             "java.io.IOException",
             format!("standard input cannot be read: {why}"),
         )
     };
-    let (sender, lines) = mpsc::channel(QUEUED_LINES);
+    let (sender, queue) = mpsc::channel(QUEUED_LINES);
     let read = move || {
         let prints_prompt = io::stdin().is_terminal() && io::stdout().is_terminal();
         let (mut input, mut is_after_cr) = (io::stdin().lock(), false);
@@ -40,7 +62,7 @@ pub(super) fn read_lines() -> Result<Lines, Exception> {
         }
     };
     tasks::spawn_thread("standard input", read).map_err(failed)?;
-    Ok(lines)
+    Ok(Lines { queue, is_stopped })
 }
 
 /// A line is returned at its CR, since an LF may never follow.

@@ -9,6 +9,7 @@
 //! - `printer`: prints the records of a consumer until it ends.
 //! - `record_format`: how a record is printed.
 //! - `properties`: the properties of a formatter or a reader.
+//! - `signals`: the signals that end a tool.
 //! - `latencies`: the figures of `producer_perf`.
 
 pub mod consumer;
@@ -24,4 +25,5 @@ mod producer_settings;
 mod properties;
 mod record_format;
 pub mod share_consumer;
+mod signals;
 mod sources;

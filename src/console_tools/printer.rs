@@ -10,10 +10,9 @@ use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use tokio::signal::unix::{Signal, SignalKind, signal};
-
 use crate::properties::Properties;
 use crate::record_format::RecordFormat;
+use crate::signals::Signals;
 use barnabas_base::logging::{error, warn};
 use barnabas_command::defaults::Invocation;
 use barnabas_command::options::{OptionSpec, Options};
@@ -99,8 +98,9 @@ pub(super) struct Printer {
     format: RecordFormat,
     records_max: Option<u64>,
     idle_limit: Option<Duration>,
-    /// The exit code if no more records come, which is success in Kafka's tools.
+    /// The exit code after an error or a signal, which is success in Kafka's tools.
     after_error: ExitCode,
+    invocation: Invocation,
     prints_events: bool,
     count: u64,
 }
@@ -120,6 +120,7 @@ impl Printer {
                 .and_then(|it| it.try_into().ok())
                 .map(Duration::from_millis),
             after_error: ExitCode::SUCCESS,
+            invocation: options.invocation(),
             prints_events: options.has(SYSTEST_EVENTS.name),
             count: 0,
         })
@@ -164,7 +165,7 @@ impl Printer {
             };
             let received = tokio::select! {
                 biased;
-                () = signals.received() => return ExitCode::SUCCESS,
+                _ = signals.received() => return self.after_error,
                 received = clock::timeout(self.idle_limit.unwrap_or(Duration::MAX), read) => received,
             };
             let error: ReadError = match received {
@@ -178,7 +179,11 @@ impl Printer {
                 Err(_) => "org.apache.kafka.common.errors.TimeoutException".into(),
             };
             error!("Error processing message, terminating consumer process: {error}");
-            return self.after_error;
+            // A cluster that was never reached must not look like an empty topic.
+            return match is_connected || self.invocation == Invocation::Script {
+                true => self.after_error,
+                false => ExitCode::FAILURE,
+            };
         }
     }
 
@@ -203,9 +208,9 @@ impl Printer {
         let (written, result) = tokio::select! {
             biased;
             written = &mut write => (written, Ok(())),
-            () = signals.received() => {
+            _ = signals.received() => {
                 let written = clock::timeout(LAST_WRITE_TIMEOUT, write).await;
-                (written.map_err(|_| ExitCode::SUCCESS)?, Err(ExitCode::SUCCESS))
+                (written.map_err(|_| self.after_error)?, Err(self.after_error))
             }
             never = source.keep_alive() => match never {},
         };
@@ -244,25 +249,6 @@ impl Printer {
             }
         }
         Ok((text, count))
-    }
-}
-
-struct Signals([Signal; 2]);
-
-impl Signals {
-    fn install() -> std::io::Result<Self> {
-        Ok(Self([
-            signal(SignalKind::terminate())?,
-            signal(SignalKind::interrupt())?,
-        ]))
-    }
-
-    async fn received(&mut self) {
-        let [terminate, interrupt] = &mut self.0;
-        tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
-        }
     }
 }
 

@@ -1,13 +1,17 @@
 //! `barnabas console-producer`: writes each line of standard input as a record, as
 //! `kafka-console-producer.sh`.
 
+use std::pin::pin;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
 
 use crate::input::{self, Lines};
 use crate::line_format::LineFormat;
 use crate::producer_settings::{exception_of, new_producer};
 use crate::properties::Properties;
+use crate::signals::Signals;
 use barnabas_base::logging::error;
 use barnabas_command::client_options::unsupported;
 use barnabas_command::defaults::Invocation;
@@ -139,6 +143,9 @@ fn start(options: Options) -> Running {
     Box::pin(run(options))
 }
 
+/// The time that brokers have for the pending records after a signal.
+const LAST_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// The default of Kafka's tool.
 const REQUEST_TIMEOUT_MS: &str = "1500";
 
@@ -170,7 +177,7 @@ async fn run(options: Options) -> ExitCode {
         return exit_code;
     }
     match produce(&options).await {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(exit_code) => exit_code,
         Err(error) => {
             print_error(format_args!("{error}"));
             ExitCode::FAILURE
@@ -231,7 +238,7 @@ fn client_properties(options: &Options) -> Result<ClientProperties, Exception> {
     }
 }
 
-async fn produce(options: &Options) -> Result<(), Exception> {
+async fn produce(options: &Options) -> Result<ExitCode, Exception> {
     let topic = options.value("topic").unwrap_or_default();
     let properties = client_properties(options)?;
     let reader = Properties::read(
@@ -248,10 +255,30 @@ async fn produce(options: &Options) -> Result<(), Exception> {
         linger: properties.duration("linger.ms", 0),
         flush_time: None,
     };
-    let written = writer.write_lines(input::read_lines()?, &format).await;
-    // The lines before an invalid one are written.
-    let flushed = writer.flush().await;
-    written.and(flushed)
+    let signals = Signals::install();
+    let mut signals = signals.map_err(|why| Exception::terse(why.to_string()))?;
+    let (stop, is_stopped) = watch::channel(false);
+    let lines = input::read_lines(is_stopped)?;
+    let mut writing = pin!(async {
+        let written = writer.write_lines(lines, &format).await;
+        // The lines before an invalid one, or before a signal, are written.
+        written.and(writer.flush().await)
+    });
+    let exit_code = tokio::select! {
+        biased;
+        exit_code = signals.received() => exit_code,
+        written = &mut writing => return written.map(|()| ExitCode::SUCCESS),
+    };
+    stop.send_replace(true);
+    let unconfirmed = || {
+        Exception::from_code(
+            ErrorCode::RequestTimedOut.code(),
+            Some("The last records are not acknowledged."),
+        )
+    };
+    let written = clock::timeout(LAST_FLUSH_TIMEOUT, writing).await;
+    written.map_err(|_| unconfirmed())??;
+    Ok(ExitCode::from(exit_code))
 }
 
 struct Writer<'a> {
@@ -298,7 +325,7 @@ impl Writer<'_> {
 
     /// Waits for a line. The pending records are written if none comes in time.
     async fn next_line(&mut self, lines: &mut Lines) -> Result<Option<input::Line>, Exception> {
-        if let Ok(line) = lines.try_recv() {
+        if let Some(line) = lines.try_recv() {
             return Ok(Some(line));
         }
         let wait = self.flush_time.map(|it| it - clock::now());

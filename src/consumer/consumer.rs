@@ -138,7 +138,7 @@ impl Position {
     }
 
     fn is_at_end(&self) -> bool {
-        self.end_offset.is_some() && self.offset >= self.end_offset
+        self.end_offset.is_some() && self.offset == self.end_offset
     }
 }
 
@@ -599,6 +599,8 @@ impl Consumer {
         let Some(mut next) = position.offset else {
             return Ok(());
         };
+        // The leader has found a position beyond the end valid.
+        position.end_offset = position.end_offset.map(|end| end.max(next));
         let bytes = data.records.clone().unwrap_or_default();
         let mut records = VecDeque::new();
         let decoded = decode(

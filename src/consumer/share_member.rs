@@ -77,20 +77,22 @@ impl ShareMember {
             }
             Err(code) => return Err(ConsumerError::Group(code)),
         }
-        let has_assignment = response.assignment.is_some();
+        let mut is_reassigned = false;
         if let Some(assignment) = response.assignment {
             let topics = assignment.topic_partitions.into_iter();
             let partitions = topics.flat_map(|topic| {
                 let id = TopicId(topic.topic_id.into());
                 topic.partitions.into_iter().map(move |index| (id, index))
             });
-            self.assignment = partitions.collect_tree();
+            let assigned: BTreeSet<_> = partitions.collect_tree();
+            is_reassigned = assigned != self.assignment;
+            self.assignment = assigned;
         }
         let interval = Duration::from_millis(response.heartbeat_interval_ms.unsigned_abs().into());
         if !self.assignment.is_empty() || interval < UNASSIGNED_INTERVAL {
             self.next_heartbeat = clock::now() + interval;
         }
-        Ok(has_assignment)
+        Ok(is_reassigned)
     }
 
     /// Looks up the assigned partitions by their leaders, where -1 stands for none.
@@ -130,7 +132,8 @@ impl ShareMember {
 
     fn request(&self, epoch: i32) -> ShareGroupHeartbeatRequest {
         let text = |text: &String| StrBytes::from_string(text.clone());
-        let subscription = (epoch == JOIN).then(|| vec![TopicName(text(&self.topic))]);
+        // With the topics, Kafka repeats the assignment, whose response a cancelled call may have lost.
+        let subscription = Some(vec![TopicName(text(&self.topic))]);
         ShareGroupHeartbeatRequest::default()
             .with_group_id(GroupId(text(&self.group_id)))
             .with_member_id(text(&self.id))

@@ -33,6 +33,8 @@ struct Group {
     auto_commit: Option<(Duration, Instant)>,
     /// The offsets that the coordinator was last known to have.
     committed: BTreeMap<PartitionKey, NextOffset>,
+    /// The positions before a rebalance, until the member has partitions again.
+    former: BTreeMap<PartitionKey, NextOffset>,
     /// A new assignment, until its committed offsets are known.
     assigned: Option<BTreeSet<PartitionKey>>,
     /// The failure of a heartbeat while the application was busy.
@@ -52,10 +54,13 @@ impl Subscriber {
 
     /// Takes the partitions from a group instead. Without `commit_interval`, nothing is committed.
     pub fn join(&mut self, member: GroupMember, commit_interval: Option<Duration>) {
+        // Only a topic that the user has named may be created, not one that has matched a pattern.
+        self.consumer.options.creates_topics &= member.names_its_topic();
         self.group = Some(Group {
             member,
             auto_commit: commit_interval.map(|it| (it, clock::now() + it)),
             committed: BTreeMap::new(),
+            former: BTreeMap::new(),
             assigned: None,
             failure: None,
         });
@@ -153,8 +158,12 @@ impl Group {
             let Some(assigned) = assigned? else {
                 return Ok(false);
             };
+            self.former.extend(consumer.consumed_offsets());
             consumer.retain(&assigned);
-            self.assigned = Some(assigned);
+            if assigned.is_empty() && consumer.options.stops_at_end {
+                warn!("The group has assigned no partition to this member so far");
+            }
+            self.assigned = Some(assigned).filter(|it| !it.is_empty());
         }
         self.take_over(cluster, consumer).await?;
         if let Some((interval, _)) = self.auto_commit.filter(|(_, due)| clock::now() >= *due) {
@@ -178,17 +187,20 @@ impl Group {
             return Ok(());
         };
         let committed = self.member.committed_offsets(cluster, assigned).await?;
-        let consumed = consumer.consumed_offsets();
+        let (former, current) = (
+            std::mem::take(&mut self.former),
+            consumer.consumed_offsets(),
+        );
         for key in assigned {
             let offset = |offsets: &BTreeMap<_, NextOffset>| offsets.get(key).map(|it| it.offset);
             // A partition that this member has read before goes on at its position, also after a lost
             // session. Only a member that came further, or a reset of the offsets, moves it.
-            let is_kept = consumed.contains_key(key)
-                && offset(&committed).is_none_or(|it| {
-                    (offset(&self.committed)..=offset(&consumed)).contains(&Some(it))
-                });
-            if !is_kept {
-                consumer.assign(key.clone(), committed.get(key).copied());
+            let own = offset(&self.committed)..=offset(&former);
+            let kept = former
+                .get(key)
+                .filter(|_| offset(&committed).is_none_or(|it| own.contains(&Some(it))));
+            if kept.is_none() || !current.contains_key(key) {
+                consumer.assign(key.clone(), kept.or_else(|| committed.get(key)).copied());
             }
         }
         (self.committed, self.assigned) = (committed, None);

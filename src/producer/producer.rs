@@ -23,6 +23,7 @@ use barnabas_client::names::{string, topic_name};
 use barnabas_client::{ClientError, Cluster, Connection};
 use barnabas_os::{clock, random};
 use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::records::batch::HEADER_LEN;
 
 const LOGGER: &str = "barnabas::client::producer";
 
@@ -42,6 +43,8 @@ pub struct Producer {
     transactions: Option<Transactions>,
     /// The partition of the next record that no key places.
     next_partition: usize,
+    /// The bytes that this partition has got since it was chosen.
+    sticky_bytes: u64,
     buffered_bytes: u64,
     has_full_partition: bool,
 }
@@ -59,6 +62,7 @@ impl Producer {
             connections: BTreeMap::new(),
             transactions: None,
             next_partition: 0,
+            sticky_bytes: 0,
             buffered_bytes: 0,
             has_full_partition: false,
         }
@@ -98,8 +102,12 @@ impl Producer {
         self.buffered_bytes += size;
         if self.options.partitioner == Partitioner::RoundRobin {
             self.choose_partition(index + 1);
-        } else if is_complete && key.is_none() {
-            self.choose_random_partition();
+        } else if key.is_none() {
+            // A flush ends a batch early, so the bytes of several count together. They are upper bounds.
+            self.sticky_bytes += size - HEADER_LEN as u64;
+            if is_complete || self.sticky_bytes >= 2 * self.options.batch_bytes as u64 {
+                self.choose_random_partition();
+            }
         }
         Ok(None)
     }
@@ -117,6 +125,7 @@ impl Producer {
     }
 
     fn choose_random_partition(&mut self) {
+        self.sticky_bytes = 0;
         let first = random::random_below(self.partitions.len() as u64);
         self.choose_partition(usize::try_from(first).unwrap_or_default());
     }
@@ -187,6 +196,7 @@ impl Producer {
                 partition.0 = listed.leader_id.0;
             }
         }
+        self.choose_partition(self.next_partition);
         Ok(ErrorCode::None)
     }
 

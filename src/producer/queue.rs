@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::options::ProducerOptions;
 use crate::record::NewRecord;
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::records::batch::{Batch, add_sequence};
+use barnabas_protocol::records::batch::{Batch, HEADER_LEN, add_sequence};
 use barnabas_protocol::records::build::BatchBuilder;
 use barnabas_protocol::records::record::Records;
 
@@ -66,15 +66,17 @@ impl Queue {
         self.batches.is_empty()
     }
 
-    /// Adds a record. Returns whether its batch is complete.
+    /// Adds a record. Returns whether its batch has no room for another such record.
     pub(crate) fn append(
         &mut self,
         record: &NewRecord,
         now_ms: i64,
         options: &ProducerOptions,
     ) -> bool {
+        let size = record.size_upper_bound() - HEADER_LEN as u64;
+        let limit = options.record_bytes_max.min(options.batch_bytes as u64);
         let is_open =
-            |it: &QueuedBatch| it.encoded.is_none() && it.builder.size() < options.batch_bytes;
+            |it: &QueuedBatch| it.encoded.is_none() && it.builder.size() as u64 + size <= limit;
         if !self.batches.back().is_some_and(is_open) {
             self.batches.push_back(new_batch(options).into());
         }
@@ -289,7 +291,7 @@ mod tests {
             transactions: None,
             compression: Default::default(),
             partitioner: Partitioner::ByKey,
-            batch_bytes: 200,
+            batch_bytes: 300,
             buffer_bytes: 1 << 20,
             record_bytes_max: 1 << 20,
             in_flight_max: 5,

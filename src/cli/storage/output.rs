@@ -8,13 +8,8 @@ pub(super) fn print_line(line: &str) {
     let _ = writeln!(std::io::stdout().lock(), "{line}");
 }
 
-/// Prints a line on standard error, so that scripts read only the lines of Kafka's tool.
-pub(super) fn print_note(line: &str) {
-    let _ = writeln!(std::io::stderr().lock(), "{line}");
-}
-
 pub(super) fn fail(message: &str) -> ExitCode {
-    print_note(message);
+    let _ = writeln!(std::io::stderr().lock(), "{message}");
     ExitCode::FAILURE
 }
 

@@ -85,6 +85,10 @@ impl GroupMember {
         }
     }
 
+    pub(crate) fn names_its_topic(&self) -> bool {
+        matches!(self.subscription, Subscription::Topic(_))
+    }
+
     /// The time of the next heartbeat; `None` outside the group.
     pub(crate) fn next_heartbeat(&self) -> Option<Instant> {
         self.epoch.map(|_| self.next_heartbeat)

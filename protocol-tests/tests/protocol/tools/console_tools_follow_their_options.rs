@@ -171,6 +171,42 @@ fn batches_are_split_around_a_record_that_is_too_large() {
 }
 
 #[test]
+fn a_signal_ends_the_producer_after_its_lingering_records() {
+    skip_unless_barnabas!();
+    let broker = Broker::start();
+    let mut producer = start_tool(
+        &broker.bootstrap(),
+        "console-producer --topic t --timeout 600000",
+    );
+    producer.write_line("a");
+    // The topic is created for the first record.
+    broker.wait_for_log("created a topic");
+    producer.signal(nix::sys::signal::Signal::SIGTERM);
+    assert_eq!(
+        producer.wait_for_exit(LIMIT).code(),
+        Some(143),
+        "{}",
+        producer.output()
+    );
+    assert_eq!(Connection::open(&broker).end_offset("t", 0), 1);
+}
+
+#[test]
+fn a_pattern_does_not_bring_a_deleted_topic_back() {
+    skip_unless_barnabas!();
+    let broker = Broker::start();
+    let (mut client, servers) = (Connection::open(&broker), broker.bootstrap());
+    let consumer = start_tool(&servers, "console-consumer --include t.* --from-beginning");
+    for topic in ["t1", "t2"] {
+        client.create_topic(topic, 1);
+        client.produce(topic, -1, &[topic.as_bytes()]);
+        consumer.wait_for_line(0, |it| it == topic, LIMIT);
+        protocol_tests::topics::delete_topic(&mut client, topic);
+    }
+    assert!(!output(&servers, "topics --list").contains("t1"));
+}
+
+#[test]
 fn time_limits_hold_without_a_broker() {
     skip_unless_barnabas!();
     let nowhere = format!("127.0.0.1:{}", free_port());
@@ -178,9 +214,10 @@ fn time_limits_hold_without_a_broker() {
     // Each would otherwise wait for ten minutes.
     let patient = "--topic t --command-property default.api.timeout.ms=600000";
     for (line, code, text) in [
-        ("console-consumer --timeout-ms 300", 0, ends),
+        ("console-consumer --timeout-ms 300", 1, ends),
+        ("kafka-console-consumer.sh --timeout-ms 300", 0, ends),
         ("console-consumer --timeout-ms 300 --until-end", 1, ends),
-        ("console-share-consumer --timeout-ms 300", 0, ends),
+        ("console-share-consumer --timeout-ms 300", 1, ends),
         (
             "console-producer --max-block-ms 300",
             1,
@@ -238,6 +275,11 @@ fn the_consumer_reads_to_the_end_or_the_last_records() {
     broker.wait_until("the last marker is written", || {
         client.end_offset("t", 0) == 12
     });
+    assert_eq!(
+        read("--until-end --command-property auto.offset.reset=latest"),
+        "a\nb\nc\n"
+    );
+    assert_eq!(read("--until-end --partition 0 --offset 99"), "a\nb\nc\n");
     assert_eq!(read("--tail 2"), "b\nc\n");
     assert_eq!(read("--tail 9 --partition 1"), "");
     assert_eq!(read("--until-end --partition 0 --offset 2"), "b\nc\n");
@@ -289,6 +331,26 @@ fn the_performance_tests_count_what_was_written_and_read() {
         (names.len(), figures.len(), figures[2], figures[4]),
         (10, 10, "1.0000", "4096"),
         "{read}"
+    );
+
+    for (topic, rest) in [
+        ("large", "-1 --command-property acks=0 batch.size=1048576"),
+        ("slow", "2000 --command-property linger.ms=0"),
+    ] {
+        client.create_topic(topic, 2);
+        output(
+            &servers,
+            &format!(
+                "producer-perf-test --topic {topic} --num-records 2000 --record-size 1000 --throughput {rest}"
+            ),
+        );
+        broker.wait_until("all are stored", || {
+            client.end_offset(topic, 0) + client.end_offset(topic, 1) == 2000
+        });
+    }
+    assert!(
+        client.end_offset("slow", 0) % 2000 != 0,
+        "one partition has got all records"
     );
 
     let in_transactions =
