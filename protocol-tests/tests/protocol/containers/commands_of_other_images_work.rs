@@ -127,7 +127,7 @@ fn bitnamis_entry_point_runs_init_scripts_and_keeps_data_in_a_volume() {
     };
     let scripts = tempfile::tempdir().unwrap();
     fs::set_permissions(scripts.path(), Permissions::from_mode(0o755)).unwrap();
-    let script = "echo ran >/opt/bitnami/kafka/config/mark";
+    let script = "echo ran >/opt/bitnami/kafka/config/mark; exit 0";
     fs::write(scripts.path().join("first.sh"), script).unwrap();
     let path = scripts.path().display();
     let node = start(&[
@@ -247,4 +247,34 @@ fn an_init_container_is_healthy_without_a_node() {
     let container = start(&["--env=KAFKA_BROKER_ID=ignored", image, "sleep", "infinity"]);
     let is_healthy = || container.exec(&[HEALTH]).status.success().then_some(());
     assert!(poll(LIMIT, is_healthy).is_some());
+}
+
+#[test]
+fn a_container_whose_script_has_yet_to_start_its_node_is_not_healthy() {
+    let Some(image) = image_under_test() else {
+        return;
+    };
+    let write =
+        r"printf 'sleep 600\nkafka-server-%s.sh a\n' start >/tmp/boot.sh && exec sh /tmp/boot.sh";
+    let container = start(&[image, "sh", "-c", write]);
+    let is_waiting = || {
+        shell(&container, "pgrep -f '^sleep 600'")
+            .status
+            .success()
+            .then_some(())
+    };
+    assert!(poll(LIMIT, is_waiting).is_some());
+    assert!(!container.exec(&[HEALTH]).status.success());
+}
+
+#[test]
+fn a_volume_whose_source_is_named_kafka_keeps_the_data() {
+    let Some(image) = image_under_test() else {
+        return;
+    };
+    // The source of this mount appears as /kafka among the mounts of the container.
+    let script = "mkdir /dev/shm/kafka && mount --bind /dev/shm/kafka /var/lib/barnabas && exec /etc/kafka/docker/run";
+    let node = start(&["--user=0", "--cap-add=SYS_ADMIN", image, "sh", "-c", script]);
+    wait_until_healthy(&node);
+    shell(&node, "ls /dev/shm/kafka/data/meta.properties").expect_success();
 }

@@ -10,7 +10,11 @@ if [ $# = 0 ]; then
   echo "USAGE: $0 [-daemon] server.properties [--override property=value]*"
   exit 1
 fi
-set -- --config "$(realpath "$1" 2>/dev/null || echo "$1")" "${@:2}"
-# The health check needs the same options. The node starts without that.
-printf '%s\0' "$@" 2>/dev/null >/dev/shm/start-arguments
+[[ $1 == [/-]* ]] || set -- "$PWD/$1" "${@:2}"
+# The health check needs the same options and variables. The node starts without that.
+if [ -f "$1" ] && [[ $1 != /dev/@(stdin|fd/*) ]] && ! pgrep -f '^[^ ]*kafka\.Kafka start' >/dev/null; then
+  printf '%s\0' --config "$@" 2>/dev/null >/dev/shm/start-arguments
+  compgen -e KAFKA_ 2>/dev/null >/dev/shm/start-variables
+fi
+set -- --config "$@"
 exec /opt/kafka/kafka.Kafka start "$@"
