@@ -83,9 +83,9 @@ struct Stored {
     cluster_id: String,
     brokers: usize,
     resets: u32,
-    /// The name of the directory is no proof of this, since `--data-dir` may have any name.
+    /// The name of a temporary directory. `--data-dir` may have any name, and a copy has another.
     #[serde(default)]
-    is_temporary: bool,
+    temporary_name: Option<String>,
 }
 
 impl DataLocation {
@@ -152,9 +152,9 @@ impl DataDir {
             cluster_id: cluster_id.map_or_else(|| random::random_uuid().to_string(), Into::into),
             brokers,
             resets: 0,
-            is_temporary: false,
+            temporary_name: None,
         });
-        stored.is_temporary = location.is_temporary;
+        stored.temporary_name = name_of(&root).filter(|_| location.is_temporary);
         let other = |stored, given| {
             let dir = root.clone();
             Err(Fault::OtherCluster { dir, stored, given })
@@ -290,12 +290,16 @@ fn check_marks(root: &Path) -> Result<(), Fault> {
     Ok(())
 }
 
+fn name_of(dir: &Path) -> Option<String> {
+    Some(dir.file_name()?.to_string_lossy().into_owned())
+}
+
 /// Removes the temporary data that killed processes of the same user have left beside `own`.
 fn remove_abandoned_beside(own: &Path) {
     let (Some(parent), Ok(user)) = (own.parent(), Disk.owner(own)) else {
         return;
     };
-    let is_temporary = |root: &Path| matches!(read_state(root), Ok(Some(it)) if it.is_temporary);
+    let is_temporary = |root: &Path| matches!(read_state(root), Ok(Some(it)) if it.temporary_name == name_of(root));
     for entry in Disk.list(parent).unwrap_or_default() {
         let root = parent.join(&entry.name);
         // A process takes the lock before it writes its state, and keeps it until its end.
