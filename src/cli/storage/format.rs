@@ -4,8 +4,9 @@
 use std::path::Path;
 
 use super::commands::RELEASE_VERSION;
-use super::output::{print_line, print_note};
+use super::output::print_line;
 use super::scram;
+use barnabas_base::logging::warn;
 use barnabas_base::{DirectoryId, Uuid};
 use barnabas_command::subcommands::Call;
 use barnabas_config::BrokerConfig;
@@ -18,6 +19,8 @@ use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
 use barnabas_os::disk::Disk;
 use barnabas_os::random;
 use barnabas_protocol::records::control::{Voter, VoterEndpoint};
+
+const LOGGER: &str = "barnabas::cli::storage::format";
 
 /// The directory of the metadata log in the metadata directory.
 const METADATA_LOG_DIR: &str = "__cluster_metadata-0";
@@ -87,11 +90,11 @@ pub(super) fn run(config: &BrokerConfig, call: &Call) -> Result<(), String> {
     let is_chosen = |name: &str| [METADATA_VERSION, STREAMS_VERSION].contains(&name);
     let has_default_level = release.is_none() && !given.iter().any(|it| is_chosen(it.0));
     if has_default_level && founds_cluster_with_others(config, call, &voters) {
-        print_note(&format!(
+        warn!(
             "Streams groups are off, so that nodes of Kafka 4.1 can join. Once the cluster runs, \
              this command turns them on: barnabas features --bootstrap-server HOST:PORT upgrade \
              --feature {STREAMS_VERSION}=1"
-        ));
+        );
     }
     Ok(())
 }
