@@ -124,7 +124,11 @@ pub fn run_built_in_tool(script: &str, arguments: &[&str], input: &[u8]) -> Tool
     let mut command = Command::new(binary());
     // Only by the name of its script does a tool miss the address, as Kafka's does.
     let has_address = arguments.iter().any(|it| it.starts_with("--bootstrap-"));
-    let suffix = if has_address || name == "format" { "" } else { ".sh" };
+    let suffix = if has_address || name == "format" {
+        ""
+    } else {
+        ".sh"
+    };
     command.arg(format!("{name}{suffix}")).args(arguments);
     let output = run(name, without_kafka_variables(&mut command), input, LIMIT);
     ToolOutput {

@@ -4,6 +4,7 @@
 //! on, so that one run names all of them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use super::advice;
 use super::report::{Report, Severity};
@@ -15,6 +16,7 @@ use barnabas_config::key::Flag;
 use barnabas_config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
 use barnabas_config::value::{ConfigType, parse_list};
 use barnabas_config::{BrokerConfig, OptionValues, SecurityProtocol, foreign, origin};
+use barnabas_os::disk::Disk;
 use barnabas_security::config_providers::Providers;
 
 pub(super) const CORRECT: &str = "Correct the options as the message says, and check again.";
@@ -67,7 +69,10 @@ impl NodeOptions {
         let value = |name: &str| self.values.get(name).map_or("", |it| it.trim());
         let is_migrating =
             value("zookeeper.metadata.migration.enable").eq_ignore_ascii_case("true");
-        if value(ZOOKEEPER).is_empty() || !(value("process.roles").is_empty() || is_migrating) {
+        let dirs = ["metadata.log.dir", "log.dirs", "log.dir"].map(|it| parse_list(value(it)));
+        let has_log = |dir: &String| Disk.exists(&Path::new(dir).join("__cluster_metadata-0"));
+        let has_quorum = !value("process.roles").is_empty() || dirs.iter().flatten().any(has_log);
+        if value(ZOOKEEPER).is_empty() || (has_quorum && !is_migrating) {
             return;
         }
         let problem = format!("{ZOOKEEPER} is set, so the metadata of the node is in ZooKeeper");

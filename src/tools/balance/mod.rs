@@ -97,7 +97,7 @@ async fn carry_out(args: &BalanceArgs) -> Result<String, String> {
         if !held.any(|id| drained.contains(id)) {
             let which = match (args.topics.is_empty(), hidden.may_be_more) {
                 (false, _) => " of these topics",
-                (true, true) => " of the topics that this user may describe",
+                (true, true) => return Err(UNPROVEN_DRAIN.to_owned()),
                 (true, false) => "",
             };
             let ids = barnabas_planner::model::id_list(drained);
@@ -136,3 +136,7 @@ fn pace(args: &BalanceArgs) -> Pace {
         batch: args.batch.into(),
     }
 }
+
+const UNPROVEN_DRAIN: &str = "the visible topics have no replica on the drained brokers, but whether \
+    hidden ones have is unknown, because a drained broker is down and the cluster does not list all \
+    topics; start that broker, or name the topics with --topics";

@@ -1,26 +1,35 @@
 //! `balance`, `top`, `capacity`, `check` and `apply` with hidden topics, foreign files and queues.
 
 use std::fs;
+use std::process::Command;
 
 use protocol_tests::acls::{self, ALLOW_EVERYONE, AUTHORIZER, acl};
 use protocol_tests::broker::CLUSTER_ID;
-use protocol_tests::built_in_tools::run_built_in_tool;
+use protocol_tests::broker::{binary, without_kafka_variables};
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::dev::DevCluster;
 use protocol_tests::features::set_feature;
 use protocol_tests::log_dirs::utf8;
+use protocol_tests::process;
 use protocol_tests::share::{ACCEPT, EARLIEST, Member, QUICK_GROUPS, Session, set_group_options};
 use protocol_tests::stock::ToolOutput;
 use protocol_tests::topics::{GROUP, describe_request};
-use protocol_tests::wait::wait_until;
+use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas, streams};
 use serde_json::{Value, json};
 
 /// Runs a command line whose words are separated by spaces.
 fn run(line: &str) -> ToolOutput {
-    let words = Vec::from_iter(line.split(' '));
-    run_built_in_tool(words[0], &words[1..], b"")
+    let mut command = Command::new(binary());
+    let command = without_kafka_variables(command.args(line.split(' ')));
+    let output = process::run(line, command, b"", LIMIT);
+    ToolOutput {
+        status: output.status.code().unwrap_or(-1).to_string(),
+        stdout: output.text(),
+        stderr: output.stderr,
+        log: String::new(),
+    }
 }
 
 fn run_on(broker: &Broker, line: &str) -> ToolOutput {
