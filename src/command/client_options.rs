@@ -2,7 +2,6 @@
 //! dropped in silence: it has its effect, a warning names it, or the tool ends.
 
 use crate::exception::Exception;
-use crate::session::invalid_value;
 use barnabas_base::logging::warn;
 use barnabas_config::broker::find_option;
 
@@ -179,6 +178,13 @@ fn is_of_connection_or_node(name: &str) -> bool {
     name == "sasl.mechanism"
         || find_option(name).is_some()
         || KNOWN_PREFIXES.iter().any(|it| name.starts_with(it))
+}
+
+/// The exception for an option of a client with an invalid value.
+pub fn invalid_value(name: &str, value: &str, reason: &str) -> Exception {
+    Exception::config(format!(
+        "Invalid value {value} for configuration {name}: {reason}"
+    ))
 }
 
 /// The exception for a value that only Java's client can apply.

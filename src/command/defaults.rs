@@ -1,6 +1,6 @@
 //! The cluster and the client's file for a command line that names none.
 
-use crate::session::ClientProperties;
+use crate::files::read_properties;
 
 pub const SERVER_VARIABLE: &str = "BARNABAS_BOOTSTRAP_SERVER";
 pub const CONFIG_VARIABLE: &str = "BARNABAS_COMMAND_CONFIG";
@@ -26,8 +26,8 @@ pub fn command_config() -> Option<String> {
 pub fn bootstrap_server(file: Option<&str>) -> String {
     // The tool reports an unreadable file when it connects.
     let of_file = |file: &str| {
-        let properties = ClientProperties::read(Some(file)).ok()?;
-        let servers = properties.get("bootstrap.servers")?;
+        let properties = read_properties(file).ok()?;
+        let servers = properties.get("bootstrap.servers")?.trim();
         (!servers.is_empty()).then(|| servers.to_owned())
     };
     let named = file.and_then(of_file).or_else(|| variable(SERVER_VARIABLE));

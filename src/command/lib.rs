@@ -6,6 +6,7 @@
 //! - `session`: connects to the cluster.
 //! - `defaults`: the cluster and the client's file, if the command line names none.
 //! - `client_options`: the options of Kafka's clients.
+//! - `files`: reads the files that a command line names.
 //! - `exception`: errors with the names and messages that Kafka's tools print.
 //! - `output`: lines and tables on standard output.
 //! - `columns`, `units`: names, tables and numbers as text.
@@ -15,6 +16,7 @@ pub mod client_options;
 pub mod columns;
 pub mod defaults;
 pub mod exception;
+pub mod files;
 pub mod options;
 pub mod output;
 pub mod session;

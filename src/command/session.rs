@@ -1,23 +1,22 @@
 //! Connects a tool to the cluster that its options name.
 
 use std::collections::HashMap;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::client_options::{self, ClientKind};
-use crate::exception::{Exception, NO_SUCH_FILE};
+use crate::client_options::{self, ClientKind, invalid_value};
+use crate::exception::Exception;
+use crate::files::read_properties;
 use crate::options::{OptionSpec, Options};
 use barnabas_authentication::sasl::java;
 use barnabas_authentication::sasl::login::Login;
 use barnabas_authentication::tls;
 use barnabas_base::order::OrderBy;
 use barnabas_client::{ClientError, Cluster, ClusterOptions, EndpointType, Security};
+use barnabas_config::ConfigError;
 use barnabas_config::listeners::SecurityProtocol;
 use barnabas_config::sasl::SaslOptions;
 use barnabas_config::tls::TlsOptions;
-use barnabas_config::{ConfigError, encoding, properties};
-use barnabas_os::disk::Disk;
 use barnabas_security::config_providers::Providers;
 
 pub const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::with_value(
@@ -77,19 +76,6 @@ impl<'a> Bootstrap<'a> {
     }
 }
 
-/// Reads a file in any of the encodings in which editors save it.
-pub fn read_text(file: &str) -> Result<String, Exception> {
-    if !Disk.exists(Path::new(file)) {
-        return Err(Exception::new(NO_SUCH_FILE, file));
-    }
-    let bytes = Disk.read(Path::new(file));
-    Ok(encoding::decode(&bytes.map_err(|why| unreadable(file, &why))?).text)
-}
-
-fn unreadable(file: &str, why: &dyn std::fmt::Display) -> Exception {
-    Exception::new("java.io.IOException", format!("{file}: {why}"))
-}
-
 /// The options of Kafka's clients that a tool was given.
 #[derive(Debug, Default)]
 pub struct ClientProperties(HashMap<String, String>);
@@ -100,10 +86,7 @@ impl ClientProperties {
         let Some(file) = file else {
             return Ok(Self::default());
         };
-        let lines = properties::parse(&read_text(file)?).map_err(|why| unreadable(file, &why))?;
-        Ok(Self(
-            lines.into_iter().map(|one| (one.name, one.value)).collect(),
-        ))
+        read_properties(file).map(Self)
     }
 
     /// Sets a property, and so replaces the value from the file.
@@ -250,13 +233,6 @@ impl ClientProperties {
         let options = TlsOptions::of_client(&given).map_err(|why| failed(&why))?;
         tls::client_config(&options).map_err(|why| failed(&why))
     }
-}
-
-/// The exception for an option of a client with an invalid value.
-pub fn invalid_value(name: &str, value: &str, reason: &str) -> Exception {
-    Exception::config(format!(
-        "Invalid value {value} for configuration {name}: {reason}"
-    ))
 }
 
 /// Connects an administration tool with the options `--bootstrap-server` or

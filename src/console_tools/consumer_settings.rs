@@ -6,10 +6,10 @@ use regex_lite::Regex;
 
 use crate::printer::ReadError;
 use barnabas_client::{Cluster, EndpointType};
-use barnabas_command::client_options::{ClientKind, unsupported};
+use barnabas_command::client_options::{ClientKind, invalid_value, unsupported};
 use barnabas_command::exception::Exception;
 use barnabas_command::options::Options;
-use barnabas_command::session::{ClientProperties, invalid_value};
+use barnabas_command::session::ClientProperties;
 use barnabas_command::time::parse_duration_ms;
 use barnabas_consumer::{
     Assignor, ConsumerError, ConsumerOptions, GroupOptions, GroupProtocol, IsolationLevel,

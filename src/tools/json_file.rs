@@ -11,7 +11,7 @@ use super::json_places::{self, Step};
 use barnabas_base::TopicPartition;
 use barnabas_base::logging::warn;
 use barnabas_command::exception::Exception;
-use barnabas_command::session::read_text;
+use barnabas_command::files::read_text;
 
 const LOGGER: &str = "barnabas::tools::json_file";
 

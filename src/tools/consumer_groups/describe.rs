@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::failure::{Failure, print_failure, print_remark};
+use super::failure::{Failure, nested, print_failure, print_remark};
 use super::groups::{describe_group, without_failed};
 use super::json;
 use super::list::selected_groups;
-use super::reset::{nested, offsets_at};
+use super::reset::offsets_at;
 use crate::json_output::{self, merged};
 use barnabas_admin::groups::{Group, Member};
 use barnabas_admin::{Admin, Partition};

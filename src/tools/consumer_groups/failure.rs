@@ -1,7 +1,7 @@
 //! Why an action fails, and how that is printed.
 
 use crate::json_output;
-use barnabas_command::exception::Exception;
+use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_command::output::{print_error, print_line, print_single_error, print_single_line};
 
 /// Why the tool ends.
@@ -17,6 +17,12 @@ impl<E: Into<Exception>> From<E> for Failure {
     fn from(error: E) -> Self {
         Self::Failed(error.into())
     }
+}
+
+/// The exception that Kafka's tool throws if a request fails within another one.
+pub(crate) fn nested(error: &Exception) -> Exception {
+    let cause = error.wrap(EXECUTION_EXCEPTION);
+    cause.wrap("java.lang.RuntimeException")
 }
 
 /// Prints an error as Kafka's tool does: on standard output, after an empty line.

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::reset::Offsets;
+use super::partitions::Offsets;
 use crate::json_output::{self, merged, non_empty};
 use barnabas_admin::Admin;
 use barnabas_admin::groups::{Group, ListedGroup, Member};

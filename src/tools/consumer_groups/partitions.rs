@@ -1,13 +1,14 @@
 //! The partitions that the option `--topic` selects: whole topics, or partitions as `topic:0,1`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::failure::Failure;
-use super::reset::nested;
+use super::failure::{Failure, nested};
 use crate::admin::exception;
 use barnabas_admin::{Admin, Partition};
 use barnabas_command::exception::Exception;
 use barnabas_protocol::error::ErrorCode;
+
+pub(crate) type Offsets = BTreeMap<Partition, i64>;
 
 /// The values of `--topic`.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -1,14 +1,12 @@
 //! `--reset-offsets`: computes new offsets for groups without members, and commits them with
 //! `--execute`.
 
-use std::collections::BTreeMap;
-
 use super::arguments::{SCENARIOS, number};
-use super::failure::{Failure, print_failure};
+use super::failure::{Failure, nested, print_failure};
 use super::groups::{all_known, describe_group, first_failure};
 use super::json;
 use super::list::selected_groups;
-use super::partitions::{Selection, partitions_of};
+use super::partitions::{Offsets, Selection, partitions_of};
 use super::plan::{self, Plan};
 use crate::admin::exception;
 use crate::json_output;
@@ -16,7 +14,7 @@ use barnabas_admin::{Admin, Partition};
 use barnabas_base::logging::warn;
 use barnabas_base::order::CollectTree;
 use barnabas_client::{EARLIEST, LATEST};
-use barnabas_command::exception::{EXECUTION_EXCEPTION, Exception};
+use barnabas_command::exception::Exception;
 use barnabas_command::options::Options;
 use barnabas_command::output::Width::Fixed;
 use barnabas_command::output::{print_line, print_table};
@@ -26,8 +24,6 @@ use barnabas_os::clock;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
 const LOGGER: &str = "barnabas::tools::consumer_groups::reset";
-
-pub(crate) type Offsets = BTreeMap<Partition, i64>;
 
 /// Where offsets are reset to.
 #[derive(Debug)]
@@ -130,12 +126,6 @@ async fn state_with_members(admin: &mut Admin, id: &str) -> Result<Option<String
         Err(error) if error.is(ErrorCode::GroupIdNotFound) => Ok(None),
         Err(error) => Err(nested(&error)),
     }
-}
-
-/// The exception that Kafka's tool throws if a request fails within another one.
-pub(crate) fn nested(error: &Exception) -> Exception {
-    let cause = error.wrap(EXECUTION_EXCEPTION);
-    cause.wrap("java.lang.RuntimeException")
 }
 
 async fn reset_group(

@@ -7,10 +7,8 @@ use crate::admin::exception;
 use crate::consumer_groups::delete::print_deletions;
 use crate::consumer_groups::failure::{Failure, print_failure};
 use crate::consumer_groups::groups::{all_known, first_failure};
-use crate::consumer_groups::partitions::check_existence;
-use crate::consumer_groups::reset::{
-    Offsets, Scenario, new_offsets, print_resets, selected_partitions,
-};
+use crate::consumer_groups::partitions::{Offsets, check_existence};
+use crate::consumer_groups::reset::{Scenario, new_offsets, print_resets, selected_partitions};
 use crate::json_output;
 use barnabas_admin::{Admin, Partition};
 use barnabas_base::order::CollectTree;

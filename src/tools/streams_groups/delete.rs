@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{all_groups, selected_groups};
+use super::selection::{all_groups, selected_groups};
 use crate::admin::{all_succeeded, exception, request_error};
 use crate::consumer_groups::delete::print_deletions;
 use crate::consumer_groups::failure::{Failure, print_failure};

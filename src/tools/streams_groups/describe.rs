@@ -5,13 +5,14 @@ use std::process::ExitCode;
 
 use serde_json::{Value, json};
 
-use super::{selected_groups, topology};
+use super::selection::selected_groups;
+use super::topology;
 use crate::admin::request_error;
 use crate::consumer_groups::describe::{OffsetRow, cell, coordinator_address};
-use crate::consumer_groups::failure::{Failure, print_failure};
+use crate::consumer_groups::failure::{Failure, nested, print_failure};
 use crate::consumer_groups::groups::without_failed;
 use crate::consumer_groups::json;
-use crate::consumer_groups::reset::{nested, offsets_at};
+use crate::consumer_groups::reset::offsets_at;
 use crate::json_output;
 use crate::lists::join;
 use barnabas_admin::Admin;

@@ -2,6 +2,7 @@
 //! `kafka-streams-groups.sh` of Kafka 4.4.
 //!
 //! - `arguments`: the options that must or must not be given together.
+//! - `selection`: the groups that a command line selects.
 //! - `describe`: describes offsets, members and states.
 //! - `topology`: describes the processors of an application.
 //! - `offsets`: resets and deletes offsets.
@@ -11,19 +12,17 @@ mod arguments;
 mod delete;
 mod describe;
 mod offsets;
+mod selection;
 mod topology;
 
 use std::process::ExitCode;
 
+use self::selection::{TYPE, all_groups};
 use super::admin::request_error;
 use super::consumer_groups::failure::{Failure, print_exception};
 use super::consumer_groups::list::{groups_of_type, parse_filter, print_groups_of_type};
-use super::consumer_groups::reset::nested;
 use super::consumer_groups::{connect, json, specs};
 use super::json_output;
-use barnabas_admin::Admin;
-use barnabas_admin::groups::ListedGroup;
-use barnabas_command::exception::Exception;
 use barnabas_command::options::{OptionSpec, Options, Syntax};
 use barnabas_command::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG};
 use barnabas_command::tool::Tool;
@@ -112,7 +111,6 @@ pub(crate) const TOOL: Tool = Tool::with_options(
     |options| Box::pin(json_output::with_options(options, json::ACTIONS, run)),
 );
 
-const TYPE: &str = "Streams";
 const STATES: [&str; 6] = [
     "Empty",
     "NotReady",
@@ -162,27 +160,4 @@ async fn execute(options: &Options) -> Result<ExitCode, Failure> {
         offsets::reset(admin, options).await?;
     }
     Ok(ExitCode::SUCCESS)
-}
-
-async fn all_groups(admin: &mut Admin) -> Result<Vec<ListedGroup>, Exception> {
-    let groups = groups_of_type(admin, TYPE, &[]).await;
-    groups.map_err(|error| nested(&error))
-}
-
-/// The ids that `--group` and `--all-groups` select, in the order of the command line.
-async fn selected_groups(admin: &mut Admin, options: &Options) -> Result<Vec<String>, Exception> {
-    if options.has("all-groups") {
-        return Ok(all_groups(admin)
-            .await?
-            .into_iter()
-            .map(|it| it.id)
-            .collect());
-    }
-    let mut ids = Vec::new();
-    for id in options.values("group").map(str::to_owned) {
-        if !ids.contains(&id) {
-            ids.push(id);
-        }
-    }
-    Ok(ids)
 }

@@ -1,14 +1,13 @@
 //! `--reset-offsets` and `--delete-offsets`: changes the offsets of groups in their input topics.
 
 use super::delete::delete_topics_after_reset;
-use super::selected_groups;
+use super::selection::selected_groups;
 use crate::consumer_groups::delete::delete_selected;
-use crate::consumer_groups::failure::{Failure, print_failure};
+use crate::consumer_groups::failure::{Failure, nested, print_failure};
 use crate::consumer_groups::groups::all_known;
-use crate::consumer_groups::partitions::{Selection, check_existence};
+use crate::consumer_groups::partitions::{Offsets, Selection, check_existence};
 use crate::consumer_groups::reset::{
-    Offsets, Scenario, commit, nested, new_offsets, print_resets, refuse_active_group,
-    selected_partitions,
+    Scenario, commit, new_offsets, print_resets, refuse_active_group, selected_partitions,
 };
 use barnabas_admin::streams_groups::StreamsGroup;
 use barnabas_admin::{Admin, Partition};
