@@ -219,7 +219,10 @@ fn client_properties(options: &Options) -> Result<(ClientProperties, Option<Stri
         ));
         return Err(ExitCode::FAILURE);
     }
-    let default = if from_beginning || options.has("until-end") {
+    let default = if options.has("until-end") && options.has("offset") {
+        // Other records than those from this offset on would be a false result.
+        "none"
+    } else if from_beginning || options.has("until-end") {
         "earliest"
     } else {
         "latest"

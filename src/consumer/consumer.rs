@@ -174,6 +174,19 @@ impl Consumer {
         self.next_lookup = clock::now();
     }
 
+    /// The id of the topic to which the position in a partition belongs, once it is known.
+    pub(crate) fn topic_id(&self, key: &PartitionKey) -> Option<Uuid> {
+        Some(self.partitions.get(key)?.topic_id).filter(|id| !id.is_nil())
+    }
+
+    /// Reads a partition from an earlier position on, unless its topic was created anew since.
+    pub(crate) fn resume(&mut self, key: &PartitionKey, next: NextOffset, topic_id: Uuid) {
+        self.assign(key.clone(), Some(next));
+        if let Some(position) = self.partitions.get_mut(key) {
+            position.topic_id = topic_id;
+        }
+    }
+
     /// Stops reading all other partitions.
     pub(crate) fn retain(&mut self, kept: &BTreeSet<PartitionKey>) {
         self.partitions.retain(|key, _| kept.contains(key));

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
+use uuid::Uuid;
+
 use crate::consumer::Consumer;
 use crate::error::ConsumerError;
 use crate::group_member::GroupMember;
@@ -33,8 +35,8 @@ struct Group {
     auto_commit: Option<(Duration, Instant)>,
     /// The offsets that the coordinator was last known to have.
     committed: BTreeMap<PartitionKey, NextOffset>,
-    /// The positions before a rebalance, until the member has partitions again.
-    former: BTreeMap<PartitionKey, NextOffset>,
+    /// The positions before a rebalance with the ids of their topics, until the member has partitions again.
+    former: BTreeMap<PartitionKey, (NextOffset, Uuid)>,
     /// A new assignment, until its committed offsets are known.
     assigned: Option<BTreeSet<PartitionKey>>,
     /// The failure of a heartbeat while the application was busy.
@@ -158,7 +160,11 @@ impl Group {
             let Some(assigned) = assigned? else {
                 return Ok(false);
             };
-            self.former.extend(consumer.consumed_offsets());
+            for (key, next) in consumer.consumed_offsets() {
+                if let Some(topic_id) = consumer.topic_id(&key) {
+                    self.former.insert(key, (next, topic_id));
+                }
+            }
             consumer.retain(&assigned);
             if assigned.is_empty() && consumer.options.stops_at_end {
                 warn!("The group has assigned no partition to this member so far");
@@ -195,12 +201,14 @@ impl Group {
             let offset = |offsets: &BTreeMap<_, NextOffset>| offsets.get(key).map(|it| it.offset);
             // A partition that this member has read before goes on at its position, also after a lost
             // session. Only a member that came further, or a reset of the offsets, moves it.
-            let own = offset(&self.committed)..=offset(&former);
+            let own = offset(&self.committed)..=former.get(key).map(|it| it.0.offset);
             let kept = former
                 .get(key)
                 .filter(|_| offset(&committed).is_none_or(|it| own.contains(&Some(it))));
-            if kept.is_none() || !current.contains_key(key) {
-                consumer.assign(key.clone(), kept.or_else(|| committed.get(key)).copied());
+            match kept {
+                Some(_) if current.contains_key(key) => {}
+                Some(&(next, topic_id)) => consumer.resume(key, next, topic_id),
+                None => consumer.assign(key.clone(), committed.get(key).copied()),
             }
         }
         (self.committed, self.assigned) = (committed, None);
