@@ -126,7 +126,10 @@ pub(crate) fn run() -> ExitCode {
     }
     let cli = Cli::parse_from(words);
     // The warnings of a failed connection would disturb the screen of `top`, which shows them itself.
-    if matches!(cli.command, Some(Command::Balance(_) | Command::Apply(_))) {
+    if matches!(
+        cli.command,
+        Some(Command::Balance(_) | Command::Apply(_) | Command::Capacity(_))
+    ) {
         logging::initialize_for_tools();
     }
     let start = match cli.command {

@@ -162,6 +162,13 @@ pub(crate) fn check(client: ClientKind, given: &[(&str, &str)]) -> Result<(), Ex
             Applied | Tuning(_) | Impossible => {}
         }
     }
+    let is_for_security = |name: &str| name.starts_with("sasl.") || name.starts_with("ssl.");
+    if !given.iter().any(|it| it.0 == "security.protocol")
+        && let Some((name, _)) = given.iter().find(|it| is_for_security(it.0))
+    {
+        let name = name.escape_debug();
+        warn!("{name} has no effect without security.protocol: the connection is PLAINTEXT");
+    }
     if !unknown.is_empty() {
         let names = unknown.join(", ");
         warn!("These options of the client are unknown, and are ignored: {names}");

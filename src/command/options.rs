@@ -145,7 +145,7 @@ impl Syntax {
         };
         let read = options.read(arguments);
         let is_connection =
-            |it: &OptionSpec| matches!(it.name, "bootstrap-server" | "command-config");
+            |it: &OptionSpec| matches!(it.name, "bootstrap-server" | "command-config" | "json");
         let is_complete =
             invocation == Invocation::Command && self.options.iter().all(is_connection);
         if (arguments.is_empty() && !is_complete)

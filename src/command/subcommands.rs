@@ -12,6 +12,9 @@ use std::process::ExitCode;
 use crate::defaults::{self, Invocation};
 use crate::options::KAFKA_VERSION;
 use crate::output::{print_error, print_line};
+use barnabas_base::logging::warn;
+
+const LOGGER: &str = "barnabas::tools::options";
 
 /// The arguments and sub-commands of one tool.
 #[derive(Debug)]
@@ -340,7 +343,16 @@ fn read_arguments(known: &'static [Argument], words: &mut VecDeque<String>) -> R
         (argument.check)(&value).map_err(|why| invalid(&why))?;
         if argument.takes_several {
             // As every argument, it replaces its earlier values.
-            given.retain(|(other, _)| other.long != argument.long);
+            if given
+                .extract_if(.., |(other, _)| other.long == argument.long)
+                .count()
+                > 0
+            {
+                warn!(
+                    "Only the last {} counts; write all values after one",
+                    argument.long
+                );
+            }
         }
         given.push((argument, value));
         while let Some(value) =

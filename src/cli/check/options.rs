@@ -16,6 +16,7 @@ use barnabas_config::key::Flag;
 use barnabas_config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
 use barnabas_config::value::{ConfigType, parse_list};
 use barnabas_config::{BrokerConfig, OptionValues, SecurityProtocol, foreign, origin};
+use barnabas_log::layout::META_PROPERTIES;
 use barnabas_os::disk::Disk;
 use barnabas_security::config_providers::Providers;
 
@@ -70,7 +71,12 @@ impl NodeOptions {
         let is_migrating =
             value("zookeeper.metadata.migration.enable").eq_ignore_ascii_case("true");
         let dirs = ["metadata.log.dir", "log.dirs", "log.dir"].map(|it| parse_list(value(it)));
-        let has_log = |dir: &String| Disk.exists(&Path::new(dir).join("__cluster_metadata-0"));
+        // A migration that was reverted leaves the log, beside the file of version 0 that ZooKeeper's nodes have.
+        let has_log = |dir: &String| {
+            let file = Disk.read(&Path::new(dir).join(META_PROPERTIES));
+            Disk.exists(&Path::new(dir).join("__cluster_metadata-0"))
+                && file.is_ok_and(|it| String::from_utf8_lossy(&it).contains("version=1"))
+        };
         let has_quorum = !value("process.roles").is_empty() || dirs.iter().flatten().any(has_log);
         if value(ZOOKEEPER).is_empty() || (has_quorum && !is_migrating) {
             return;

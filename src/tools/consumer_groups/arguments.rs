@@ -2,10 +2,14 @@
 
 use std::process::ExitCode;
 
+use barnabas_base::logging::warn;
+use barnabas_command::defaults::Invocation;
 use barnabas_command::exception::Exception;
 use barnabas_command::options::Options;
 use barnabas_command::output::print_error;
 use barnabas_command::session::BOOTSTRAP_SERVER;
+
+const LOGGER: &str = "barnabas::tools::consumer_groups";
 
 const ACTIONS: [&str; 6] = [
     "list",
@@ -30,6 +34,7 @@ pub(crate) const SCENARIOS: [&str; 8] = [
 
 pub(super) fn check(options: &Options) -> Result<(), ExitCode> {
     check_availability(options)?;
+    check_ignored_options(options, &["from-file", "all-topics"])?;
     if !options.has("validate-regex") {
         options.require(&[BOOTSTRAP_SERVER.name])?;
     }
@@ -95,6 +100,31 @@ pub(crate) fn check_availability(options: &Options) -> Result<(), ExitCode> {
         }
     }
     options.forbid("json", &["export"])
+}
+
+/// Names the options that Kafka's tools drop in silence, although they should limit a change.
+/// `before_topic` has the options that replace `--topic` in this tool.
+pub(crate) fn check_ignored_options(
+    options: &Options,
+    before_topic: &[&'static str],
+) -> Result<(), ExitCode> {
+    let given = |names: &[&'static str]| names.iter().copied().find(|it| options.has(it));
+    if let Some(action) = given(&["delete", "delete-offsets"]).filter(|_| options.has("dry-run")) {
+        if options.invocation() == Invocation::Command {
+            print_error(format_args!(
+                "--{action} has no --dry-run. Nothing was deleted."
+            ));
+            return Err(ExitCode::FAILURE);
+        }
+        warn!("--dry-run has no effect on --{action}, as in Apache Kafka");
+    }
+    if let Some(other) = given(before_topic)
+        && options.has("topic")
+        && options.has("reset-offsets")
+    {
+        warn!("--topic has no effect, because --{other} selects the partitions");
+    }
+    Ok(())
 }
 
 pub(crate) fn check_describe(options: &Options) -> Result<(), ExitCode> {

@@ -28,11 +28,20 @@ const UNQUOTED_MIN: char = '-';
 
 /// The titles of the group, the topic, the partition and the offset, in letters of lower case.
 const TITLES: [&[&str]; 4] = [
-    &["group", "groupid", "consumergroup"],
+    &[
+        "group",
+        "groupid",
+        "groupname",
+        "consumergroup",
+        "consumergroupid",
+    ],
     &["topic", "topicname"],
     &["partition", "partitionid"],
     &["offset", "newoffset"],
 ];
+
+/// Without that title, the rows of other groups would change the selected one.
+const UNTITLED_GROUP: &str = "the column of the groups needs the title \"group\"";
 
 /// The rows of a file.
 #[derive(Debug)]
@@ -145,7 +154,7 @@ fn parse(text: &str, single_group: Option<&str>) -> Result<Vec<PlannedOffset>, M
             let mistake = |cause| Mistake { line, cause };
             // Joined files have several headers.
             match Columns::of_header(&row.cells) {
-                Some(columns) => header = Some(columns),
+                Some(columns) => header = Some(columns.map_err(mistake)?),
                 None => planned.push(parse_row(&row, header, single_group).map_err(mistake)?),
             }
         }
@@ -165,7 +174,7 @@ struct Columns {
 
 impl Columns {
     /// Further columns of a header are the user's own, such as comments.
-    fn of_header(cells: &[String]) -> Option<Self> {
+    fn of_header(cells: &[String]) -> Option<Result<Self, String>> {
         let letters = |cell: &String| cell.to_lowercase().replace([' ', '-', '_', '.'], "");
         let cells = Vec::from_iter(cells.iter().map(letters));
         let [group, topic, partition, offset] = TITLES.map(|titles| {
@@ -173,13 +182,19 @@ impl Columns {
             Vec::from_iter(found.filter_map(|(at, it)| titles.contains(&it.as_str()).then_some(at)))
         });
         match (&group[..], &topic[..], &partition[..], &offset[..]) {
-            ([] | [_], &[topic], &[partition], &[offset]) => Some(Self {
+            ([], [_], [_], [_]) if cells.iter().any(|it| it.contains("group")) => {
+                Some(Err(UNTITLED_GROUP.to_owned()))
+            }
+            ([] | [_], &[topic], &[partition], &[offset]) => Some(Ok(Self {
                 group: group.first().copied(),
                 topic,
                 partition,
                 offset,
                 count: cells.len(),
-            }),
+            })),
+            (_, [_, ..], [_, ..], [_, ..]) => Some(Err(
+                "the header has two columns for the group, topic, partition or offset".to_owned(),
+            )),
             _ => None,
         }
     }
@@ -216,6 +231,13 @@ fn parse_row(
         cell.map(String::as_str)
             .ok_or_else(|| format!("the {name} is missing"))
     };
+    let is_group = |(at, cell): (usize, &String)| {
+        ![columns.topic, columns.partition, columns.offset].contains(&at)
+            && single_group == Some(cell)
+    };
+    if columns.group.is_none() && cells.iter().enumerate().any(is_group) {
+        return Err(UNTITLED_GROUP.to_owned());
+    }
     let group = match columns.group {
         Some(at) => cell(at, "group")?,
         None => single_group.ok_or_else(|| {
@@ -295,6 +317,18 @@ mod tests {
             Some("g"),
         );
         assert_eq!(read, parse("\ng,t,1,7", None));
+    }
+
+    #[test]
+    fn a_header_that_leaves_doubt_is_refused() {
+        for (text, cause) in [
+            ("Gruppe,topic,partition,offset\nh,t,0,1\ng,t,1,1", "title"),
+            ("Reading group,topic,partition,offset\nh,t,0,1", "title"),
+            ("topic,partition,offset,new-offset\nt,0,1,2", "two columns"),
+        ] {
+            let mistake = parse(text, Some("g")).unwrap_err();
+            assert!(mistake.cause.contains(cause), "{mistake:?}");
+        }
     }
 
     #[test]

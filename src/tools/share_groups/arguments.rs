@@ -2,7 +2,9 @@
 
 use std::process::ExitCode;
 
-use crate::consumer_groups::arguments::{check_availability, check_describe, forbid_combinations};
+use crate::consumer_groups::arguments::{
+    check_availability, check_describe, check_ignored_options, forbid_combinations,
+};
 use barnabas_command::exception::Exception;
 use barnabas_command::options::Options;
 use barnabas_command::session::BOOTSTRAP_SERVER;
@@ -28,6 +30,7 @@ const SCENARIOS: [&str; 6] = [
 
 pub(super) fn check(options: &Options) -> Result<(), ExitCode> {
     check_availability(options)?;
+    check_ignored_options(options, &["from-file"])?;
     options.require(&[BOOTSTRAP_SERVER.name])?;
     check_describe(options)?;
     if options.has("delete") {

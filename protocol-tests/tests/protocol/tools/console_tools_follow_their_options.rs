@@ -207,6 +207,57 @@ fn a_pattern_does_not_bring_a_deleted_topic_back() {
 }
 
 #[test]
+fn a_topic_that_is_created_anew_is_read_from_its_first_record() {
+    skip_unless_barnabas!();
+    let broker = Broker::start_with(SMALL_INTERNAL_TOPICS);
+    let (mut client, servers) = (Connection::open(&broker), broker.bootstrap());
+    client.create_topic("t", 1);
+    client.produce("t", -1, &[b"old"]);
+    let line = "console-consumer --include t --from-beginning --group g";
+    let consumer = start_tool(&servers, line);
+    consumer.wait_for_line(0, |it| it == "old", LIMIT);
+    protocol_tests::topics::delete_topic(&mut client, "t");
+    broker.wait_until("the member has no partition", || {
+        let members = output(&servers, "consumer-groups --describe --group g --members");
+        members.trim_end().ends_with(" 0")
+            && output(&servers, "consumer-groups --list --state").contains("Stable")
+    });
+    client.create_topic("t", 1);
+    client.produce("t", -1, &[b"first", b"second"]);
+    consumer.wait_for_line(0, |it| it == "second", LIMIT);
+    consumer.wait_for_line(0, |it| it == "first", LIMIT);
+}
+
+#[test]
+fn options_that_kafka_drops_in_silence_are_named() {
+    skip_unless_barnabas!();
+    let broker = Broker::start_with(SMALL_INTERNAL_TOPICS);
+    let (mut client, servers) = (Connection::open(&broker), broker.bootstrap());
+    client.create_topic("t", 1);
+    protocol_tests::metrics::commit(&mut client, "g", "t", 0);
+    let delete = run_tool(&servers, "consumer-groups --delete --group g --dry-run", "");
+    assert_says(&delete, 1, "Nothing was deleted");
+    assert_eq!(output(&servers, "consumer-groups --list"), "g\n");
+    for (line, warning) in [
+        (
+            "consumer-groups --reset-offsets --group g --topic t --all-topics --to-latest --dry-run",
+            "--topic has no effect",
+        ),
+        (
+            "console-producer --topic t --command-property sasl.mechanism=PLAIN",
+            "without security.protocol",
+        ),
+        (
+            "producer-perf-test --topic t --num-records 1 --record-size 1 --throughput -1 \
+             --command-property acks=1 --command-property linger.ms=0",
+            "Only the last --command-property",
+        ),
+    ] {
+        assert_says(&run_tool(&servers, line, ""), 0, warning);
+    }
+}
+
+#[test]
 fn time_limits_hold_without_a_broker() {
     skip_unless_barnabas!();
     let nowhere = format!("127.0.0.1:{}", free_port());
@@ -279,7 +330,8 @@ fn the_consumer_reads_to_the_end_or_the_last_records() {
         read("--until-end --command-property auto.offset.reset=latest"),
         "a\nb\nc\n"
     );
-    assert_eq!(read("--until-end --partition 0 --offset 99"), "a\nb\nc\n");
+    let beyond = "console-consumer --topic t --until-end --partition 0 --offset 99";
+    assert_says(&run_tool(&servers, beyond, ""), 1, "t-0");
     assert_eq!(read("--tail 2"), "b\nc\n");
     assert_eq!(read("--tail 9 --partition 1"), "");
     assert_eq!(read("--until-end --partition 0 --offset 2"), "b\nc\n");
