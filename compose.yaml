@@ -2,9 +2,9 @@
 # The profile `cluster` has three nodes on localhost:29092, 29093 and 29094:
 # `docker compose --profile cluster up node-1 node-2 node-3`.
 # The profile `secure` has three nodes with TLS, logins and ACLs on localhost:29192, 29193 and 29194, as in
-# docs/security.md: `scripts/secrets && docker compose --profile secure up secure-1 secure-2 secure-3`.
+# docs/secure/security.md: `scripts/secrets && docker compose --profile secure up secure-1 secure-2 secure-3`.
 # The profile `monitoring` has three nodes on localhost:29292, 29293 and 29294, Prometheus on localhost:9090 and
-# Grafana on localhost:3000, as in docs/alerts.md: `docker compose --profile monitoring up grafana`.
+# Grafana on localhost:3000, as in docs/monitor/alerts.md: `docker compose --profile monitoring up grafana`.
 
 x-cluster-node: &cluster-node
   profiles: [cluster]

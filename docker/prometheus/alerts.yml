@@ -1,4 +1,4 @@
-# Alert rules for Barnabas. docs/alerts.md explains each alert and what to do about it.
+# Alert rules for Barnabas. docs/monitor/alerts.md explains each alert and what to do about it.
 #
 # Each cluster is one job, whose name begins with "barnabas". Alerts about the cluster or a group have no
 # label `instance`, so that they continue when a controller, leader or coordinator changes.

@@ -1,4 +1,4 @@
-# The configuration of Prometheus in the profile `monitoring` of compose.yaml; see docs/alerts.md.
+# The configuration of Prometheus in the profile `monitoring` of compose.yaml; see docs/monitor/alerts.md.
 
 global:
   scrape_interval: 15s

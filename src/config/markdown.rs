@@ -1,5 +1,5 @@
 //! The reference of all options as Markdown, which `barnabas options` prints. The file
-//! `docs/configuration.md` contains the same text.
+//! `docs/reference/configuration.md` contains the same text.
 
 use std::fmt::Write;
 
@@ -24,7 +24,7 @@ set in several of them, the last one applies:
 
 Without `--config`, a node listens on `localhost:9092` and keeps its data in `./barnabas-data`, unless
 a variable or `--override` sets these options. With a file, its data is in `/tmp/kafka-logs` by default.
-A [member of a cluster](clusters.md#wrong-options) formats no directory without `log.dirs` and `node.id`.
+A [member of a cluster](../deploy/production.md#wrong-options) formats no directory without `log.dirs` and `node.id`.
 
 `kafka-configs` changes options while the node runs. Such a change is stored with the metadata and
 takes precedence over all three. The mode of an option says what can be changed:
@@ -37,7 +37,7 @@ takes precedence over all three. The mode of an option says what can be changed:
 | any time | for one topic, group, client or address |
 
 A change that is accepted takes effect, unless the option's description says that it has none.
-`num.recovery.threads.per.data.dir` applies from the next start. [Listeners](listeners.md) have rules
+`num.recovery.threads.per.data.dir` applies from the next start. [Listeners](../deploy/listeners.md) have rules
 of their own. As in Kafka, a name that is no option is stored without effect. `super.users` and
 `allow.everyone.if.no.acl.found` are read-only. A node ignores a default for all brokers that contradicts
 one of its own options, and its log names that default.
@@ -46,7 +46,7 @@ With the prefix `listener.name.NAME.`, in lower case, an option applies to one l
 the options of TLS and SASL, `max.connections` and `max.connection.creation.rate`. Other options have no
 effect with a prefix. The same applies to a listener that does not exist, or lacks TLS or SASL.
 
-The tables omit `cluster.id`, with which a node [formats empty directories](clusters.md#configuration).
+The tables omit `cluster.id`, with which a node [formats empty directories](../deploy/production.md#configuration).
 
 The file may be in UTF-8, UTF-16 or ISO 8859-1, with the line ends of any system. Options without effect
 are accepted and shown, so that existing files work; their description gives the reason.
@@ -221,11 +221,14 @@ mod tests {
 
     #[test]
     fn the_committed_page_is_what_the_binary_prints() {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/configuration.md");
+        let page = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../docs/reference/configuration.md"
+        );
         let page = std::fs::read_to_string(page).unwrap_or_default();
         assert!(
             page == options_as_markdown(),
-            "docs/configuration.md is out of date: barnabas options > docs/configuration.md"
+            "docs/reference/configuration.md is out of date: barnabas options > docs/reference/configuration.md"
         );
     }
 }

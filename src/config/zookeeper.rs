@@ -81,7 +81,9 @@ impl BrokerConfig {
             protocol == Some(SecurityProtocol::Plaintext) && self.authorizer_class_name.is_empty();
         let caution = match is_open {
             true => "",
-            false => " The listener CONTROLLER below is open: secure it as docs/security.md shows.",
+            false => {
+                " The listener CONTROLLER below is open: secure it as docs/secure/security.md shows."
+            }
         };
         format!(
             "For a single broker, remove {connect}.{caution} For a cluster, write these lines in its place, \

@@ -1,4 +1,4 @@
-//! Divides the memory of a node among the things that clients can make it keep. docs/limits.md has the table.
+//! Divides the memory of a node among the things that clients can make it keep. docs/reference/limits.md has the table.
 
 use barnabas_config::BrokerConfig;
 use barnabas_os::memory;

@@ -9,8 +9,8 @@ use barnabas_os::sim;
 pub(super) const TOPIC: &str = "writes";
 pub(super) const PARTITIONS: i32 = 3;
 
-/// The conditions under which Apache Kafka loses acknowledged data as well. `docs/replication.md` and
-/// `docs/quorum.md` name the same.
+/// The conditions under which Apache Kafka loses acknowledged data as well. `docs/operate/failures.md` and
+/// `docs/operate/recovery.md` name the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum InherentLoss {
     /// All eligible replicas have crashed, and the last leader has lost records in its crash.

@@ -417,7 +417,7 @@ mod tests {
 
     #[test]
     fn new_results_replace_the_old_ones_of_the_page() {
-        let page = include_str!("../../../docs/benchmarks.md");
+        let page = include_str!("../../../docs/reference/benchmarks.md");
         let first = replace_results(page, "the first run\n").unwrap();
         let second = replace_results(&first, "the second run\n").unwrap();
         assert_eq!(second, first.replace("the first run", "the second run"));

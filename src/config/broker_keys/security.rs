@@ -4,7 +4,7 @@ macro_rules! security_keys {
     ($next:ident! $($others:tt)*) => { $next! { $($others)*
     // Authorization, principals, delegation tokens
     /// The class that authorizes requests. `org.apache.kafka.metadata.authorizer.StandardAuthorizer`
-    /// enforces [ACLs](acls.md); other classes are not supported.
+    /// enforces [ACLs](../secure/authorization.md); other classes are not supported.
     "authorizer.class.name" authorizer_class_name: String = "", NonNullText, ReadOnly;
     /// The Java class that derives the principal of a connection.
     "principal.builder.class": Class =

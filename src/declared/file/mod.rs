@@ -1,4 +1,4 @@
-//! Reads the file with declared resources, and finds all its mistakes. docs/resources.md has the
+//! Reads the file with declared resources, and finds all its mistakes. docs/develop/resources.md has the
 //! format.
 //!
 //! - `fields`: the shapes of values, and the fields of a mapping.

@@ -1,4 +1,4 @@
-//! The control API: JSON over HTTP under `/test`, as `docs/control-api.json` describes it.
+//! The control API: JSON over HTTP under `/test`, as `docs/reference/control-api.json` describes it.
 //!
 //! - `server`: the port, and the table of all routes.
 //! - `guard`: refuses the requests of web pages.

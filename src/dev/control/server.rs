@@ -21,7 +21,7 @@ use barnabas_http::{Answer, HttpServer, Question};
 use barnabas_os::net::BoundSocket;
 
 const PREFIX: &str = "/test";
-const OPENAPI: &str = include_str!("../../../docs/control-api.json");
+const OPENAPI: &str = include_str!("../../../docs/reference/control-api.json");
 
 /// All routes.
 fn routes() -> Vec<Route> {

@@ -1,4 +1,4 @@
-//! The health checks. Each runs only when it is requested; docs/health.md has their meaning.
+//! The health checks. Each runs only when it is requested; docs/monitor/health.md has their meaning.
 //!
 //! - `answer`: the questions, and the form of their answers.
 //! - `readiness`: whether this node can do its job.

@@ -7,11 +7,11 @@ use super::table::METRICS;
 const INTRODUCTION: &str = "\
 # List of metrics
 
-`barnabas metrics` prints this page. [Metrics](metrics.md) explains how to scrape a node, which node
+`barnabas metrics` prints this page. [Metrics](../monitor/metrics.md) explains how to scrape a node, which node
 reports what, and the caps on series.
 ";
 
-/// The page `docs/metrics-list.md`.
+/// The page `docs/reference/metrics.md`.
 pub fn metrics_as_markdown() -> String {
     let mut page = INTRODUCTION.to_owned();
     for section in METRICS.chunk_by(|a, b| a.section == b.section) {
@@ -34,10 +34,13 @@ mod tests {
 
     #[test]
     fn the_committed_page_is_what_the_binary_prints() {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/metrics-list.md");
+        let page = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../docs/reference/metrics.md"
+        );
         assert!(
             std::fs::read_to_string(page).unwrap_or_default() == metrics_as_markdown(),
-            "docs/metrics-list.md is out of date: barnabas metrics > docs/metrics-list.md"
+            "docs/reference/metrics.md is out of date: barnabas metrics > docs/reference/metrics.md"
         );
     }
 

@@ -39,7 +39,7 @@ fn the_tarball_has_the_binary_and_the_files_of_the_service() {
     for file in [
         "barnabas.service",
         "server.properties",
-        "docs/install.md",
+        "docs/start/install.md",
         "completions/barnabas.fish",
     ] {
         assert!(unpacked.join(file).is_file(), "{file}");

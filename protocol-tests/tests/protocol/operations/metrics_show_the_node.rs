@@ -95,7 +95,7 @@ fn a_node_with_a_share_group_has_their_names_of_the_manual() {
 }
 
 fn names_in_manual() -> impl Iterator<Item = &'static str> {
-    let manual = include_str!("../../../../docs/metrics-list.md").lines();
+    let manual = include_str!("../../../../docs/reference/metrics.md").lines();
     manual.filter_map(|line| line.strip_prefix("| `")?.split('`').next())
 }
 

@@ -1,4 +1,4 @@
-//! The procedures of `docs/procedures.md`, run from the text of that page.
+//! The procedures of `docs/operate/procedures.md`, run from the text of that page.
 
 mod clusters_change_under_load;
 mod machines;

@@ -1,10 +1,10 @@
-//! The blocks of code in `docs/procedures.md`.
+//! The blocks of code in `docs/operate/procedures.md`.
 
 use std::sync::LazyLock;
 
 use protocol_tests::page::Page;
 
-pub(super) static PAGE: LazyLock<Page> = LazyLock::new(|| Page::read("procedures.md"));
+pub(super) static PAGE: LazyLock<Page> = LazyLock::new(|| Page::read("operate/procedures.md"));
 
 /// The options of node 1.
 pub(super) fn options() -> impl Iterator<Item = (&'static str, &'static str)> {

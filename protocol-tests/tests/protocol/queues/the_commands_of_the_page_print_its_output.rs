@@ -1,4 +1,4 @@
-//! The examples of `docs/queues.md`, on a node without options.
+//! The examples of `docs/develop/queues.md`, on a node without options.
 
 use std::process::Command;
 
@@ -7,7 +7,7 @@ use protocol_tests::process::run;
 use protocol_tests::wait::LIMIT;
 use protocol_tests::{Broker, skip_unless_barnabas};
 
-const PAGE: &str = include_str!("../../../../docs/queues.md");
+const PAGE: &str = include_str!("../../../../docs/develop/queues.md");
 
 fn blocks(language: &str) -> String {
     let blocks = PAGE.split("```").skip(1).step_by(2);

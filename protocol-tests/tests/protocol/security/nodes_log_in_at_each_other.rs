@@ -1,4 +1,4 @@
-//! SASL between nodes, also with Apache Kafka, and the way of docs/security.md to a secured cluster.
+//! SASL between nodes, also with Apache Kafka, and the way of docs/secure/security.md to a secured cluster.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -194,7 +194,7 @@ fn replicate_and_forward(with_controller: BrokerKind, broker: BrokerKind) {
     });
 }
 
-/// The text of docs/security.md, with the addresses and files of a cluster on this machine.
+/// The text of docs/secure/security.md, with the addresses and files of a cluster on this machine.
 struct Manual {
     /// The actual port for a node and a port of the manual.
     ports: BTreeMap<(i32, u16), u16>,
@@ -202,7 +202,7 @@ struct Manual {
 }
 
 impl Manual {
-    const TEXT: &str = include_str!("../../../../docs/security.md");
+    const TEXT: &str = include_str!("../../../../docs/secure/security.md");
 
     fn new(cluster: &Cluster) -> Self {
         let mut ports = BTreeMap::new();

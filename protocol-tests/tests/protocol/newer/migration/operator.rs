@@ -24,7 +24,7 @@ pub(super) const RESTORE_NODE: Block = ("Go back", 1);
 #[track_caller]
 pub(super) fn run_block(cluster: &mut Cluster, id: i32, admin: &Path, block: Block) -> String {
     let mut output = String::new();
-    for line in Page::read("migration.md").commands(block) {
+    for line in Page::read("deploy/migration.md").commands(block) {
         println!("node {id}: {line}");
         let kind = if line.ends_with(" kafka") {
             ApacheKafka
@@ -72,5 +72,5 @@ fn the_tests_know_every_block_of_the_page() {
         SHOW_LEVELS,
         RESTORE_NODE,
     ];
-    assert_eq!(Page::read("migration.md").all_blocks(), known);
+    assert_eq!(Page::read("deploy/migration.md").all_blocks(), known);
 }
