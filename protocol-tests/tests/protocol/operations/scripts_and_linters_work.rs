@@ -274,12 +274,13 @@ fn the_cluster_script_runs_three_nodes_and_keeps_their_data() {
     let are_free = |first: &u16| {
         (*first..first + 6).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok())
     };
-    let port = free_ports(6);
+    let (port, http_port) = (free_ports(6), free_ports(3));
     let mut command =
         Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/cluster"));
     command.arg("--binary").arg(binary());
     command.arg("--dir").arg(directory.path());
     command.args(["--port", &port.to_string(), "num.partitions=2"]);
+    command.args(["--http-port", &http_port.to_string()]);
     for expected in ["hello\n", "hello\nhello\n"] {
         let script = RunningProgram::start("scripts/cluster", &mut command);
         let ready = script.wait_for_line(0, |line| line.contains("is ready at"), LIMIT);
@@ -299,6 +300,17 @@ fn the_cluster_script_runs_three_nodes_and_keeps_their_data() {
         };
         kcat(&["-P", "-X", "enable.idempotence=true"]);
         assert_eq!(kcat(&["-C", "-e"]), expected);
+        for port in http_port..http_port + 3 {
+            let mut health = Command::new(binary());
+            health.args(["health", "can-stop", "--wait", "60", "--address"]);
+            run(
+                "health",
+                health.arg(format!("127.0.0.1:{port}")),
+                b"",
+                LIMIT,
+            )
+            .expect_success();
+        }
         script.signal(Signal::SIGTERM);
         assert!(script.wait_for_exit(LIMIT).success(), "{}", script.output());
         assert!(are_free(&port), "all nodes have ended");
