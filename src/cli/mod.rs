@@ -157,6 +157,7 @@ pub(crate) fn run() -> ExitCode {
         Ok(config) => config,
         Err(why) => return fail(&why),
     };
+    (start.shortcuts).warn_of_kafka_defaults(&start.options, &config);
     limits::raise_open_file_limit();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()

@@ -3,9 +3,12 @@
 use clap::Args;
 
 use super::settings::{self, StartArgs};
+use barnabas_base::logging::warn;
 use barnabas_config::BrokerConfig;
 use barnabas_config::listeners::HttpAddress;
 use barnabas_config::origin::{Origin, Setting};
+
+const LOGGER: &str = "barnabas::cli::start";
 
 #[derive(Debug, Default, Args)]
 pub(super) struct NodeArgs {
@@ -17,7 +20,8 @@ pub(super) struct NodeArgs {
 
 #[derive(Debug, Default, PartialEq, Args)]
 pub(super) struct Shortcuts {
-    /// The port for clients instead of 9092, on a node without the option listeners.
+    /// The port for clients instead of 9092, on a node without the option listeners. With
+    /// --config, it is open on all interfaces.
     #[arg(long)]
     port: Option<u16>,
     /// Keep the data in this directory. This sets the option log.dirs.
@@ -41,6 +45,28 @@ fn parse_directory(text: &str) -> Result<String, &'static str> {
 impl Shortcuts {
     pub(super) fn load_config(&self, start: &StartArgs) -> Result<BrokerConfig, String> {
         settings::load_completed_config(start, |all| self.add_to(start, all))
+    }
+
+    /// A file brings Kafka's defaults, which surprise a user who has started without one before.
+    pub(super) fn warn_of_kafka_defaults(&self, start: &StartArgs, config: &BrokerConfig) {
+        let has_default_host = self.port.is_some() || !config.given.contains_key("listeners");
+        let is_open = has_default_host.then_some((
+            "listens on all interfaces, where every client may do everything",
+            "listeners=PLAINTEXT://localhost:9092",
+        ));
+        let is_temporary = config.implied.contains(&"log.dirs").then_some((
+            "keeps its data in /tmp/kafka-logs, which the system may delete",
+            "log.dirs",
+        ));
+        let (effects, options): (Vec<_>, Vec<_>) = is_open.into_iter().chain(is_temporary).unzip();
+        if start.config.is_some() && !effects.is_empty() {
+            warn!(
+                "with a configuration file, Kafka's defaults apply: this node {}. To change that, \
+                 set {} in the file; see docs/deploy/configure.md",
+                effects.join(", and "),
+                options.join(" and ")
+            );
+        }
     }
 
     fn add_to(&self, start: &StartArgs, settings: &mut Vec<Setting>) -> Result<(), String> {
