@@ -79,6 +79,7 @@ pub use fault::Fault;
 pub use fetches::FetchedLog;
 pub use metadata_loader::{ImageUpdate, ImageUpdates, PublishedImage};
 pub use progress::ReplicaProgress;
+pub use raft::elections::NO_MAJORITY;
 pub use repair::copy::MetadataCopy;
 pub use repair::rebuild::{Rebuild, spans_rebuild};
 pub(crate) use rpc::peers::VoterTransport;

@@ -29,6 +29,11 @@ use barnabas_metadata::image::MetadataImage;
 use barnabas_os::clock;
 use barnabas_os::disk_watch::DiskWatch;
 
+const NO_FIRST_VOTERS: &str = "this controller is no voter, and its bootstrap servers have no \
+    leader. If the cluster exists, start its controllers or correct their addresses. If it is new, \
+    it has no first voter: stop one node, move its data directory away, run `barnabas format \
+    --standalone` there, and start it; see docs/deploy/production.md";
+
 /// Access to the quorum for the other parts of the node, which cannot stop it.
 #[derive(Clone)]
 pub struct QuorumView {
@@ -117,6 +122,18 @@ impl QuorumView {
         }
         let (contact, election) = (self.shared.contact.lock(), self.timeouts().failover());
         contact.contact(election, clock::now())
+    }
+
+    /// Why this controller has had no leader since its start, as far as the cause is known.
+    pub fn why_no_leader_yet(&self) -> Option<String> {
+        let voter = self.voter.as_ref()?;
+        if self.leader_contact() != LeaderContact::Never {
+            return None;
+        }
+        match self.shared.voter_ids().is_empty() {
+            true => Some(NO_FIRST_VOTERS.to_owned()),
+            false => voter.elections.obstacle(),
+        }
     }
 
     /// For how long this node has known of committed records that an image with `end_offset` lacks.

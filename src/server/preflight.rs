@@ -173,6 +173,8 @@ pub enum Fault {
 /// What a node starts with, once its options and directories agree.
 pub(super) struct StartPlan {
     pub(super) membership: Membership,
+    /// Whether the options list the voters, without which empty nodes found no cluster.
+    pub(super) has_static_voters: bool,
     pub(super) identity: NodeIdentity,
     pub(super) log_dirs: Vec<PathBuf>,
     pub(super) metadata_dir: PathBuf,
@@ -225,6 +227,7 @@ pub(super) fn check(config: &BrokerConfig) -> Result<StartPlan, Fault> {
     }
     Ok(StartPlan {
         membership,
+        has_static_voters: !config.voters.is_empty(),
         identity,
         log_dirs,
         metadata_dir,

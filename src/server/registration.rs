@@ -167,8 +167,15 @@ pub(super) async fn register_broker(
     };
     let limit = duration_from_ms(config.initial_broker_registration_timeout_ms.into());
     let registered = clock::timeout(limit, attempts).await;
-    let reason = reason.unwrap_or_else(|| "no active controller responds".to_owned());
-    registered.unwrap_or(Err(Fault::NotRegistered(reason)))
+    registered.unwrap_or_else(|_| {
+        let reason = reason.unwrap_or_else(|| "no active controller responds".to_owned());
+        Err(Fault::NotRegistered(
+            match node.quorum.why_no_leader_yet() {
+                Some(cause) => format!("{reason}: {cause}"),
+                None => reason,
+            },
+        ))
+    })
 }
 
 /// Why an attempt to register has failed.

@@ -33,6 +33,10 @@ const LOGGER: &str = "barnabas::quorum::raft::elections";
 const PASSIVE: &str = "the metadata log of this controller is empty or incomplete, so it neither \
     votes nor founds a cluster until the other controllers have responded";
 
+/// The usual reason for which a node has no active controller.
+pub const NO_MAJORITY: &str = "a majority of the controllers is down or unreachable, so no leader \
+    is elected and no metadata changes";
+
 /// The elections of this voter.
 pub(crate) struct Elections {
     raft: Raft<RaftTypes>,
@@ -48,6 +52,7 @@ struct RoleAndConnection {
     role: VoterRole,
     /// A channel that closes together with the connection of the leader's last request.
     connection: Option<watch::Receiver<()>>,
+    last_warning: Option<ElectionWarning>,
 }
 
 impl Elections {
@@ -60,6 +65,7 @@ impl Elections {
         let state = RoleAndConnection {
             role: VoterRole::new(&shared.settings, clock::now()),
             connection: None,
+            last_warning: None,
         };
         Self {
             raft,
@@ -332,13 +338,31 @@ impl Elections {
         Ok(voted.map_err(consensus_fault)?.vote_granted)
     }
 
-    fn warn(&self, warning: ElectionWarning) {
-        let this_node = self.shared.settings.node_id;
+    /// Why the last election has failed, if this voter has warned of that.
+    pub(crate) fn obstacle(&self) -> Option<String> {
+        let warning = self.state.lock().last_warning?;
+        let cause = match warning {
+            ElectionWarning::Passive { .. } => PASSIVE,
+            ElectionWarning::NoLeader => NO_MAJORITY,
+            ElectionWarning::LeaderIsSilent(_)
+            | ElectionWarning::ClusterIsNotNew
+            | ElectionWarning::NoIntactMajority => return None,
+        };
+        Some(format!("{cause}{}", self.failures()))
+    }
+
+    /// The failure of the last request to each other voter, each after a semicolon.
+    fn failures(&self) -> String {
         let failures = self.shared.other_voters().into_iter().filter_map(|voter| {
             let failure = self.peers.activity(voter).failure?;
             Some(format!("; {}: {failure}", self.peers.describe(voter)))
         });
-        let failures: String = failures.collect();
+        failures.collect()
+    }
+
+    fn warn(&self, warning: ElectionWarning) {
+        self.state.lock().last_warning = Some(warning);
+        let (this_node, failures) = (self.shared.settings.node_id, self.failures());
         match warning {
             ElectionWarning::Passive { leader: None } => warn!("{PASSIVE}{failures}"),
             ElectionWarning::Passive {

@@ -8,7 +8,7 @@ use super::lasting::log_while_it_lasts;
 use barnabas_base::NodeId;
 use barnabas_base::logging::{info, warn};
 use barnabas_os::tasks::Tasks;
-use barnabas_quorum::QuorumView;
+use barnabas_quorum::{NO_MAJORITY, QuorumView};
 
 const LOGGER: &str = "barnabas::server::event_log::active_controller";
 
@@ -22,17 +22,17 @@ pub(crate) fn start(node_id: NodeId, quorum: &QuorumView, tasks: &Tasks) {
 
     let observed = has_controller.clone();
     let observe = move || (!*observed.borrow()).then_some(());
-    let disk = quorum.disk_watch().clone();
+    let quorum = quorum.clone();
     let log = move |state, seconds: u64| match state {
-        Some(()) if disk.is_hanging() => warn!(
+        Some(()) if quorum.disk_watch().is_hanging() => warn!(
             seconds,
             "this node has no active controller: the disk of its metadata log does not respond"
         ),
-        Some(()) => warn!(
-            seconds,
-            "this node has no active controller: a majority of the controllers is down or \
-             unreachable, so no leader is elected and no metadata changes"
-        ),
+        Some(()) => {
+            let cause = quorum.why_no_leader_yet();
+            let cause = cause.as_deref().unwrap_or(NO_MAJORITY);
+            warn!(seconds, "this node has no active controller: {cause}");
+        }
         None => info!(seconds, "this node has an active controller again"),
     };
     let lasting = log_while_it_lasts(has_controller, DELAY, observe, log);
