@@ -12,6 +12,13 @@
 //! - `partitions`: partitions and brokers in requests.
 //! - `testkit`: a transport with prepared responses.
 //! - The other modules have the calls and the types of one subject each.
+//!
+//! The path of a call of a tool, with files relative to `src`:
+//!
+//! 1. A module of `admin` builds the request.
+//! 2. `admin/client.rs` or `admin/leaders.rs` finds its node and repeats it.
+//! 3. The tool gets a typed result, in which whatever the response omits has failed. `tools`,
+//!    `sampling` and `declared` do not depend on `kafka-protocol`, so they cannot build a request.
 
 pub mod acls;
 mod client;

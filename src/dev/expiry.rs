@@ -1,4 +1,11 @@
 //! Advances the clock, and runs at once the checks that the nodes would run periodically.
+//!
+//! The path of a jump of the clock, with files relative to `src`:
+//!
+//! `dev/expiry.rs` adds it to `os/clock_jumps.rs`, and runs the periodic checks of every node. No
+//! clock and no timestamp changes, so no heartbeat is late. A check adds the later jumps to the age
+//! of what is stored: by its timestamp if a node has set that, and by its epoch and offset for the
+//! record of a client (`log/record_ages.rs`).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

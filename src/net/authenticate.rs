@@ -7,6 +7,14 @@
 //! | new connection | ApiVersions, at most once with success; SaslHandshake | closes the connection |
 //! | after SaslHandshake v0 | the mechanism's messages, without headers | is such a message |
 //! | after SaslHandshake v1 | SaslAuthenticate | gets ILLEGAL_SASL_STATE, and closes |
+//!
+//! The path of a login, with files relative to `src`:
+//!
+//! 1. `net/handshake.rs` performs TLS.
+//! 2. `net/authenticate.rs` passes SASL messages to `authentication/sasl`, which finds SCRAM users
+//!    through `server/credentials.rs`.
+//! 3. The connection gets a session with the principal. Until then, only ApiVersions reaches a
+//!    handler.
 
 use std::io;
 use std::sync::Arc;

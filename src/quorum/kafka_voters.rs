@@ -1,5 +1,12 @@
 //! The voters that run Apache Kafka while a cluster moves from or to it, and how far they have fetched
 //! the log of this leader. In a quorum without such voters, the tables stay empty.
+//!
+//! The path of requests to a voter of Apache Kafka, with files relative to `src`:
+//!
+//! `quorum/rpc/kafka.rs` sends it the pre-votes and votes of this node, and waits for its fetch
+//! (`quorum/fetches.rs`) in place of the response to an append. `quorum/raft/fetching.rs` follows
+//! it if it leads. Kafka stores no Raft indexes, so `quorum/raft/numbering.rs` finds the batches of
+//! every other voter by epoch and offset.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

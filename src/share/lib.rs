@@ -15,6 +15,18 @@
 //! - `manager`: all sessions and loaded share partitions of a broker.
 //! - `failure`: why a share partition cannot serve a request.
 //! - `stats`: the counters for metrics.
+//!
+//! The path of a ShareFetch request, with files relative to `src`:
+//!
+//! 1. `api/data/share` checks the request and its session.
+//! 2. `share/partition` applies the acknowledgements, and `share/loaded.rs` has the share
+//!    coordinator store them, one write at a time.
+//! 3. `share/fetch.rs` waits in `share/queue.rs`, where new records wake only the first fetch.
+//! 4. `share/confirmation.rs` proves that the broker still leads.
+//! 5. `log/batch_list.rs` lists whole batches.
+//! 6. `share/partition` acquires their available records.
+//! 7. `protocol/share_fetch_frame.rs` places the file ranges in the response. `share/driver.rs`
+//!    loads the state, ends locks and writes dead letters.
 
 pub mod confirmation;
 mod driver;

@@ -4,6 +4,12 @@
 //! - `summaries`: replaces a flood of lines about partitions or groups with a summary.
 //! - `output`: writes lines and summaries.
 //! - `collected`: returns warnings in place of writing them.
+//!
+//! The path of a line of the log, with files relative to `src`:
+//!
+//! `controller/audit.rs` describes the records of a client's request, and `security/audit.rs` logs
+//! them once they are committed. `server/event_log` compares metadata images and repeats states
+//! that last. `cli/logging` escapes all text and summarizes floods.
 
 mod collected;
 mod line;

@@ -2,6 +2,13 @@
 //!
 //! - `batch`: builds the records.
 //! - `writer`: checks the topic and writes them.
+//!
+//! The path of a dead letter, with files relative to `src`:
+//!
+//! 1. `coordinator/dead_letters/writer.rs` checks the topic.
+//! 2. `batch.rs` copies the originals on the blocking pool.
+//! 3. The leader of the dead-letter partition commits the batch. After a failure the share
+//!    partition keeps the record.
 
 mod batch;
 mod writer;

@@ -8,6 +8,16 @@
 //! - `wire`: the requests and their responses as Kafka's messages.
 //! - `persister`: sends requests to the right coordinator, on this broker or on another one.
 //! - `writes`: orders, merges and batches the writes among them.
+//!
+//! The path of a write of share state, with files relative to `src`:
+//!
+//! 1. `coordinator/share_state/writes.rs` merges it with others that wait for the same share
+//!    partition.
+//! 2. `persister.rs` calls the coordinator of this node, or sends it to another broker with the
+//!    other writes of its group.
+//! 3. `machine.rs` appends an update or a snapshot.
+//! 4. The response follows the commit. The log is pruned up to its oldest snapshot. Each replica
+//!    flushes its log first, and a follower prunes only while it has all committed records.
 
 mod coordinator;
 mod machine;

@@ -6,6 +6,14 @@
 //! - `requests`: requests, results and effects.
 //! - `records`: the states and how they are stored.
 //! - `transitions`: how each request changes one transactional id.
+//!
+//! The path of a transaction, with files relative to `src`:
+//!
+//! 1. `api/transactions/verification.rs` has the coordinator add a partition before its first
+//!    batch.
+//! 2. EndTxn makes `coordinator/txn` write a Prepare record.
+//! 3. `coordinator/markers.rs` writes a marker to each partition.
+//! 4. The Complete record follows.
 
 pub mod records;
 pub mod requests;

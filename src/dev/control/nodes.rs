@@ -1,4 +1,14 @@
 //! `/nodes` lists, stops and starts the brokers. `/advertised` sets the addresses that clients get.
+//!
+//! The path of a crash or freeze in a test, with files relative to `src`:
+//!
+//! 1. `dev/control/nodes.rs` takes the request.
+//! 2. `dev/cluster.rs` runs one change at a time.
+//! 3. `os/node_threads.rs` blocks the thread of each runtime of the node, and for a crash drops
+//!    these runtimes.
+//! 4. The controller fences the broker.
+//! 5. The response follows once all running brokers have applied that. A reset crashes all nodes,
+//!    and `dev/data_dir.rs` replaces their directories.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;

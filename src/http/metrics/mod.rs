@@ -22,6 +22,13 @@
 //! - `quorum`: the quorum and the controller.
 //! - `features`: the levels of features.
 //! - `process`: the program and its process.
+//!
+//! The path of a scrape, with files relative to `src`:
+//!
+//! 1. `http/routes.rs` takes the request.
+//! 2. `http/metrics/scraper.rs` asks the coordinators for their groups.
+//! 3. `coordinator/lag.rs` asks the leaders for high watermarks and timestamps.
+//! 4. A thread that ends with the scrape reads all other counters.
 
 mod busiest;
 mod caps;

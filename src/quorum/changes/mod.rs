@@ -10,6 +10,14 @@
 //! - `auto_join`: a controller asks to be added
 //! - `moved`: records the new address of a voter
 //! - `probe`: asks a controller whether it can take part
+//!
+//! The path of a new voter, with files relative to `src`:
+//!
+//! 1. `quorum/raft/fetching.rs` copies the log while the controller observes.
+//! 2. `api/cluster/voters.rs` takes the request.
+//! 3. `quorum/changes` probes all future voters.
+//! 4. The record passes through the controller and `quorum/raft/journal.rs`.
+//! 5. The leader sends appends to the new voter.
 
 mod auto_join;
 pub(super) mod moved;

@@ -1,4 +1,10 @@
 //! The rack of a consumer, and the brokers in it to which this broker may direct it (KIP-392).
+//!
+//! The path of a fetch from another rack, with files relative to `src`:
+//!
+//! 1. `api/data/fetch/rack.rs` finds the brokers in the consumer's rack.
+//! 2. `replica/partition/selector.rs` of the leader names a follower.
+//! 3. `replica/partition/leader_contact.rs` of that follower serves the consumer or refers it back.
 
 use crate::context::RequestContext;
 use barnabas_base::NodeId;

@@ -6,6 +6,14 @@
 //! - `assign`: the assignor `simple`.
 //! - `states`: initializes and deletes the states of partitions at the share coordinator.
 //! - `testkit`: sends requests and stands in for the share coordinator in tests.
+//!
+//! The path of a new member, with files relative to `src`:
+//!
+//! 1. `api/groups/share.rs` takes the request.
+//! 2. `coordinator/group/share/heartbeat.rs` marks the partitions without a state.
+//! 3. `coordinator/share_changes.rs` has the share coordinator create the states.
+//! 4. `coordinator/group/share/states.rs` stores the result.
+//! 5. The heartbeat, which has waited for up to 3 s, is repeated and returns the partitions.
 
 mod assign;
 #[cfg(test)]

@@ -12,6 +12,14 @@
 //! - `members`: applies heartbeats, departures, timeouts and records.
 //! - `describe`: describes groups.
 //! - `testkit`: sends requests in tests.
+//!
+//! The path of a new member, with files relative to `src`:
+//!
+//! 1. `api/groups/streams.rs` takes the request.
+//! 2. `coordinator/group/streams/topics.rs` derives the internal topics from the topology.
+//! 3. `api/groups/streams_topics.rs` creates the missing ones after the response.
+//! 4. A later heartbeat finds them, `assign.rs` computes the target assignment, and `reconcile.rs`
+//!    moves each member to it.
 
 mod admission;
 mod assign;
