@@ -51,7 +51,16 @@ const ROWS: [(&str, &str, &str); 11] = [
     ),
 ];
 
+/// The keys of the rows that README shows: one each for CPU, memory, failover and start.
+const HEADLINES: [(&str, &str); 4] = [
+    ("orders", "busy_cores"),
+    ("orders", "resident_mib"),
+    ("killed-process", "java_ms"),
+    ("start", "ms"),
+];
+
 pub struct Row {
+    pub is_headline: bool,
     pub title: &'static str,
     unit: &'static str,
     pub barnabas: f64,
@@ -76,6 +85,7 @@ pub fn rows(reports: &[CellReport<'_>]) -> (Vec<Row>, Vec<&'static str>) {
 
 fn row(report: &CellReport<'_>, key: &str, title: &'static str) -> Option<Row> {
     Some(Row {
+        is_headline: HEADLINES.contains(&(report.cell.name, key)),
         title,
         unit: report.cell.figures.iter().find(|it| it.key == key)?.unit,
         barnabas: report.figure(ContestantKind::Barnabas, key)?.median,
@@ -83,8 +93,8 @@ fn row(report: &CellReport<'_>, key: &str, title: &'static str) -> Option<Row> {
     })
 }
 
-pub fn table(rows: &[Row]) -> String {
-    let lines = rows.iter().map(|row| {
+pub fn table<'a>(rows: impl IntoIterator<Item = &'a Row>) -> String {
+    let lines = rows.into_iter().map(|row| {
         let [ours, theirs] = [row.barnabas, row.kafka].map(|it| with_unit(it, row.unit));
         format!("| {} | {ours} | {theirs} |\n", row.title)
     });
@@ -112,6 +122,8 @@ mod tests {
             assert!(cell.figures.iter().any(|it| it.key == key), "{name} {key}");
             assert!(cell.includes(ContestantKind::KafkaTuned, 1), "{name}");
         }
+        let is_row = |headline| ROWS.iter().any(|(cell, key, _)| (*cell, *key) == headline);
+        assert!(HEADLINES.into_iter().all(is_row));
     }
 
     #[test]

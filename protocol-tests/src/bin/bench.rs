@@ -223,7 +223,17 @@ fn write_report(directory: &Path, pages: &[&str]) -> io::Result<()> {
         }
         fs::write(Path::new(page).with_file_name(report::CHART_FILE), chart)?;
     }
-    let results = [report::results(&table, &description), table];
+    // The manual names releases, and no commits.
+    let lines = description
+        .lines()
+        .map(|it| match it.split_once(" (commit ") {
+            Some((release, _)) => format!("{release}`\n"),
+            None => format!("{it}\n"),
+        });
+    let results = [
+        report::results(&table, &lines.collect::<String>()),
+        summary::table(rows.iter().filter(|row| row.is_headline)),
+    ];
     for (page, results) in pages.iter().map(Path::new).zip(results) {
         let text = fs::read_to_string(page).map_err(with_path(page))?;
         let no_place = || io::Error::other(format!("{} has no markers", page.display()));
