@@ -1,4 +1,4 @@
-# Three nodes, each a broker and a controller, for Kubernetes 1.28 or newer: see docs/start/install.md.
+# Three nodes, each a broker and a controller, for Kubernetes 1.28 or newer: see docs/deploy/kubernetes.md.
 # Clients in the same Kubernetes cluster use the bootstrap server barnabas.NAMESPACE.svc:9092.
 
 apiVersion: v1

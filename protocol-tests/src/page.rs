@@ -6,6 +6,12 @@ use std::path::Path;
 /// The block of commands with this index below a heading.
 pub type Block = (&'static str, usize);
 
+/// A block of commands, and the output that the page shows for it.
+pub struct Step {
+    pub commands: &'static str,
+    pub output: &'static str,
+}
+
 #[derive(Clone, Copy)]
 pub struct Page(&'static str);
 
@@ -24,6 +30,30 @@ impl Page {
         sections.map(|(heading, text)| (heading, Self(text)))
     }
 
+    /// Several pages as one. Their headings must differ.
+    pub fn read_all(names: &[&str]) -> Self {
+        let texts = names.iter().map(|name| Self::read(name).0);
+        Self(texts.collect::<String>().leak())
+    }
+
+    pub fn section(self, heading: &str) -> Self {
+        self.sections().find(|it| it.0 == heading).expect(heading).1
+    }
+
+    /// Each block of commands, with the block of text that directly follows it.
+    pub fn steps(self) -> Vec<Step> {
+        let mut blocks = self.0.split("```").skip(1).step_by(2).peekable();
+        let mut steps = Vec::new();
+        while let Some(block) = blocks.next() {
+            if let Some(commands) = block.strip_prefix("sh\n") {
+                let output = blocks.peek().and_then(|it| it.strip_prefix("text\n"));
+                let output = output.unwrap_or_default();
+                steps.push(Step { commands, output });
+            }
+        }
+        steps
+    }
+
     /// The text of each block in a language.
     pub fn blocks_in(self, language: &str) -> Vec<&'static str> {
         let blocks = self.0.split("```").skip(1).step_by(2);
@@ -39,7 +69,6 @@ impl Page {
     }
 
     pub fn commands(self, (heading, index): Block) -> impl Iterator<Item = &'static str> {
-        let (_, text) = self.sections().find(|it| it.0 == heading).expect(heading);
-        text.blocks_in("sh")[index].lines()
+        self.section(heading).blocks_in("sh")[index].lines()
     }
 }

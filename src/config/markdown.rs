@@ -11,23 +11,10 @@ use super::quota::{CLIENT_QUOTA_KEYS, DYNAMIC_ONLY_KEYS, IP_QUOTA_KEYS};
 use super::release::ChangedDefault;
 use super::topic::TOPIC_KEYS;
 
-const INTRODUCTION: &str = "# Options
+const INTRODUCTION: &str = "# Configuration reference
 
-The options are those of Apache Kafka 4.1 to 4.4. A node takes them from three places; where an option is
-set in several of them, the last one applies:
-
-1. the file that `--config` names, in the format of Kafka's `server.properties`
-2. environment variables that begin with `KAFKA_`, as in Kafka's own images: `KAFKA_LOG_DIRS` sets
-   `log.dirs`. `_` stands for a dot, `__` for an underscore, `___` for a dash. Bitnami's
-   `KAFKA_CFG_LOG_DIRS` does the same, and takes precedence.
-3. `--override name=value` on the command line
-
-Without `--config`, a node listens on `localhost:9092` and keeps its data in `./barnabas-data`, unless
-a variable or `--override` sets these options. With a file, its data is in `/tmp/kafka-logs` by default.
-A [member of a cluster](../deploy/production.md#wrong-options) formats no directory without `log.dirs` and `node.id`.
-
-`kafka-configs` changes options while the node runs. Such a change is stored with the metadata and
-takes precedence over all three. The mode of an option says what can be changed:
+`barnabas options` prints this page. [Configuring a node](../deploy/configure.md) explains how to set
+options. The mode of an option says what `barnabas configs` can change while the node runs:
 
 | mode | changes while the node runs |
 |---|---|
@@ -36,78 +23,39 @@ takes precedence over all three. The mode of an option says what can be changed:
 | cluster-wide | for one broker, or with `--entity-default` for all |
 | any time | for one topic, group, client or address |
 
-A change that is accepted takes effect, unless the option's description says that it has none.
-`num.recovery.threads.per.data.dir` applies from the next start. [Listeners](../deploy/listeners.md) have rules
-of their own. As in Kafka, a name that is no option is stored without effect. `super.users` and
-`allow.everyone.if.no.acl.found` are read-only. A node ignores a default for all brokers that contradicts
-one of its own options, and its log names that default.
-
-With the prefix `listener.name.NAME.`, in lower case, an option applies to one listener. That holds for
-the options of TLS and SASL, `max.connections` and `max.connection.creation.rate`. Other options have no
-effect with a prefix. The same applies to a listener that does not exist, or lacks TLS or SASL.
-
-The tables omit `cluster.id`, with which a node [formats empty directories](../deploy/production.md#configuration).
-
-The file may be in UTF-8, UTF-16 or ISO 8859-1, with the line ends of any system. Options without effect
-are accepted and shown, so that existing files work; their description gives the reason.
-
-## Releases of Kafka
-
-Every option has its effect at every level of `metadata.version`, and a repeated item of a list counts
-once. What clients see follows the level, so that a new binary alone changes nothing for them:
-
-| from level | as in Kafka | change |
-|---|---|---|
-| 28 | 4.2 | Listeners and log directories are described as lists, and lists without repeated items. |
-| 30 | 4.3 | The options of a group have those of the broker as synonyms. Topics that are created automatically get the controller's `num.partitions` and `default.replication.factor`, unless the broker sets them. |
-| 31 | 4.4 | Topics are described with the options that 4.1 refuses. Refusals of a group's options name the limits as numbers. |
-
-A stored option of a group that is beyond the limits of the broker counts as the nearest limit. Values
-that only Kafka 4.1 accepts, such as lists with empty items, stay valid.
-
-## Placeholders
-
-`${env:NAME}`, `${file:PATH:NAME}` and `${directory:PATH:NAME}` are replaced if `config.providers` names
-Kafka's providers for them. Another provider class, or a file that cannot be read, prevents the start.
-A placeholder without a value stays, with a warning. No directory is formatted while its path or
-`cluster.id` contains `${...}` or `$NAME`, or begins with `~`.
-
-Options that `kafka-configs` sets may have placeholders too, and may declare their providers. There,
-providers fill only passwords, keys and unknown options, because clients could read any other value back.
-The `allowed.paths` and `allowlist.pattern` of the node's file also limit the providers of clients.
-
-## Unknown options
-
-A warning at the start names unknown options, which are ignored as in Kafka. A name that differs from
-one of these options in a letter or two prevents the start, unless that option is set as well:
-
-| refused | misspelled option |
-|---|---|
-| always | `listeners`, `listener.security.protocol.map`, `controller.listener.names`, `ssl.client.auth`, `authorizer.class.name` |
-| in a cluster, and before a directory is formatted | `log.dirs`, `log.dir`, `metadata.log.dir`, `auto.format.enable` |
-| if a node would otherwise be alone, unless it has run alone before | `controller.quorum.voters`, `controller.quorum.bootstrap.servers`, `process.roles` |
-| in a cluster | replication factors, minimum ISRs, retention times, `log.cleanup.policy` |
-| on a node with partitions, if the value would keep records longer | retention times and `log.cleanup.policy`, also without `log.` |
-
-An `ssl.client.auth` other than `none` with a prefix that belongs to no TLS listener of the node prevents the
-start if one of its TLS listeners asks for no certificate. Otherwise it causes a warning. The prefix is
-`listener.name.NAME.`, with the name in lower case.
+`num.recovery.threads.per.data.dir` applies from the next start. The tables omit `cluster.id`, with which
+a node [formats empty directories](../deploy/configure.md#clusters).
 ";
 
+const WITHOUT_EFFECT: &str = "Options without effect";
+
 /// Returns the reference, with a table for each section of broker options and each other kind.
+/// Options that are only accepted come last.
 pub fn options_as_markdown() -> String {
     let mut text = INTRODUCTION.to_owned();
+    let mut without_effect = Vec::new();
     for (title, table) in broker_sections().chain(OTHER_SECTIONS.iter().copied()) {
-        let _ = write!(
-            text,
-            "\n## {title}\n\n| name | type | default | valid | mode | description |\n\
-             |---|---|---|---|---|---|\n"
-        );
-        for key in table {
-            let _ = writeln!(text, "{}", table_row(key));
-        }
+        let has_effect = |key: &&ConfigKey| key.without_effect().is_none();
+        let (effective, others): (Vec<_>, Vec<_>) = table.iter().partition(has_effect);
+        write_table(&mut text, title, &effective);
+        without_effect.extend(others);
     }
+    write_table(&mut text, WITHOUT_EFFECT, &without_effect);
     text
+}
+
+fn write_table(text: &mut String, title: &str, keys: &[&ConfigKey]) {
+    if keys.is_empty() {
+        return;
+    }
+    let _ = write!(
+        text,
+        "\n## {title}\n\n| name | type | default | valid | mode | description |\n\
+         |---|---|---|---|---|---|\n"
+    );
+    for key in keys {
+        let _ = writeln!(text, "{}", table_row(key));
+    }
 }
 
 /// The sections of the broker options, each with its first option.
@@ -217,6 +165,14 @@ mod tests {
             assert_eq!(row.matches('|').count(), 7, "{row}");
         }
         assert!(text.contains("| `segment.bytes` | INT | 1073741824 | [1048576,...] | any time |"));
+    }
+
+    #[test]
+    fn options_without_effect_stand_apart() {
+        let text = options_as_markdown();
+        let (effective, others) = text.split_once(WITHOUT_EFFECT).unwrap();
+        assert!(effective.contains("`log.dirs`") && !effective.contains("*No effect"));
+        assert!(others.contains("`num.io.threads`") && !others.contains("\n## "));
     }
 
     #[test]

@@ -6,7 +6,7 @@ macro_rules! group_keys {
     /// The number of partitions with which `__consumer_offsets` is created.
     "offsets.topic.num.partitions" offsets_topic_num_partitions: i32 = "50", AtLeast(1), ReadOnly;
     /// The number of replicas of `__consumer_offsets`. If it is not set, a node that is
-    /// [alone](../deploy/production.md#alone-or-a-member) creates one.
+    /// [alone](../deploy/configure.md#a-single-node) creates one.
     "offsets.topic.replication.factor"
         offsets_topic_replication_factor: i16 = "3", AtLeast(1), ReadOnly;
     /// The segment size of `__consumer_offsets`. Small segments load faster.
@@ -199,7 +199,7 @@ macro_rules! group_keys {
     "share.coordinator.state.topic.compression.codec"
         share_coordinator_state_topic_compression_codec: i32 = "0", Any, ReadOnly;
     /// The `min.insync.replicas` of `__share_group_state`. If it is not set, a node that is
-    /// [alone](../deploy/production.md#alone-or-a-member) uses 1.
+    /// [alone](../deploy/configure.md#a-single-node) uses 1.
     "share.coordinator.state.topic.min.isr"
         share_coordinator_state_topic_min_isr: i16 = "2", AtLeast(1), ReadOnly;
     /// The number of partitions with which `__share_group_state` is created.
@@ -210,7 +210,7 @@ macro_rules! group_keys {
         share_coordinator_state_topic_prune_interval_ms: i32 =
             "300000", AtLeast(1), ReadOnly, Internal;
     /// The number of replicas of `__share_group_state`. If it is not set, a node that is
-    /// [alone](../deploy/production.md#alone-or-a-member) creates one.
+    /// [alone](../deploy/configure.md#a-single-node) creates one.
     "share.coordinator.state.topic.replication.factor"
         share_coordinator_state_topic_replication_factor: i16 = "3", AtLeast(1), ReadOnly;
     /// The segment size of `__share_group_state`.

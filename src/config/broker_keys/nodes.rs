@@ -32,7 +32,7 @@ macro_rules! node_keys {
             "PLAINTEXT", OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), ReadOnly;
     /// The listeners that serve controllers. They do not serve clients.
     "controller.listener.names" controller_listener_names: Option<String> = Null, Any, ReadOnly;
-    /// The names of the providers that fill [placeholders](#placeholders).
+    /// The names of the providers that fill [placeholders](../deploy/configure.md#secrets).
     "config.providers": Vec<String> = "", Any, ClusterWide;
     /// The address of the HTTP server for metrics and health checks, as `host:port`; without a host,
     /// every interface. If it is empty, the node has no such server. `--metrics` sets this option.

@@ -12,7 +12,7 @@ macro_rules! transaction_keys {
     "transaction.state.log.num.partitions"
         transaction_state_log_num_partitions: i32 = "50", AtLeast(1), ReadOnly;
     /// The number of replicas of `__transaction_state`. If it is not set, a node that is
-    /// [alone](../deploy/production.md#alone-or-a-member) creates one.
+    /// [alone](../deploy/configure.md#a-single-node) creates one.
     "transaction.state.log.replication.factor"
         transaction_state_log_replication_factor: i16 = "3", AtLeast(1), ReadOnly;
     /// The `min.insync.replicas` of `__transaction_state`.

@@ -1,4 +1,4 @@
-//! The curl lines of docs/develop/testing.md, and the examples in `examples/`.
+//! The curl lines of docs/reference/control-api.md, and the examples in `examples/`.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -22,7 +22,7 @@ fn in_project(path: &str) -> PathBuf {
 #[test]
 fn each_route_has_a_curl_line_and_all_lines_succeed() {
     skip_unless_barnabas!();
-    let page = fs::read_to_string(in_project("docs/develop/testing.md")).unwrap();
+    let page = fs::read_to_string(in_project("docs/reference/control-api.md")).unwrap();
     let lines = Vec::from_iter(page.lines().filter(|line| line.starts_with("curl ")));
     let mut command = DevCluster::command(3);
     let cluster = DevCluster::start_command(command.env("KAFKA_CREATE_TOPICS", TOPICS));

@@ -40,7 +40,7 @@ enum Mistake {
     Value(&'static str),
 }
 
-/// Mistakes in the file of docs/deploy/production.md with which a node exits, and the words that it logs.
+/// Mistakes in a file with a fixed list of voters with which a node exits, and the words that it logs.
 const REFUSED: &[(&str, Mistake, &str)] = &[
     (
         VOTERS,
@@ -539,7 +539,7 @@ fn format_takes_short_options_with_an_equals_sign() {
     broker.restart();
 }
 
-/// Three nodes with the file of docs/deploy/production.md, and the topics that they must never lose.
+/// Three nodes with a file with a fixed list of voters, and the topics that they must never lose.
 struct ManualCluster {
     cluster: Cluster,
     files: BTreeMap<i32, String>,

@@ -39,26 +39,19 @@ pub(super) struct Machines {
     /// Further flags of `barnabas balance`.
     pub(super) balance_flags: &'static str,
     pub(super) used_blocks: BTreeSet<Block>,
+    was_single_node: bool,
     http_ports: BTreeMap<i32, u16>,
     variables: BTreeMap<&'static str, String>,
 }
 
 impl Machines {
-    /// Starts node 1 without any configuration but a free port. The other nodes do not run.
-    pub(super) fn with_single_node(count: usize) -> Self {
+    /// No node runs yet.
+    pub(super) fn new(count: usize) -> Self {
         let mut cluster = Cluster::prepare(&vec![(BrokerKind::Barnabas, Roles::Both); count], &[]);
         for id in cluster.ids() {
             cluster.node_mut(id).set_env("CLUSTER_ID", "");
         }
-        let node = cluster.node_mut(1);
-        fs::create_dir(node.log_dir()).unwrap();
-        symlink(node.log_dir(), node.directory().join("barnabas-data")).unwrap();
-        let (directory, address) = (utf8(node.directory()), node.bootstrap());
-        let start = format!("cd {directory} && KAFKA_LISTENERS=PLAINTEXT://{address} exec $0");
-        let backup = format!("{directory}/backup");
-        node.run_under(&["sh", "-c", &start]);
-        node.restart();
-        node.run_under(&[]);
+        let backup = format!("{}/backup", utf8(cluster.node(1).directory()));
         let ports = cluster.ids().into_iter().map(|id| (id, free_port()));
         Self {
             http_ports: ports.collect(),
@@ -69,8 +62,24 @@ impl Machines {
             has_pauses: false,
             balance_flags: "",
             used_blocks: BTreeSet::new(),
+            was_single_node: false,
             variables: [("BACKUP", backup)].into(),
         }
+    }
+
+    /// Starts node 1 without any configuration but a free port. The other nodes do not run.
+    pub(super) fn with_single_node(count: usize) -> Self {
+        let mut machines = Self::new(count);
+        machines.was_single_node = true;
+        let node = machines.cluster.node_mut(1);
+        fs::create_dir(node.log_dir()).unwrap();
+        symlink(node.log_dir(), node.directory().join("barnabas-data")).unwrap();
+        let (directory, address) = (utf8(node.directory()), node.bootstrap());
+        let start = format!("cd {directory} && KAFKA_LISTENERS=PLAINTEXT://{address} exec $0");
+        node.run_under(&["sh", "-c", &start]);
+        node.restart();
+        node.run_under(&[]);
+        machines
     }
 
     /// Writes the file of each node: the options of the page, changed as its text describes.
@@ -80,7 +89,9 @@ impl Machines {
                 Some("broker" | "PLAINTEXT") => self.cluster.brokers().contains(&id),
                 _ => self.cluster.controllers().contains(&id),
             };
-            let lines = page::options().chain([STEADY_QUORUM]).map(|(key, value)| {
+            let options = page::options()
+                .filter(|(key, _)| !(self.was_single_node && *key == "min.insync.replicas"));
+            let lines = options.chain([STEADY_QUORUM]).map(|(key, value)| {
                 let items: Vec<String> = match key {
                     "node.id" => vec![id.to_string()],
                     "cluster.id" => vec![self.cluster_id.clone()],
@@ -110,6 +121,7 @@ impl Machines {
                 "localhost:9404",
                 &format!("127.0.0.1:{}", self.http_ports[&id]),
             )
+            .replace("runuser -u barnabas -- ", "")
             .replace("chown -R barnabas:", "chown -R $(id -u)");
         for other in self.cluster.ids() {
             let node = self.cluster.node(other);
@@ -123,11 +135,17 @@ impl Machines {
     /// Runs a block on the machine of a node, and returns the output of its last command.
     #[track_caller]
     pub(super) fn run(&mut self, id: i32, block: Block) -> String {
+        self.run_all(id, block).pop().unwrap()
+    }
+
+    /// The same with the output of each command.
+    #[track_caller]
+    pub(super) fn run_all(&mut self, id: i32, block: Block) -> Vec<String> {
         self.used_blocks.insert(block);
-        let mut output = String::new();
+        let mut output = Vec::new();
         for line in PAGE.commands(block) {
             let start = Instant::now();
-            output = self.run_line(id, line);
+            output.push(self.run_line(id, line));
             println!("host{id}, {:.1?}: {line}", start.elapsed());
         }
         output
@@ -144,8 +162,9 @@ impl Machines {
                 self.stop(id);
                 self.cluster.launch(&[id]);
             }
-            // The test of the package shows that this changes nothing but the binary.
-            "apt-get install --yes --allow-downgrades $PACKAGE" => {}
+            // The test of the package shows that these start and stop nothing.
+            "apt-get install --yes --allow-downgrades $PACKAGE"
+            | "apt-get install --yes ./barnabas_*.deb" => {}
             _ if line.starts_with("sleep ") && !self.has_pauses => {}
             _ => return self.run_in_shell(id, line),
         }

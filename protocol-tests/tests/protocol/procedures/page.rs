@@ -1,10 +1,18 @@
-//! The blocks of code in `docs/operate/procedures.md`.
+//! The blocks of code in the pages that set up and change a cluster.
 
 use std::sync::LazyLock;
 
 use protocol_tests::page::Page;
 
-pub(super) static PAGE: LazyLock<Page> = LazyLock::new(|| Page::read("operate/procedures.md"));
+pub(super) const PRODUCTION: &str = "deploy/production.md";
+pub(super) const OF_A_RUNNING_CLUSTER: [&str; 3] = [
+    "operate/procedures.md",
+    "operate/upgrades.md",
+    "operate/backups.md",
+];
+
+pub(super) static PAGE: LazyLock<Page> =
+    LazyLock::new(|| Page::read_all(&[&[PRODUCTION], &OF_A_RUNNING_CLUSTER[..]].concat()));
 
 /// The options of node 1.
 pub(super) fn options() -> impl Iterator<Item = (&'static str, &'static str)> {

@@ -8,12 +8,26 @@ use super::machines::Machines;
 
 const GROW: &str = "Grow from one node";
 const DISK: &str = "Replace a disk";
-const BACKUP: &str = "Back up the metadata";
 
 impl Machines {
     fn set_roles(&mut self, id: i32, roles: Roles) {
         self.cluster.set_roles(id, roles);
         self.write_options();
+    }
+
+    /// Sets up three nodes, and returns the output of each command that checks them.
+    pub(super) fn found_cluster(&mut self) -> Vec<String> {
+        for id in 1..=3 {
+            self.run(id, ("Install the package", 0));
+        }
+        self.cluster_id = self.run(1, ("Write the configuration", 0));
+        self.controllers = [1, 2, 3].into();
+        self.write_options();
+        self.run(1, ("Found the cluster", 0));
+        for id in [2, 3] {
+            self.run(id, ("Add the other nodes", 0));
+        }
+        self.run_all(1, ("Check the cluster", 0))
     }
 
     pub(super) fn start_node(&mut self, id: i32, roles: Roles) {
@@ -87,12 +101,12 @@ impl Machines {
     }
 
     pub(super) fn upgrade(&mut self, id: i32) {
-        self.run(id, ("Upgrade and go back", 0));
+        self.run(id, ("Upgrade a node", 0));
         self.run(id, ("Restart a node", 0));
     }
 
     pub(super) fn back_up(&mut self, id: i32) -> String {
-        self.run(id, (BACKUP, 0))
+        self.run(id, ("Back up the metadata", 0))
     }
 
     pub(super) fn restore(&mut self, id: i32) {
@@ -103,7 +117,7 @@ impl Machines {
             node.set_option("controller.quorum.voters", &voters);
             node.write_properties();
         }
-        self.run(id, (BACKUP, 1));
+        self.run(id, ("Restore the metadata", 0));
     }
 
     /// Checks the voters and the registered brokers, as the tools print them.

@@ -1,12 +1,39 @@
-//! One cluster without load goes through every procedure.
+//! Clusters without load are set up, and go through every procedure.
 
 use std::fs;
 
 use protocol_tests::cluster::Roles;
+use protocol_tests::page::Page;
 use protocol_tests::skip_unless_barnabas;
 
 use super::machines::Machines;
-use super::page::PAGE;
+use super::page::{OF_A_RUNNING_CLUSTER, PRODUCTION};
+
+#[test]
+fn a_production_cluster_is_set_up_and_gets_a_new_disk() {
+    skip_unless_barnabas!();
+    let mut machines = Machines::new(3);
+    let checks = machines.found_cluster();
+    let blocks = Page::read(PRODUCTION).all_blocks();
+    assert_eq!(machines.used_blocks, blocks.into_iter().collect());
+    let roles = ["Leader\n", "Follower\n"].map(|role| {
+        let rows = checks[0].lines().map(|it| format!("{}\n", it.trim_end()));
+        rows.filter(|row| row.ends_with(role)).count()
+    });
+    assert_eq!(roles, [1, 2], "{}", checks[0]);
+    assert!(checks[3].lines().any(|it| it == "hello"), "{}", checks[3]);
+    let topic = machines.ask("barnabas topics --bootstrap-server $BROKERS --describe");
+    assert!(
+        topic.contains("ReplicationFactor: 3\tConfigs: min.insync.replicas=2"),
+        "{topic}"
+    );
+
+    // The node that has founded the cluster must not found another one.
+    machines.replace_disk(1);
+    machines.remove_controller(1);
+    machines.add_controller(1);
+    machines.assert_members(&[1, 2, 3], &[1, 2, 3]);
+}
 
 #[test]
 fn one_cluster_goes_through_every_block_of_commands() {
@@ -61,7 +88,7 @@ fn one_cluster_goes_through_every_block_of_commands() {
     // This writes the options without the list of voters.
     machines.restart_node(6, Roles::Controller);
 
-    let mut unused = PAGE.all_blocks();
+    let mut unused = Page::read_all(&OF_A_RUNNING_CLUSTER).all_blocks();
     unused.retain(|block| !machines.used_blocks.contains(block));
     assert_eq!(unused, []);
 }

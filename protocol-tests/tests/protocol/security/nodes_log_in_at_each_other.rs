@@ -9,7 +9,7 @@ use std::time::Duration;
 use protocol_tests::BrokerKind::{self, ApacheKafka, Barnabas};
 use protocol_tests::broker::{binary, free_port};
 use protocol_tests::built_in_tools::run_built_in_tool;
-use protocol_tests::cluster::{Cluster, Roles};
+use protocol_tests::cluster::{Cluster, Discovery, Roles};
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::process::run;
 use protocol_tests::skip_unless_barnabas;
@@ -199,12 +199,13 @@ struct Manual {
     /// The actual port for a node and a port of the manual.
     ports: BTreeMap<(i32, u16), u16>,
     directory: tempfile::TempDir,
+    discovery: Discovery,
 }
 
 impl Manual {
     const TEXT: &str = include_str!("../../../../docs/secure/security.md");
 
-    fn new(cluster: &Cluster) -> Self {
+    fn new(cluster: &Cluster, discovery: Discovery) -> Self {
         let mut ports = BTreeMap::new();
         for id in cluster.ids() {
             let node = cluster.node(id);
@@ -215,7 +216,11 @@ impl Manual {
             ports.extend((9192..=9194).map(|port| ((id, port), free_port())));
         }
         let directory = tempfile::tempdir().unwrap();
-        Self { ports, directory }
+        Self {
+            ports,
+            directory,
+            discovery,
+        }
     }
 
     /// A block of code in a step, for a node.
@@ -229,14 +234,14 @@ impl Manual {
             .split("```")
             .next()
             .unwrap()
-            .replace("//kafka-1", &format!("//kafka-{id}"));
+            .replace("//host1", &format!("//host{id}"));
         for ((node, port), actual) in &self.ports {
             text = text.replace(
-                &format!("kafka-{node}:{port}"),
+                &format!("host{node}:{port}"),
                 &format!("127.0.0.1:{actual}"),
             );
         }
-        text.replace("/etc/kafka", utf8(self.directory.path()))
+        text.replace("/etc/barnabas", utf8(self.directory.path()))
     }
 
     /// Runs commands, and returns whether all have succeeded, and their output.
@@ -262,18 +267,22 @@ impl Manual {
     /// Restarts each node with the options of a step, and calls `check` while it is down.
     fn roll(&self, cluster: &mut Cluster, step: u8, check: impl Fn(i32)) {
         let variable = self.block(1, "sh", 1, 1);
-        let (name, value) = variable
-            .trim()
-            .trim_start_matches("export ")
-            .split_once('=')
-            .unwrap();
+        let (name, value) = variable.trim().split_once('=').unwrap();
         for id in cluster.ids() {
             cluster.stop(id);
             check(id);
             cluster.node_mut(id).set_env(name, value);
             for line in self.block(step, "properties", 0, id).lines() {
                 let (option, value) = line.split_once('=').unwrap();
-                cluster.node_mut(id).set_option(option, value);
+                let node = cluster.node_mut(id);
+                match (option, self.discovery) {
+                    ("controller.quorum.bootstrap.servers", Discovery::StaticVoters) => {
+                        let voters = (1..).zip(value.split(','));
+                        let voters = Vec::from_iter(voters.map(|(id, at)| format!("{id}@{at}")));
+                        node.set_option("controller.quorum.voters", &voters.join(","));
+                    }
+                    _ => node.set_option(option, value),
+                }
             }
             cluster.restart(id);
             let command = format!(
@@ -294,12 +303,23 @@ impl Manual {
 
 #[test]
 fn the_steps_of_the_manual_secure_a_cluster_without_downtime() {
+    secure_by_the_manual(Discovery::InitialControllers);
+}
+
+#[test]
+fn the_steps_of_the_manual_also_fit_a_fixed_list_of_voters() {
+    secure_by_the_manual(Discovery::StaticVoters);
+}
+
+fn secure_by_the_manual(discovery: Discovery) {
     skip_unless_barnabas!();
     let options = [
         ("offsets.topic.num.partitions", "1"),
         ("group.initial.rebalance.delay.ms", "0"),
     ];
-    let mut cluster = Cluster::start_combined(3, &options);
+    let mut cluster = Cluster::prepare(&[(Barnabas, Roles::Both); 3], &options);
+    cluster.set_discovery(discovery);
+    cluster.start_all();
     for topic in ["orders", "old"] {
         cluster.create_topic(topic, 3, 3, &[("min.insync.replicas", "2")]);
     }
@@ -310,7 +330,7 @@ fn the_steps_of_the_manual_secure_a_cluster_without_downtime() {
         }
     };
     old_client_works(0);
-    let manual = Manual::new(&cluster);
+    let manual = Manual::new(&cluster, discovery);
     manual.run(&manual.block(1, "sh", 0, 1));
     manual.roll(&mut cluster, 2, old_client_works);
     manual.run(&manual.block(3, "sh", 0, 1));
