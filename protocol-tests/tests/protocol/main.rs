@@ -9,6 +9,7 @@ mod costs;
 mod dev;
 mod groups;
 mod installation;
+mod manual;
 mod monitoring;
 mod newer;
 mod operations;

@@ -1,0 +1,5 @@
+//! What a new user meets: README, the first pages of the manual, and the usual mistakes.
+
+mod first_mistakes_are_explained;
+mod first_steps_work_as_printed;
+mod links_resolve;
