@@ -1,14 +1,12 @@
-//! Files that only hold disk space. Their blocks are allocated and never written (`fallocate`).
+//! Files that only hold disk space. Their blocks are allocated, and have no content.
 
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use nix::fcntl::{FallocateFlags, fallocate};
-use nix::sys::statfs::{TMPFS_MAGIC, statfs};
-
 use super::disk::{self, Disk, OpenMode};
+use super::system;
 #[cfg(any(test, feature = "sim"))]
 use super::{sim, sim_disk};
 
@@ -23,7 +21,7 @@ pub fn is_useful() -> bool {
 
 /// Whether the space of this directory is memory.
 pub fn is_in_memory(dir: &Path) -> bool {
-    statfs(dir).is_ok_and(|it| it.filesystem_type() == TMPFS_MAGIC)
+    system::is_in_memory(dir)
 }
 
 /// The space that a file holds. A sparse copy holds less than its length, and a missing file none.
@@ -33,9 +31,7 @@ pub fn allocated_bytes(path: &Path) -> u64 {
 
 /// Allocates the first `bytes` of a file, which is created if it is missing.
 pub fn allocate(path: &Path, bytes: u64) -> io::Result<()> {
-    let file = Disk.open(path, OpenMode::Write)?;
-    let len = bytes.try_into().map_err(|_| io::ErrorKind::FileTooLarge)?;
-    Ok(fallocate(&file, FallocateFlags::empty(), 0, len)?)
+    system::allocate(&Disk.open(path, OpenMode::Write)?, bytes)
 }
 
 /// Frees all but the first `bytes` of a file.

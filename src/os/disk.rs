@@ -13,7 +13,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use twox_hash::XxHash3_64;
 
-use super::page_cache;
+use super::{page_cache, system};
 #[cfg(any(test, feature = "sim"))]
 use super::{sim, sim_disk};
 use barnabas_base::LockId;
@@ -394,10 +394,14 @@ impl Disk {
     /// The space of the file system that contains `path`.
     pub fn space(self, path: &Path) -> io::Result<DiskSpace> {
         let stat = nix::sys::statvfs::statvfs(path)?;
+        // The numbers of blocks have 32 bits on macOS.
+        fn bytes(blocks: impl Into<u64>, unit: u64) -> u64 {
+            blocks.into().saturating_mul(unit)
+        }
         let unit = stat.fragment_size();
         Ok(DiskSpace {
-            total: stat.blocks().saturating_mul(unit),
-            usable: stat.blocks_available().saturating_mul(unit),
+            total: bytes(stat.blocks(), unit),
+            usable: bytes(stat.blocks_available(), unit),
         })
     }
 }
@@ -536,7 +540,7 @@ impl File {
         self.0.sync_data().map_err(|error| {
             // The kernel keeps the pages that it could not write, and never writes them again. The next
             // process would take them for stored data and append behind a hole.
-            page_cache::evict(self);
+            system::evict(self);
             sync_error(error)
         })
     }

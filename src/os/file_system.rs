@@ -10,12 +10,10 @@ use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
 
-use super::disk;
+use super::{disk, system};
 #[cfg(any(test, feature = "sim"))]
 use super::{sim, sim_disk};
 
-/// `syncfs` reports failed writes since Linux 5.8, and failed commits of the journal since 5.17.
-const OLDEST_KERNEL: (u32, u32) = (5, 17);
 /// The least number of directories whose syncs are replaced.
 const DIRS_MIN: usize = 32;
 /// The bytes that a disk writes in less time than the syncs of one directory and its files take.
@@ -82,7 +80,7 @@ impl FileSystem {
         if disk::skips_syncs() {
             return Ok(());
         }
-        nix::unistd::syncfs(&self.dir)?;
+        system::sync_file_system(&self.dir)?;
         // Without a journal, ext4 writes the last inodes after it has flushed the cache of the disk.
         self.dir.sync_all()
     }
@@ -98,15 +96,7 @@ fn is_reliable(dir: &fs::File) -> bool {
     if sim_disk::is_recording() {
         return true;
     }
-    // These are ext4 and XFS. FUSE, for example, does not pass the call on to its server.
-    let kind = nix::sys::statfs::fstatfs(dir).map(|it| it.filesystem_type().0);
-    let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-    matches!(kind, Ok(0xEF53 | 0x5846_5342)) && kernel_version(&release) >= Some(OLDEST_KERNEL)
-}
-
-fn kernel_version(release: &str) -> Option<(u32, u32)> {
-    let mut numbers = release.split(|c: char| !c.is_ascii_digit());
-    Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
+    system::can_sync_file_system(dir)
 }
 
 /// The data of the whole machine that is not on a disk yet.
@@ -123,13 +113,6 @@ fn dirty_bytes(meminfo: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn kernels_are_compared_by_their_numbers() {
-        let is_new = |release| kernel_version(release) >= Some(OLDEST_KERNEL);
-        assert!(is_new("5.17-rc1\n") && is_new("6.1.0-18-amd64\n") && is_new("10.0"));
-        assert!(!is_new("5.8.18") && !is_new("4.18.0-553.el8") && !is_new("") && !is_new("6"));
-    }
 
     #[test]
     fn dirty_data_includes_what_is_being_written() {

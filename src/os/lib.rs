@@ -35,6 +35,7 @@ pub mod socket;
 pub mod stderr;
 mod stop_signal;
 mod stream;
+mod system;
 pub mod tasks;
 #[cfg(any(test, feature = "sim"))]
 pub mod testkit;

@@ -5,15 +5,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-use super::node_threads;
+use super::{node_threads, system};
 use barnabas_base::logging::warn;
 
 const LOGGER: &str = "barnabas::os::limits";
 
 /// Raises the limit of open files to the maximum that the process may set.
 pub fn raise_open_file_limit() {
-    let raised = getrlimit(Resource::RLIMIT_NOFILE)
-        .and_then(|(_, hard)| setrlimit(Resource::RLIMIT_NOFILE, hard, hard));
+    let raised = getrlimit(Resource::RLIMIT_NOFILE).and_then(|(_, hard)| {
+        setrlimit(Resource::RLIMIT_NOFILE, system::open_files_max(hard), hard)
+    });
     if let Err(why) = raised {
         warn!(%why, "the limit of open files cannot be raised");
     }

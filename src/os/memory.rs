@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use nix::sys::resource::{Resource, getrlimit};
 
-use super::{node_threads, process};
+use super::{node_threads, process, system};
 
-/// The memory of a machine without `/proc`.
+/// The memory of a machine that does not report it.
 const ASSUMED_BYTES: u64 = 4 << 30;
 
 /// The messages between nodes must fit into the limits of the smallest node.
@@ -72,7 +72,7 @@ fn limit_of_node() -> usize {
     static LIMIT: LazyLock<u64> = LazyLock::new(|| {
         let read = |path: &Path| std::fs::read_to_string(path).ok();
         let address_space = getrlimit(Resource::RLIMIT_AS).map_or(u64::MAX, |(soft, _)| soft / 2);
-        let machine = of_machine(&read).unwrap_or(ASSUMED_BYTES);
+        let machine = system::machine_bytes().unwrap_or(ASSUMED_BYTES);
         of_control_groups(&read)
             .unwrap_or(machine)
             .min(machine)
@@ -87,12 +87,6 @@ fn share_of_node(bytes: u64) -> usize {
 }
 
 type ReadFile<'a> = &'a dyn Fn(&Path) -> Option<String>;
-
-fn of_machine(read: ReadFile<'_>) -> Option<u64> {
-    let text = read("/proc/meminfo".as_ref())?;
-    let kib = text.strip_prefix("MemTotal:")?.split_whitespace().next()?;
-    Some(kib.parse::<u64>().ok()? << 10)
-}
 
 /// The limits of all groups above that of the process apply too. In a container, the root is its group.
 fn of_control_groups(read: ReadFile<'_>) -> Option<u64> {

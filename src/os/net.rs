@@ -8,6 +8,7 @@ use socket2::{Domain, Protocol, Socket, Type};
 #[cfg(any(test, feature = "sim"))]
 use super::sim;
 pub use super::stream::TcpStream;
+use super::system;
 
 /// A listening socket.
 #[derive(Debug)]
@@ -107,12 +108,12 @@ impl BoundSocket {
 }
 
 /// A port that refuses connections, and that the system gives to no socket that asks for a free one.
-/// [`bind`] can still take it.
+/// [`bind`] can still take it. Only Linux can keep a port in this state; elsewhere it is merely free.
 #[derive(Debug)]
 pub struct ReservedPort {
     /// The address with the actual port.
     pub address: SocketAddr,
-    _socket: BoundSocket,
+    _socket: Option<Socket>,
 }
 
 /// Reserves the port of `address`; port 0 lets the system choose one.
@@ -123,14 +124,15 @@ pub fn reserve(address: SocketAddr) -> io::Result<ReservedPort> {
         receive_buffer: None,
     };
     let bound = bind(address, options)?;
-    match &bound {
-        BoundSocket::Real { socket, .. } => socket.set_reuse_address(true)?,
+    let address = bound.local_addr()?;
+    let socket = match bound {
+        BoundSocket::Real { socket, .. } => system::hold_port(socket)?,
         #[cfg(any(test, feature = "sim"))]
-        BoundSocket::Simulated(_) => {}
-    }
+        BoundSocket::Simulated(_) => None,
+    };
     Ok(ReservedPort {
-        address: bound.local_addr()?,
-        _socket: bound,
+        address,
+        _socket: socket,
     })
 }
 

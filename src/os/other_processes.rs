@@ -25,6 +25,9 @@ pub struct Signal(signal::Signal);
 
 /// Lists the processes, this one included.
 pub fn list() -> io::Result<Vec<Process>> {
+    if !cfg!(target_os = "linux") {
+        return Err(io::Error::other("this system has no /proc"));
+    }
     // The ids in the `/proc` of an outer namespace stand for other processes here.
     if is_nested(&fs::read_to_string("/proc/self/status")?) {
         return Err(io::Error::other("/proc belongs to another PID namespace"));

@@ -18,4 +18,4 @@ pub fn avoid_shared_libraries() {
 
 /// Other C libraries load no modules.
 #[cfg(not(target_env = "gnu"))]
-pub(crate) fn avoid_shared_libraries() {}
+pub fn avoid_shared_libraries() {}

@@ -1,12 +1,12 @@
-//! Non-blocking I/O on TCP sockets; files are sent without a copy (sendfile(2)).
+//! Non-blocking I/O on TCP sockets; on Linux, files are sent without a copy (sendfile(2)).
 
 use std::io::{self, IoSlice};
 
 use bytes::BufMut;
-use nix::sys::sendfile::sendfile64;
 
 use super::disk::File;
 use super::net::TcpStream;
+use super::system;
 
 /// Replaces a stream with its real socket. For a simulated one, returns the result of the call.
 macro_rules! real_socket {
@@ -32,10 +32,7 @@ pub async fn send_file(
     real_socket!(stream, send_file(file, position, len).await);
     let start = i64::try_from(position).map_err(|_| io::ErrorKind::InvalidInput)?;
     let sent = stream
-        .send(|socket| {
-            let mut offset = start;
-            sendfile64(socket, file, Some(&mut offset), len).map_err(io::Error::from)
-        })
+        .send(|socket| system::send_file(socket, file, start, len))
         .await;
     // A fast socket never makes this task wait, so the task has to yield here.
     tokio::task::coop::consume_budget().await;
@@ -50,9 +47,9 @@ pub async fn send_bytes(
     more_follows: bool,
 ) -> io::Result<usize> {
     real_socket!(stream, send(slices).await);
-    let flags = if more_follows { libc::MSG_MORE } else { 0 };
+    let flags = system::send_flags(more_follows);
     stream
-        .send(|socket| socket.send_vectored_with_flags(slices, flags | libc::MSG_NOSIGNAL))
+        .send(|socket| socket.send_vectored_with_flags(slices, flags))
         .await
 }
 
@@ -63,10 +60,8 @@ pub fn try_send_bytes(
     more_follows: bool,
 ) -> io::Result<usize> {
     real_socket!(stream, try_send(slices));
-    let flags = if more_follows { libc::MSG_MORE } else { 0 };
-    stream
-        .socket
-        .send_vectored_with_flags(slices, flags | libc::MSG_NOSIGNAL)
+    let flags = system::send_flags(more_follows);
+    stream.socket.send_vectored_with_flags(slices, flags)
 }
 
 /// [`send_file`] without waiting: fails with `WouldBlock` if the socket accepts nothing.
@@ -77,8 +72,8 @@ pub fn try_send_file(
     len: usize,
 ) -> io::Result<usize> {
     real_socket!(stream, try_send_file(file, position, len));
-    let mut offset = i64::try_from(position).map_err(|_| io::ErrorKind::InvalidInput)?;
-    sendfile64(&stream.socket, file, Some(&mut offset), len).map_err(io::Error::from)
+    let offset = i64::try_from(position).map_err(|_| io::ErrorKind::InvalidInput)?;
+    system::send_file(&stream.socket, file, offset, len)
 }
 
 /// Reads the bytes that have arrived on a socket; fails with `WouldBlock` if there are none.

@@ -10,6 +10,8 @@
 //! - `entropy`: the seeds of hash maps and of tokio
 #![allow(clippy::unwrap_used, reason = "only tests run this code")]
 
+// Elsewhere the standard library has other sources, so a seed does not repeat a run exactly.
+#[cfg(target_os = "linux")]
 mod entropy;
 pub(super) mod hooks;
 pub mod host;
