@@ -146,6 +146,8 @@ fn scripts_accept_their_documented_options() {
             1,
             "nobody is none of barnabas",
         ),
+        ("check-target --help", 0, "aarch64-apple-darwin"),
+        ("check-target no-such-system", 1, "lacks the target"),
         ("cluster-seeds --help", 0, "scripts/cluster-seeds 500 20000"),
         ("cluster-seeds 500 20000", 0, "BARNABAS_CLUSTER_FIRST=20000"),
         ("cluster --help", 0, "--dir DIRECTORY"),
@@ -171,6 +173,8 @@ fn scripts_accept_their_documented_options() {
         ("package --help", 0, "--revision NUMBER"),
         ("package --revision first", 1, "needs a number"),
         ("package --binary /bin/true", 1, "is no binary of Barnabas"),
+        ("smoke-test --help", 0, "EMULATOR"),
+        ("smoke-test false", 1, "barnabas start has ended"),
         ("storage --help", 0, "scripts/storage durability"),
         ("storage compaction none", 1, "invalid digit"),
         ("storage recovery none", 1, "invalid digit"),
@@ -191,6 +195,7 @@ fn scripts_accept_their_documented_options() {
         ("test protocol ", 2, "a name is empty"),
         ("test quick a", 2, "no further arguments"),
         ("test --test protocol", 0, "3 passed, 0 failed"),
+        ("test-arm --help", 0, "under QEMU"),
         ("kafka-tool --help", 0, "BOOTSTRAP_SERVER="),
     ] {
         let output = copy.run(line);
@@ -222,8 +227,8 @@ fn the_test_script_counts_passed_failed_and_skipped_tests() {
         ("test fails", 1, "the cause\n0 passed, 1 failed\n"),
         ("test --repeat 3 passes", 0, "\n3 passed, 0 failed\n"),
         ("test quick", 1, "\n1 passed, 1 failed\n"),
-        ("test all", 1, "\n6 passed, 3 failed, 1 skipped\n"),
-        ("../.ci/run", 1, "\n6 passed, 4 failed\n"),
+        ("test all", 1, "\n7 passed, 3 failed, 1 skipped\n"),
+        ("../.ci/run", 1, "\n7 passed, 4 failed\n"),
     ] {
         let output = copy.run(line);
         let all = output.all_text();
@@ -382,6 +387,12 @@ fn an_invalid_file_fails_the_linter_of_its_language() {
         ),
         ("shell", "scripts/a", "#!/bin/sh\necho $1\n", "SC2086"),
         ("shell", "a.sh", "#!/bin/bash\ncd a\n", "SC2164"),
+        (
+            "workflows",
+            ".github/workflows/a.yml",
+            "on: push\njobs:\n  a:\n    runs-on: ubuntu-24.04\n    steps:\n      - run: echo $1\n",
+            "SC2086",
+        ),
     ] {
         copy.write_executable(path, text);
         let line = format!("lint {language}");
