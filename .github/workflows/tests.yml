@@ -1,0 +1,61 @@
+name: Tests
+
+on:
+  push:
+    branches: ['**']
+  pull_request:
+  schedule:
+    - cron: '17 2 * * 0'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: tests-${{ github.event_name }}-${{ github.ref }}
+  cancel-in-progress: true
+
+env:
+  # Each release of Rust has new lints, so the version is fixed.
+  RUST_VERSION: '1.95'
+
+jobs:
+  linux:
+    name: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 'First and second tier' || 'Release tier' }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 300
+    env:
+      TEST_COMMAND: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && '.ci/run' || 'scripts/test release' }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The tests of upgrades build an earlier commit.
+          fetch-depth: 0
+          persist-credentials: false
+      # The tools need Debian 12. Some tests mount file systems, create network namespaces, or start a Docker engine,
+      # which takes root and its privileges. A container of the job would get the engine of the runner, whose ports and
+      # files the tests cannot reach. The volumes are not on an overlay file system.
+      - name: Run the tests as root on Debian 12
+        run: |
+          docker run --rm --init --privileged --cgroupns host --shm-size 4g --env CI \
+            --volume /tmp --volume /var/lib/docker --volume "$PWD:/checkout:ro" "rust:$RUST_VERSION-bookworm" \
+            bash -c "rustup component add clippy rustfmt && cp -r /checkout /barnabas && cd /barnabas && $TEST_COMMAND"
+
+  macos:
+    name: A first record on macOS
+    runs-on: macos-15
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Install Rust and the tools of the smoke test
+        run: |
+          rustup toolchain install "$RUST_VERSION" --profile minimal
+          rustup default "$RUST_VERSION"
+          brew install bash kcat openssl@3
+          echo "$(brew --prefix openssl@3)/bin" >>"$GITHUB_PATH"
+      - run: cargo build --locked
+      - run: scripts/smoke-test target/debug/barnabas
+      - name: Test the portable system calls
+        run: 'cargo test --locked --package barnabas-os system::'
