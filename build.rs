@@ -1,5 +1,8 @@
 //! Passes the commit of the sources to the compiler, as the variable `BARNABAS_COMMIT`.
 //!
+//! The first of these applies: a `BARNABAS_COMMIT` that is set, the commit of a `git archive`, and
+//! `HEAD` of a checkout, with `-modified` if the sources differ from it. Otherwise it is `unknown`.
+//!
 //! Cargo compiles the whole crate again whenever this script runs. So the script depends on the state
 //! of git only outside the profiles `dev` and `test`, and names no file that is missing.
 

@@ -2,6 +2,16 @@
 //!
 //! Listeners can be added and removed, but not redefined. Those that are advertised or serve
 //! controllers are *registered*: other nodes rely on them, so the node's file defines them.
+//!
+//! A broker also starts if its stored options contradict its file, and logs that:
+//!
+//! - If they redefine or lack an advertised listener, the file applies.
+//! - If they lack a listener that `advertised.listeners` names, or take authentication or TLS from
+//!   another listener of the file, only the advertised listeners of the file open.
+//! - A listener that they lack and that is not advertised stays closed.
+//! - A listener that cannot open stays closed. Each change of the broker's options tries it again.
+//! - A listener that requires certificates, with a store that cannot be read, refuses all clients.
+//! - A stored `ssl.client.auth=none` overrides the file, as in Kafka.
 
 use super::broker::{find_option, strip_listener_prefix};
 use super::broker_keys::BrokerConfig;

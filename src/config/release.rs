@@ -2,6 +2,16 @@
 //!
 //! A rule that only accepts more holds in every cluster. A rule that changes what a working client
 //! sees follows `metadata.version`, so that a new binary alone changes nothing.
+//!
+//! Every option has its effect at every level. These are the changes that clients see:
+//!
+//! - 4.2: listeners and log directories are described as lists, and lists without repeated items.
+//! - 4.3: the options of a group have those of the broker as synonyms. Topics that are created
+//!   automatically get the controller's defaults, unless the broker sets its own.
+//! - 4.4: topics are described with the options that 4.1 refuses. Refusals of a group's options
+//!   name the limits as numbers.
+//!
+//! Values that only Kafka 4.1 accepts, such as lists with empty items, stay valid.
 
 /// A minor release of Apache Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

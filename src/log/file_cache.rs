@@ -6,6 +6,16 @@
 //! belongs to the [`LazyFile`] that fills it: a file is open only until its `LazyFile` is dropped
 //! or removed, or while a reader holds its `Arc<File>`. Deletions need no notification of the
 //! cache, and readers can finish.
+//!
+//! The limit of open files is divided as follows:
+//!
+//! | share | use | when it is used up |
+//! |---|---|---|
+//! | 3/8 | files that are written to | further ones go through the slots, which is slower |
+//! | 1/4, at most 4,096 | the slots | the oldest file is closed |
+//! | 1/8 | evicted files that responses still use | a response opens only one file |
+//! | 1/8, at most 1,024 | the reserve of `os/limits.rs` | fetches get KAFKA_STORAGE_ERROR |
+//! | the rest | connections, which also get what files leave unused | a new connection waits |
 
 use std::collections::VecDeque;
 use std::io;

@@ -9,6 +9,10 @@
 //! 3. The same address then refuses a connection.
 //!
 //! Anything less proves nothing, and the session timeout applies.
+//!
+//! A restarted broker proves the exit of its former process in another way, with its registration:
+//! see `proves_exit` in `controller/brokers.rs`. Brokers of Apache Kafka support neither proof.
+//! docs/operate/failures.md names the two set-ups that can imitate one.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -2,6 +2,9 @@
 //!
 //! The parts of a directory are its files, its folders and its `mod.rs`. A file `x.rs` beside a
 //! folder `x/` is the `mod.rs` of that folder.
+//!
+//! Method calls are not imports. So the files with the methods of one large type, such as `Log`,
+//! may call each other.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;

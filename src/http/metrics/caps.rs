@@ -1,4 +1,16 @@
 //! The most topics, partitions, groups and clients that have series of their own.
+//!
+//! | cap | series | chosen first |
+//! |---|---|---|
+//! | topics | topics | most recent bytes of producers and consumers, then size |
+//! | topics | pairs of group and topic | largest lag |
+//! | partitions | replicas | as for topics, but leaders before followers |
+//! | partitions | committed offsets | largest lag; a second counts as 100 records |
+//! | groups | groups | groups with members, then largest lag |
+//! | clients | pairs of user and client id | most recent bytes |
+//!
+//! Up to half of the places go first to under-replicated partitions, late transactions and
+//! throttled clients. `busiest` keeps the choice stable between scrapes.
 
 use barnabas_config::BrokerConfig;
 

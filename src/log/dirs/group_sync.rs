@@ -3,6 +3,17 @@
 //!
 //! Each sync of the file system stands where every log would sync its own files. It is only a
 //! shortcut: a log that it does not cover, also after a failure, syncs these files itself.
+//!
+//! | event | what is synced |
+//! |---|---|
+//! | partitions are created | nothing before the first batch; see `prepare` |
+//! | a partition gets a new leader | usually nothing; `epoch_file` has the exceptions |
+//! | the node stops in order | the files of all partitions that are new or have changed |
+//! | a topic is deleted | the log directory, and each checkpoint file with an offset of it |
+//!
+//! For many partitions, the file system is synced once in the background after their creation, and
+//! twice at a stop. `os/file_system.rs` has the conditions. A failure of that call may concern the
+//! file of another process, so it is logged and leaves the directory online.
 
 use std::path::Path;
 use std::sync::{Arc, Weak};

@@ -18,6 +18,15 @@
 //! - `voter_state`: whether this voter is catching up, and what is committed
 //! - `eligibility`: whom a voter may elect after it has lost records
 //! - `origin`: how a log began
+//!
+//! Beside Kafka's files, the directory has up to four that Kafka ignores:
+//!
+//! | file | content |
+//! |---|---|
+//! | `quorum-anchor` | the offset at which the log starts, and its Raft index on this node |
+//! | `quorum-voter` | the origin of the log, and whether the voter is catching up |
+//! | `quorum-committed` | an offset up to which the log is known to be committed |
+//! | `quorum-reserve` | nothing; it holds space for a full disk, and a backup may omit it |
 
 pub(super) mod control;
 pub(super) mod eligibility;

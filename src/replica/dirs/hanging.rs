@@ -1,5 +1,9 @@
 //! Replicas in a log directory whose disk hangs. They stop acting in an outdated role, and leaders
 //! withdraw once the disk is stuck. The directory stays online, so they return with the disk.
+//!
+//! Leaders withdraw only from `metadata.version` 3.7-IV2 on. A write that has begun gets its
+//! response when the disk returns. No move to a hanging disk starts. A running move pauses, and
+//! cannot be cancelled until the disk returns.
 
 use std::sync::Arc;
 

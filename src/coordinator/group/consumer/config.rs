@@ -1,4 +1,15 @@
 //! The options of one consumer group, and the rules that depend on the level of the cluster.
+//!
+//! | rule | from the level of |
+//! |---|---|
+//! | A member may commit with an older epoch if it has had the partitions since (KIP-1251). | any |
+//! | A member loses unsubscribed topics at once. | 4.2 |
+//! | An offset that is committed by name is stored with the id of its topic. | 4.2 |
+//! | The first member of a group gets epoch 2. | 4.3 |
+//! | A group gets at most one target assignment in an interval (KIP-1263). | 4.3, or if it is set |
+//! | A change of the preferred assignor starts a rebalance. | 4.4 |
+//! | The migration policy `disabled` keeps classic members out of consumer groups. | 4.4 |
+//! | A description lists partitions that a member must still revoke as assigned. | 4.4 |
 
 use std::sync::Arc;
 
