@@ -3,7 +3,7 @@
 
 use crate::exception::Exception;
 use barnabas_base::logging::warn;
-use barnabas_config::broker::find_option;
+use barnabas_config::broker::{find_option, is_known_outside_table};
 
 use self::Effect::{Applied, Impossible, Tuning};
 use self::Type::{Boolean, Int, Long, OneOf, OneOfAnyCase, Text};
@@ -184,6 +184,7 @@ pub(crate) fn check(client: ClientKind, given: &[(&str, &str)]) -> Result<(), Ex
 fn is_of_connection_or_node(name: &str) -> bool {
     name == "sasl.mechanism"
         || find_option(name).is_some()
+        || is_known_outside_table(name)
         || KNOWN_PREFIXES.iter().any(|it| name.starts_with(it))
 }
 

@@ -373,7 +373,7 @@ pub(crate) fn strip_listener_prefix(name: &str) -> Option<&str> {
 
 /// Whether an option outside of the table belongs to the authorizer or to config providers, or comes
 /// from a variable with which the images of Kafka find key stores and passwords.
-pub(super) fn is_known_outside_table(name: &str) -> bool {
+pub fn is_known_outside_table(name: &str) -> bool {
     let whole = [
         "ssl.keystore.filename",
         "ssl.keystore.credentials",

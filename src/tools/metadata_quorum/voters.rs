@@ -5,6 +5,7 @@ use std::slice;
 
 use crate::admin::{self, request_error};
 use barnabas_base::Uuid;
+use barnabas_base::logging::warn;
 use barnabas_command::exception::Exception;
 use barnabas_command::output::print_line;
 use barnabas_command::session::ClientProperties;
@@ -12,6 +13,8 @@ use barnabas_command::subcommands::{Argument, Call};
 use barnabas_config::listeners::{Endpoint, parse_endpoints, print_endpoints};
 use barnabas_os::disk::Disk;
 use barnabas_protocol::error::ErrorCode;
+
+const LOGGER: &str = "barnabas::tools::metadata_quorum";
 
 const DRY_RUN: Argument = Argument::flag("--dry-run", "", "Print the change without making it.");
 const ID: Argument = Argument::with_value("--controller-id", "-i", "ID", "The id of the voter.")
@@ -42,7 +45,7 @@ pub(super) async fn add(call: &Call, properties: &ClientProperties) -> Result<()
     if !call.has(DRY_RUN.long) {
         let mut admin = admin::connect(call, properties).await?;
         let added = admin.add_voter(id, directory, &endpoints).await;
-        added.map_err(request_error)?;
+        added.map_err(|error| explain_refusal(id, error.into()))?;
         done = "Added";
     }
     let endpoints = endpoints.iter().map(slice::from_ref).map(print_endpoints);
@@ -51,6 +54,19 @@ pub(super) async fn add(call: &Call, properties: &ClientProperties) -> Result<()
         endpoints.collect::<Vec<_>>().join(", ")
     ));
     Ok(())
+}
+
+/// Kafka's messages do not say which mistake usually causes them.
+fn explain_refusal(id: i32, error: Exception) -> Exception {
+    if error.is(ErrorCode::DuplicateVoter) {
+        warn!("If the disk of controller {id} was replaced, run remove-controller first.");
+    } else if error.is(ErrorCode::RequestTimedOut) {
+        warn!(
+            "If this lasts, check that controller {id} runs, and that it was not formatted with \
+             --standalone; see docs/operate/troubleshooting.md"
+        );
+    }
+    request_error(error)
 }
 
 pub(super) async fn remove(call: &Call, properties: &ClientProperties) -> Result<(), Exception> {

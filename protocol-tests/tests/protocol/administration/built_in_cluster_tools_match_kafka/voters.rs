@@ -52,7 +52,9 @@ fn the_leader_is_removed_from_the_voters_and_added_again() {
     let again = run(brokers, &add);
     assert_eq!(again.status, "1");
     assert!(
-        again.stderr.contains("DuplicateVoterException"),
+        again.stderr.contains("DuplicateVoterException")
+            && again.stderr.contains("run remove-controller first")
+            && !again.stderr.contains("are unknown"),
         "{again:?}"
     );
 }
