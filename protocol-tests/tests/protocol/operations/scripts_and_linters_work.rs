@@ -432,3 +432,26 @@ fn a_file_exempt_from_linters_is_checked_after_a_change() {
     copy.write_executable("old.sh", "#!/bin/bash\ncd a\ncd b\n");
     assert!(!copy.run("lint shell").status.success());
 }
+
+#[test]
+fn a_renewed_certificate_names_a_new_host_and_keeps_the_authority() {
+    skip_unless_barnabas!();
+    let directory = tempfile::tempdir().unwrap();
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/secrets");
+    let call = |program: &Path, line: &str| {
+        let mut command = Command::new(program);
+        command.args(line.split(' ')).current_dir(&directory);
+        run(line, &mut command, b"", Duration::from_secs(60))
+    };
+    let verify = "verify -CAfile secrets/ca.pem -verify_hostname host4 secrets/node.pem";
+    let is_valid = || call(Path::new("openssl"), verify).status.success();
+    let kept = || ["ca.pem", "jaas.conf"].map(|it| directory.path().join("secrets").join(it));
+
+    assert!(!call(&script, "--renew host1").status.success());
+    call(&script, "host1").expect_success();
+    let before = kept().map(|it| fs::read(it).unwrap());
+    assert!(!is_valid());
+    call(&script, "--renew host1 host4").expect_success();
+    assert!(is_valid());
+    assert_eq!(kept().map(|it| fs::read(it).unwrap()), before);
+}
