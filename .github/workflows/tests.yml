@@ -3,6 +3,7 @@ name: Tests
 on:
   push:
     branches: ['**']
+    tags: ['**']
   pull_request:
   schedule:
     - cron: '17 2 * * 0'
