@@ -50,10 +50,11 @@ impl Shortcuts {
     /// A file brings Kafka's defaults, which surprise a user who has started without one before.
     pub(super) fn warn_of_kafka_defaults(&self, start: &StartArgs, config: &BrokerConfig) {
         let has_default_host = self.port.is_some() || !config.given.contains_key("listeners");
-        let is_open = has_default_host.then_some((
-            "listens on all interfaces, where every client may do everything",
-            "listeners=PLAINTEXT://localhost:9092",
-        ));
+        let listeners = match self.port {
+            Some(port) => format!("listeners=PLAINTEXT://localhost:{port} (in place of --port)"),
+            None => "listeners=PLAINTEXT://localhost:9092".to_owned(),
+        };
+        let is_open = has_default_host.then_some(("listens on all interfaces", listeners.as_str()));
         let is_temporary = config.implied.contains(&"log.dirs").then_some((
             "keeps its data in /tmp/kafka-logs, which the system may delete",
             "log.dirs",

@@ -30,9 +30,9 @@ use barnabas_os::clock;
 use barnabas_os::disk_watch::DiskWatch;
 
 const NO_FIRST_VOTERS: &str = "this controller is no voter, and its bootstrap servers have no \
-    leader. If the cluster exists, start its controllers or correct their addresses. If it is new, \
-    it has no first voter: stop one node, move its data directory away, run `barnabas format \
-    --standalone` there, and start it; see docs/deploy/production.md";
+    leader. If the cluster exists, start its controllers or correct their addresses. Only if no \
+    node was ever formatted with --standalone: stop one node, move its data directory away, and \
+    found the cluster there with `barnabas format --standalone` as in docs/deploy/production.md";
 
 /// Access to the quorum for the other parts of the node, which cannot stop it.
 #[derive(Clone)]

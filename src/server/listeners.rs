@@ -85,7 +85,7 @@ impl BoundListener {
         Ok(OpenListener {
             listener: Listener::new(&self.endpoint.listener, kind, socket),
             name: self.endpoint.listener,
-            shown_address: displayed_address(self.address),
+            address: self.address,
         })
     }
 }
@@ -100,10 +100,19 @@ pub(super) struct OpenListeners {
 pub(super) struct OpenListener {
     pub(super) listener: Listener,
     pub(super) name: String,
-    pub(super) shown_address: SocketAddr,
+    address: SocketAddr,
 }
 
 impl OpenListener {
+    /// An address that a local client can use, and whether other machines reach the port too.
+    pub(super) fn description(&self) -> String {
+        let scope = match self.address.ip().is_unspecified() {
+            true => " and on all other interfaces",
+            false => "",
+        };
+        format!("{}://{}{scope}", self.name, displayed_address(self.address))
+    }
+
     /// Opens the port of a listener that is added to a running broker.
     pub(super) async fn open(config: &BrokerConfig, endpoint: &Address) -> Result<Self, Fault> {
         let bound = bind_listener(endpoint, socket_options(config)).await;

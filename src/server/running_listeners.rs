@@ -180,7 +180,7 @@ impl RunningListeners {
         security: ListenerSecurity,
         key_tasks: Tasks,
     ) {
-        info!("listening on {}://{}", open.name, open.shown_address);
+        info!("listening on {}", open.description());
         let stored = self.stored.clone();
         let serving = open.listener.serve(
             self.dispatcher.clone(),

@@ -101,7 +101,7 @@ impl ReplicaManager {
                     partition = %name,
                     "the log of a replica is missing, so it cannot lead: if no other replica is \
                      elected, put the log back and restart the node, or accept the loss of records \
-                     with `kafka-leader-election --election-type unclean`"
+                     with `barnabas leader-election --election-type unclean`"
                 );
                 self.report_lost_log((topic.id, index), name);
             }

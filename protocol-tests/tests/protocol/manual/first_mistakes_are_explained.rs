@@ -5,7 +5,7 @@ use std::process::Command;
 
 use protocol_tests::broker::{binary, without_kafka_variables};
 use protocol_tests::cluster::{Cluster, Discovery, Roles};
-use protocol_tests::process::run;
+use protocol_tests::process::{RunningProgram, run};
 use protocol_tests::wait::LIMIT;
 use protocol_tests::{BrokerKind, skip_unless_barnabas};
 
@@ -97,5 +97,19 @@ fn listed_voters_name_the_one_that_does_not_fit() {
         let line = last_line(&mut cluster, id);
         assert!(line.contains("founds a cluster"), "{line}");
         assert!(line.contains("controller 3 at"), "{line}");
+    }
+}
+
+#[test]
+fn the_log_says_whether_other_machines_reach_a_listener() {
+    skip_unless_barnabas!();
+    for (host, is_open) in [("", true), ("localhost", false)] {
+        let directory = tempfile::tempdir().unwrap();
+        let mut start = Command::new(binary());
+        start.args(["start", "--override"]).current_dir(&directory);
+        start.arg(format!("listeners=PLAINTEXT://{host}:0"));
+        let node = RunningProgram::start("start", without_kafka_variables(&mut start));
+        let line = node.wait_for_line(0, |it| it.contains("listening on"), LIMIT);
+        assert_eq!(line.contains("all other interfaces"), is_open, "{line}");
     }
 }
