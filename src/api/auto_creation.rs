@@ -160,6 +160,9 @@ fn reduced_option(config: &BrokerConfig, is_single: bool, topic: &str) -> Option
         names::GROUP_METADATA_TOPIC => "offsets.topic.replication.factor",
         names::TRANSACTION_STATE_TOPIC => "transaction.state.log.replication.factor",
         names::SHARE_GROUP_STATE_TOPIC => "share.coordinator.state.topic.replication.factor",
+        names::REMOTE_LOG_METADATA_TOPIC => {
+            "rlmm.config.remote.log.metadata.topic.replication.factor"
+        }
         _ => return None,
     };
     (is_single && !config.given.contains_key(option)).then_some(option)
@@ -222,6 +225,19 @@ fn new_topic(
                 factor,
                 configs,
             )
+        }
+        names::REMOTE_LOG_METADATA_TOPIC => {
+            let factor = config.remote_log_metadata_replication_factor;
+            let option = "rlmm.config.remote.log.metadata.topic.min.isr";
+            let min_isr = reduce_min_isr(option, config.remote_log_metadata_min_isr, factor);
+            let configs = vec![
+                ("cleanup.policy", "delete".to_owned()),
+                ("min.insync.replicas", min_isr.to_string()),
+                ("remote.storage.enable", "false".to_owned()),
+                ("retention.ms", "-1".to_owned()),
+                ("unclean.leader.election.enable", "false".to_owned()),
+            ];
+            (config.remote_log_metadata_num_partitions, factor, configs)
         }
         _ => {
             // With -1 the default of the controller applies (KIP-1211).

@@ -234,6 +234,10 @@ pub fn add_node_defaults(mut given: OptionValues) -> OptionValues {
         .or_insert_with(|| id.clone());
     given.entry("broker.id".to_owned()).or_insert(id);
     zookeeper::name_controller_listener(&mut given);
+    if (given.get("remote.log.storage.url")).is_some_and(|url| !url.trim().is_empty()) {
+        let switch = given.entry("remote.log.storage.system.enable".to_owned());
+        switch.or_insert_with(|| "true".to_owned());
+    }
     given
         .entry("process.roles".to_owned())
         .or_insert_with(|| "broker,controller".to_owned());

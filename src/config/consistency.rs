@@ -20,6 +20,7 @@ impl BrokerConfig {
         self.check_groups()?;
         self.check_codecs()?;
         self.check_log()?;
+        self.check_remote_store()?;
         self.check_replication()?;
         self.check_bootstrap_servers()?;
         self.check_quorum()?;

@@ -115,7 +115,8 @@ pub enum Flag {
     Assertions,
     /// The option names the class for descriptions of topologies, which need not exist.
     Descriptions,
-    Tiered,
+    /// The option names or configures a plug-in for tiered storage.
+    TieredPlugin,
 }
 
 impl Flag {
@@ -127,7 +128,9 @@ impl Flag {
             Self::Kerberos => Some("Kerberos is not supported"),
             Self::Assertions => Some("this release does not request tokens with JWT assertions"),
             Self::Descriptions => Some("this release does not store descriptions of topologies"),
-            Self::Tiered => Some("this release does not support tiered storage"),
+            Self::TieredPlugin => {
+                Some("remote.log.storage.url replaces the plug-ins of tiered storage")
+            }
         }
     }
 }

@@ -61,10 +61,10 @@ config_keys! {
         "", ThrottledReplicas, Dynamic;
     /// The size of a tiered log on the local disk; -2 for its whole size.
     "local.retention.bytes" local_retention_bytes: i64 = "-2", AtLeast(-2), Dynamic
-        from ["log.local.retention.bytes"], Tiered;
+        from ["log.local.retention.bytes"];
     /// The age of a tiered log on the local disk; -2 for its whole age.
     "local.retention.ms" local_retention_ms: i64 = "-2", AtLeast(-2), Dynamic
-        from ["log.local.retention.ms"], Tiered;
+        from ["log.local.retention.ms"];
     /// Records older than this are compacted, whatever share of the log is uncompacted.
     "max.compaction.lag.ms" max_compaction_lag_ms: i64 = "9223372036854775807", AtLeast(1), Dynamic
         from ["log.cleaner.max.compaction.lag.ms"];
@@ -103,17 +103,17 @@ config_keys! {
         from ["log.preallocate"];
     /// The bytes of newer records after which a closed segment is copied to remote storage.
     "remote.copy.lag.bytes" remote_copy_lag_bytes: i64 = "-1", AtLeast(-1), Dynamic
-        from ["log.remote.copy.lag.bytes"], Newer, Tiered;
+        from ["log.remote.copy.lag.bytes"], Newer;
     /// The age at which a closed segment is copied to remote storage.
     "remote.copy.lag.ms" remote_copy_lag_ms: i64 = "0", AtLeast(-1), Dynamic
-        from ["log.remote.copy.lag.ms"], Newer, Tiered;
+        from ["log.remote.copy.lag.ms"], Newer;
     /// Whether a tiered topic stops copying segments to remote storage.
-    "remote.log.copy.disable" remote_log_copy_disable: bool = "false", Any, Dynamic, Tiered;
+    "remote.log.copy.disable" remote_log_copy_disable: bool = "false", Any, Dynamic;
     /// Whether the remote segments are deleted when `remote.storage.enable` is switched off.
     "remote.log.delete.on.disable"
-        remote_log_delete_on_disable: bool = "false", Any, Dynamic, Tiered;
+        remote_log_delete_on_disable: bool = "false", Any, Dynamic;
     /// Whether the topic keeps old segments in remote storage.
-    "remote.storage.enable" remote_storage_enable: bool = "false", Any, Dynamic, Tiered;
+    "remote.storage.enable" remote_storage_enable: bool = "false", Any, Dynamic;
     /// The oldest segments of a partition are deleted while it is larger than this; -1 for no
     /// limit.
     "retention.bytes" retention_bytes: i64 = "-1", Any, Dynamic

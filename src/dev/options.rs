@@ -173,7 +173,7 @@ impl NodeOptions<'_> {
     }
 }
 
-fn defaults(brokers: usize) -> [(&'static str, String); 10] {
+fn defaults(brokers: usize) -> [(&'static str, String); 13] {
     let replicas = brokers.min(3);
     [
         ("default.replication.factor", replicas),
@@ -186,7 +186,16 @@ fn defaults(brokers: usize) -> [(&'static str, String); 10] {
             "share.coordinator.state.topic.min.isr",
             (replicas - 1).max(1),
         ),
+        (
+            "rlmm.config.remote.log.metadata.topic.replication.factor",
+            replicas,
+        ),
+        (
+            "rlmm.config.remote.log.metadata.topic.min.isr",
+            (replicas - 1).max(1),
+        ),
         // Each reset creates these topics again.
+        ("rlmm.config.remote.log.metadata.topic.num.partitions", 5),
         ("offsets.topic.num.partitions", 5),
         ("transaction.state.log.num.partitions", 5),
         ("share.coordinator.state.topic.num.partitions", 5),

@@ -8,6 +8,8 @@ pub const GROUP_METADATA_TOPIC: &str = "__consumer_offsets";
 pub const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
 /// The internal topic with the state of share groups.
 pub const SHARE_GROUP_STATE_TOPIC: &str = "__share_group_state";
+/// The list of the segments in remote storage. As in Kafka, it does not count as internal.
+pub const REMOTE_LOG_METADATA_TOPIC: &str = "__remote_log_metadata";
 /// The name of the metadata log, which is not an ordinary topic.
 pub const CLUSTER_METADATA_TOPIC: &str = "__cluster_metadata";
 

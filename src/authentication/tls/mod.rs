@@ -75,6 +75,16 @@ pub fn client_config(options: &TlsOptions) -> Result<Arc<rustls::ClientConfig>, 
     settings.client_config().map(Arc::new)
 }
 
+/// An HTTP client needs settings for TLS even for plain HTTP, which must work without any authority.
+pub fn client_config_without_trust() -> Arc<rustls::ClientConfig> {
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let config = rustls::ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .expect("the default provider supports the default versions")
+        .with_root_certificates(rustls::RootCertStore::empty());
+    Arc::new(config.with_no_client_auth())
+}
+
 /// The settings of a client on this machine that checks whether a listener serves. It trusts the
 /// certificates of the listener, and presents one of them if the listener trusts its issuer.
 /// Otherwise the connection may end with a [refusal](failure::is_certificate_refusal).

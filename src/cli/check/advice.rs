@@ -78,9 +78,9 @@ pub(super) fn for_option(name: &str) -> &'static str {
 pub(super) fn for_key(key: &ConfigKey) -> &'static str {
     if is_harmless(key) {
         "Nothing. Such options may stay for the way back."
-    } else if key.flags.contains(&Flag::Tiered) {
-        "Size the local disks for the whole retention of all topics, and remove the options of \
-         tiered storage."
+    } else if key.flags.contains(&Flag::TieredPlugin) {
+        "Set remote.log.storage.url, or size the local disks for the whole retention of all topics. \
+         Then remove the options of the plug-in."
     } else {
         REMOVE
     }

@@ -112,7 +112,7 @@ impl HttpEndpoint {
         })?;
         let tls = match url.scheme() {
             "https" => tls_config(options)?,
-            _ => tls_config_without_trust(),
+            _ => tls::client_config_without_trust(),
         };
         let proxies = Proxies::read(&options.java.system_properties, url.scheme());
         let client = |has_credentials| {
@@ -295,16 +295,6 @@ fn tls_config(options: &SaslOptions<'_>) -> Result<Arc<rustls::ClientConfig>, Co
     config.map_err(|why| options.error(format_args!("HTTPS cannot be used: {why}")))
 }
 
-/// The client needs settings for TLS even for plain HTTP, which must work without any authority.
-fn tls_config_without_trust() -> Arc<rustls::ClientConfig> {
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let config = rustls::ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .expect("the default provider supports the default versions")
-        .with_root_certificates(rustls::RootCertStore::empty());
-    Arc::new(config.with_no_client_auth())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -344,7 +334,7 @@ mod tests {
         let given = given.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let java = JavaEnvironment::default();
         let options = SaslOptions::of_client(&given.into(), &java).unwrap();
-        let builder = client_builder(&options, &tls_config_without_trust()).unwrap();
+        let builder = client_builder(&options, &tls::client_config_without_trust()).unwrap();
         let client = builder
             .resolve_to_addrs("localhost", &addresses)
             .build()
