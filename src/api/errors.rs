@@ -4,6 +4,7 @@
 use barnabas_log::fault::Fault;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_replica::fault::{DirMoveFault, PartitionFault};
+use barnabas_replica::remote_tier::RemoteFault;
 
 /// The error code for a failed operation on a partition.
 pub(crate) fn partition_error(fault: PartitionFault) -> ErrorCode {
@@ -20,7 +21,10 @@ pub(crate) fn partition_error(fault: PartitionFault) -> ErrorCode {
         PartitionFault::OffsetOutOfRange => ErrorCode::OffsetOutOfRange,
         PartitionFault::Read(fault) => unreadable_log(&fault),
         PartitionFault::Offline | PartitionFault::Write(_) => ErrorCode::KafkaStorageError,
-        PartitionFault::Panicked => ErrorCode::UnknownServerError,
+        PartitionFault::Remote(RemoteFault::Pending) => ErrorCode::RequestTimedOut,
+        PartitionFault::Remote(RemoteFault::Unreadable) | PartitionFault::Panicked => {
+            ErrorCode::UnknownServerError
+        }
     }
 }
 

@@ -170,6 +170,7 @@ pub(super) fn client_error(fault: &PartitionFault) -> ErrorCode {
         | PartitionFault::NotEnoughReplicasAfterAppend
         | PartitionFault::OffsetOutOfRange
         | PartitionFault::Read(_)
+        | PartitionFault::Remote(_)
         | PartitionFault::Panicked => ErrorCode::UnknownServerError,
     }
 }

@@ -46,13 +46,11 @@ impl LagLookup {
         connector: NodeConnector,
         image: ImageSource,
     ) -> Self {
-        let leaders = LeaderConnections {
-            pool: ConnectionPool::new(connector, format!("broker-{node}-lag")),
+        let leaders = LeaderConnections::new(
+            ConnectionPool::new(connector, format!("broker-{node}-lag")),
             image,
-            timeout: TIMEOUT,
-            first_refusals: Default::default(),
-            denial: Default::default(),
-        };
+            TIMEOUT,
+        );
         Self {
             node,
             replicas,

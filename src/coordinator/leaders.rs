@@ -17,29 +17,35 @@ use barnabas_os::node_denial::NodeDenialLog;
 const LOGGER: &str = "barnabas::coordinator::leaders";
 
 /// Returns the newest cluster metadata.
-pub(crate) type ImageSource = Arc<dyn Fn() -> Arc<MetadataImage> + Send + Sync>;
+pub type ImageSource = Arc<dyn Fn() -> Arc<MetadataImage> + Send + Sync>;
 
 /// The interval at which a waiting request checks whether its receiver was fenced.
 const FENCING_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// A change of leader explains refusals for less than this time.
 const RECONNECT_AFTER_REFUSALS: Duration = Duration::from_secs(1);
 
-pub(super) struct LeaderConnections {
+pub struct LeaderConnections {
     pub(super) pool: ConnectionPool,
     pub(super) image: ImageSource,
     pub(super) timeout: Duration,
     /// The first time at which each broker has denied to lead, on its present connections.
-    pub(super) first_refusals: Mutex<BTreeMap<NodeId, Instant>>,
+    first_refusals: Mutex<BTreeMap<NodeId, Instant>>,
     pub(super) denial: NodeDenialLog,
 }
 
 impl LeaderConnections {
+    pub fn new(pool: ConnectionPool, image: ImageSource, timeout: Duration) -> Self {
+        Self {
+            pool,
+            image,
+            timeout,
+            first_refusals: Mutex::default(),
+            denial: NodeDenialLog::default(),
+        }
+    }
+
     /// Sends a request once; `None` if the broker does not respond, or is fenced before it does.
-    pub(super) async fn call<R: Callable>(
-        &self,
-        leader: NodeId,
-        request: &R,
-    ) -> Option<R::Response> {
+    pub async fn call<R: Callable>(&self, leader: NodeId, request: &R) -> Option<R::Response> {
         let address = self.address(leader)?;
         let fenced = async {
             while (self.image)().is_alive(leader) {
@@ -57,7 +63,7 @@ impl LeaderConnections {
 
     /// Records that a broker has denied to lead a partition. If that happens again later, its
     /// connections are closed: they may lead to another broker, which had its address for a moment.
-    pub(super) fn record_refusal(&self, leader: NodeId) {
+    pub fn record_refusal(&self, leader: NodeId) {
         let (now, mut first_refusals) = (clock::now(), self.first_refusals.lock());
         if now - *first_refusals.entry(leader).or_insert(now) >= RECONNECT_AFTER_REFUSALS {
             first_refusals.remove(&leader);

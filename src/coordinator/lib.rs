@@ -25,7 +25,7 @@ pub mod group_coordinator;
 mod hosted;
 mod journal;
 pub mod lag;
-mod leaders;
+pub mod leaders;
 mod load;
 mod markers;
 pub mod shards;

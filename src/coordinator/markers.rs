@@ -226,6 +226,7 @@ fn retriable_error(fault: PartitionFault) -> ErrorCode {
         | PartitionFault::OffsetOutOfRange
         | PartitionFault::Read(_)
         | PartitionFault::Write(_)
+        | PartitionFault::Remote(_)
         | PartitionFault::Panicked => ErrorCode::KafkaStorageError,
     }
 }

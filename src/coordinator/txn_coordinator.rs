@@ -66,12 +66,12 @@ impl TxnCoordinator {
     ) -> Self {
         let node = NodeId(config.node_id);
         let time = |ms: i32| Duration::from_millis(ms.try_into().unwrap_or(0));
-        let connections = |client_id| LeaderConnections {
-            pool: ConnectionPool::new(connector.clone(), client_id),
-            image: image.clone(),
-            timeout: time(config.request_timeout_ms),
-            first_refusals: Default::default(),
-            denial: Default::default(),
+        let connections = |client_id| {
+            LeaderConnections::new(
+                ConnectionPool::new(connector.clone(), client_id),
+                image.clone(),
+                time(config.request_timeout_ms),
+            )
         };
         let leaders = connections(format!("broker-{node}-txn-marker-sender"));
         let coordinators = connections(format!("AddPartitionsManager-client-{node}"));

@@ -18,6 +18,7 @@ use barnabas_os::disk_watch::DiskState;
 use barnabas_os::workers::WorkerPool;
 use barnabas_quorum::QuorumView;
 use barnabas_replica::manager::ReplicaManager;
+use barnabas_tiered::TieredStorage;
 
 /// The parts of a node, in the order in which its start creates them. A part stays set while the node
 /// stops. Only the node and its HTTP server own the view, so its files and locks end with the node.
@@ -38,9 +39,10 @@ pub struct NodeView {
     pub controller: SetOnce<Arc<ControllerServices>>,
     /// Set when a broker has registered, before its logs are loaded.
     pub replicas: SetOnce<Arc<ReplicaManager>>,
-    /// Set with the replicas.
     /// Set after `replicas`. It connects to the inter-broker listeners.
     pub broker_connector: SetOnce<NodeConnector>,
+    /// Set after `replicas`, on a broker with `remote.log.storage.url`.
+    pub tiered: SetOnce<Arc<TieredStorage>>,
     /// Set when a broker begins to apply declared resources.
     pub applies_resources: SetOnce<()>,
     /// Set when a broker listens.
@@ -78,6 +80,7 @@ impl NodeView {
             controller: SetOnce::default(),
             replicas: SetOnce::default(),
             broker_connector: SetOnce::default(),
+            tiered: SetOnce::default(),
             applies_resources: SetOnce::default(),
             broker: SetOnce::default(),
             stopping: SetOnce::default(),

@@ -84,14 +84,15 @@ impl BatchRange {
 
 impl LogReader {
     /// Lists the batches from the first one that reaches the start of `range`. Returns `None` if
-    /// there is none, or if that offset is deleted. May block on the disk.
+    /// there is none, or if that offset is not on the disk. May block on the disk.
     pub fn list_batches(&self, range: &BatchRange) -> Result<Option<BatchList>, Fault> {
         let offset = range.offsets.start;
         let listed = self.with_current_segments(|segments| {
-            if offset < self.log_start_offset() {
+            let first = floor_segment(segments, offset);
+            let Some(first) = first.filter(|_| offset >= self.log_start_offset()) else {
                 return Ok(None);
-            }
-            for at in floor_segment(segments, offset).unwrap_or(0)..segments.len() {
+            };
+            for at in first..segments.len() {
                 // Compaction may have removed the last records of a segment.
                 if let Some(first) = segments[at].locate_batch(offset)? {
                     return list_in(&segments[at..], first.position, range);
@@ -100,7 +101,7 @@ impl LogReader {
             Ok(None)
         });
         // The aborted transactions of a deleted segment are no longer known.
-        match offset < self.log_start_offset() {
+        match offset < self.local_start().0 {
             true => Ok(None),
             false => listed,
         }

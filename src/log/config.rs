@@ -33,6 +33,8 @@ pub struct LogConfig {
     pub retention_ms: i64,
     /// `retention.bytes`; negative: unlimited.
     pub retention_bytes: i64,
+    /// Set if the topic has `remote.storage.enable`, and this node has a remote store.
+    pub tiering: Option<Tiering>,
     pub file_delete_delay_ms: i64,
     /// `delete.retention.ms`: how long a compacted log keeps tombstones and transaction markers.
     pub delete_retention_ms: i64,
@@ -46,6 +48,19 @@ pub struct LogConfig {
     pub producer_id_expiration_ms: i64,
     /// The maximum number of batch positions that a log keeps in memory, 16 bytes each.
     pub recent_batches_max: usize,
+}
+
+/// When the segments of a tiered log are copied, and deleted from the disk. A negative limit is
+/// never reached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Tiering {
+    pub local_retention_ms: i64,
+    pub local_retention_bytes: i64,
+    /// A segment is copied at this age, or when this many bytes follow it.
+    pub copy_lag_ms: i64,
+    pub copy_lag_bytes: i64,
+    /// `remote.log.copy.disable`.
+    pub is_read_only: bool,
 }
 
 impl Default for LogConfig {
@@ -68,6 +83,7 @@ impl Default for LogConfig {
             delete: true,
             retention_ms: 7 * 24 * 3_600_000,
             retention_bytes: -1,
+            tiering: None,
             file_delete_delay_ms: 60_000,
             delete_retention_ms: 86_400_000,
             min_cleanable_ratio: 0.5,

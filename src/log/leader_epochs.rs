@@ -46,7 +46,7 @@ impl LeaderEpochs {
     }
 
     /// The pairs of epoch and start offset for the checkpoint file.
-    pub(crate) fn entries(&self) -> Vec<(i32, i64)> {
+    pub fn entries(&self) -> Vec<(i32, i64)> {
         let pair = |entry: &EpochEntry| (entry.epoch, entry.start);
         self.entries.iter().map(pair).collect()
     }

@@ -21,6 +21,9 @@
 //! - [`salvage`]: finds and keeps the records that a rebuild of the quorum loses
 //! - [`truncate`]: removes the newest batches
 //! - [`retention`]: removes the oldest segments
+//! - [`remote_part`]: keeps its start when the oldest segments move to remote storage
+//! - [`closed_segment`]: describes a segment for its copy there
+//! - [`excerpt`]: batches that have come back from there
 //! - [`record_ages`]: the age that jumps of the clock add to records
 //! - [`config`]: its options
 //! - [`leader_epochs`]: the first offset of each leader epoch
@@ -47,10 +50,12 @@ mod active_segment;
 pub mod batch_list;
 mod checkpoint;
 pub mod clean;
+pub mod closed_segment;
 pub mod config;
 pub mod copied_batches;
 pub mod dirs;
 mod epoch_file;
+pub mod excerpt;
 pub mod fault;
 pub mod file_cache;
 mod flush;
@@ -72,6 +77,7 @@ mod record_time;
 pub mod recovery;
 pub mod refusal;
 pub mod rejection;
+pub mod remote_part;
 mod resume_points;
 pub mod retention;
 mod roll;

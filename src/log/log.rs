@@ -23,6 +23,7 @@ use super::producers::{
 use super::read::{LogReader, SharedState};
 use super::record_ages::{self, RecordAges};
 use super::rejection::{ProducerFault, Rejection, RejectionReason};
+use super::remote_part::Mark;
 use super::segment::{AppendedBatch, Segment};
 use super::validator::ValidatedBatch;
 use barnabas_base::{LeaderEpoch, TopicId, TopicPartition};
@@ -59,6 +60,8 @@ pub struct Log {
     pub(super) pending_creation: Option<PendingCreation>,
     /// Set for a while after this node has taken over from another leader.
     pub(super) takeover: Option<Box<Takeover>>,
+    /// Set once the log start offset is independent of the first segment.
+    pub(super) mark: Option<Mark>,
 }
 
 /// Whether the directory of a log, its topic id and its leader epoch file are durable.
@@ -187,7 +190,7 @@ impl DeletedFiles {
 
 impl Log {
     /// A handle for reading this log without its mutex.
-    pub(crate) fn reader(&self) -> LogReader {
+    pub fn reader(&self) -> LogReader {
         LogReader::new(Arc::clone(&self.shared))
     }
 
@@ -465,6 +468,13 @@ impl Log {
         }
         self.is_modified = true;
         self.shared.set_log_start(offset);
+        if let Some(mark) = self.mark {
+            match self.store_mark(mark.local_start) {
+                // Remote segments are deleted only after a later attempt has succeeded.
+                Err(fault) if fault.is_transient() => {}
+                stored => stored?,
+            }
+        }
         let mut epochs = self.epochs.clone();
         if epochs.truncate_from_start(offset) {
             match self.store_epochs(epochs.clone()) {
@@ -478,14 +488,15 @@ impl Log {
     }
 
     /// Removes the closed segments that lie completely below `offset` from the log and renames
-    /// their files. The log start offset rises to the first remaining segment.
+    /// their files. The log start offset rises to the first remaining segment, if any is removed.
     pub fn delete_segments_below(&mut self, offset: i64) -> Result<DeletedFiles, Fault> {
         let bases = self.segments.iter().skip(1);
         let count = bases.take_while(|next| next.base_offset <= offset).count();
         let segments: Vec<_> = self.segments.drain(..count).collect();
         self.shared.set_segments(self.segments.clone());
-        let start = self.segments[0].base_offset;
-        self.advance_log_start_offset(start)?;
+        if count > 0 {
+            self.advance_log_start_offset(self.segments[0].base_offset)?;
+        }
         self.mark_deleted(segments)
     }
 

@@ -106,6 +106,8 @@ pub enum LookupResult {
     Empty,
     /// The offset is below the log start offset or above the log end offset.
     OutOfRange,
+    /// The offset is in the log, but below its first segment: only remote storage has it.
+    Remote,
 }
 
 /// A range of bytes in a segment file. It starts with a complete batch; the last batch may be
@@ -327,7 +329,7 @@ impl LogReader {
         self.shared.epochs().latest()
     }
 
-    pub(super) fn epochs(&self) -> Arc<LeaderEpochs> {
+    pub fn epochs(&self) -> Arc<LeaderEpochs> {
         self.shared.epochs()
     }
 
@@ -346,6 +348,18 @@ impl LogReader {
             size: segment.size(),
         };
         segments.iter().zip(ends).map(info).collect()
+    }
+
+    pub(super) fn first_segment_offset(&self) -> i64 {
+        self.shared.segments.read()[0].base_offset
+    }
+
+    /// The offsets and the size of each closed segment, oldest first.
+    pub fn closed_segment_sizes(&self) -> Vec<(Range<i64>, u64)> {
+        let segments = self.shared.segments();
+        let pairs = segments.windows(2);
+        let sizes = pairs.map(|it| (it[0].base_offset..it[1].base_offset, it[0].size()));
+        sizes.collect()
     }
 
     pub fn segment_count(&self) -> usize {
@@ -436,7 +450,9 @@ impl LogReader {
             Ok(segments) => segments,
             Err(answer) => return Some(answer),
         };
-        let at = floor_segment(&segments, range.offset)?;
+        let Some(at) = floor_segment(&segments, range.offset) else {
+            return Some(self.below_segments(range.offset));
+        };
         let segment = segments.get(at)?;
         let placed = segment.with_recent_batches(|tail| tail.find(range.offset))?;
         let on_older_segment = ends_in_newer_segment(&segments, at, range.end_offset);
@@ -480,12 +496,22 @@ impl LogReader {
         }
     }
 
+    /// The result for an offset whose segment has been deleted.
+    fn below_segments(&self, offset: i64) -> LookupResult {
+        match offset < self.log_start_offset() {
+            true => LookupResult::OutOfRange,
+            false => LookupResult::Remote,
+        }
+    }
+
     fn locate_in(
         &self,
         segments: &[Arc<Segment>],
         range: &ReadRange,
     ) -> Result<LookupResult, Fault> {
-        let from = floor_segment(segments, range.offset).unwrap_or(0);
+        let Some(from) = floor_segment(segments, range.offset) else {
+            return Ok(self.below_segments(range.offset));
+        };
         for (at, segment) in segments.iter().enumerate().skip(from) {
             if !range.min_one_batch && !segment.log.may_join_response() {
                 return Ok(LEFT_TO_NEXT_RESPONSE);

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -48,6 +49,19 @@ pub(super) fn rebuild_producers(log: &Log, now_ms: i64) -> Result<Producers, Fau
     let ends = (log.log_start_offset(), log.log_end_offset());
     let known = producers_at(disk, &log.dir, &log.segments, &snapshots, ends, deadline)?;
     Ok(known.producers)
+}
+
+/// The content of a snapshot at the end of `offsets`, also if the log has no such file.
+pub(super) fn snapshot_at(
+    segments: &[Arc<Segment>],
+    offsets: Range<i64>,
+) -> Result<Vec<u8>, Fault> {
+    let dir = segments[0].log.path().with_file_name("");
+    let (snapshots, ends) = (list_snapshots(Disk, &dir)?, (offsets.start, offsets.end));
+    let known = producers_at(Disk, &dir, segments, &snapshots, ends, i64::MIN)?;
+    Ok(snapshot::encode_snapshot(
+        &known.producers.stored_producers(),
+    ))
 }
 
 /// The producer state at an offset.

@@ -58,7 +58,7 @@ impl RecordAges {
 
     /// Moves the timestamp of the record at `offset` back by the jumps since its append. A valid
     /// timestamp stays valid.
-    pub(super) fn aged(&self, timestamp_ms: i64, offset: i64) -> i64 {
+    pub fn aged(&self, timestamp_ms: i64, offset: i64) -> i64 {
         let Some(known) = self.0.as_ref().filter(|it| offset < it.end_offset) else {
             return timestamp_ms;
         };

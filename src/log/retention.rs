@@ -22,25 +22,25 @@ const DELETED_SEGMENTS_MAX: usize = 64;
 
 /// The properties of a segment that decide whether it is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SegmentStats {
-    pub(crate) base_offset: i64,
+pub struct SegmentStats {
+    pub base_offset: i64,
     /// The base offset of the next segment; for the last segment, the log end offset.
-    pub(crate) next_offset: i64,
-    pub(crate) size: u64,
+    pub next_offset: i64,
+    pub size: u64,
     /// The largest timestamp of the records; without timestamps, the modification time of the file.
-    pub(crate) largest_timestamp_ms: i64,
+    pub largest_timestamp_ms: i64,
 }
 
 /// The retention limits of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RetentionLimits {
-    pub(crate) bytes: Option<u64>,
-    pub(crate) age_ms: Option<i64>,
+pub struct RetentionLimits {
+    pub bytes: Option<u64>,
+    pub age_ms: Option<i64>,
 }
 
 impl RetentionLimits {
     /// The retention limits of a topic; `None` for both if `cleanup.policy` lacks `delete`.
-    pub(crate) fn from_config(config: &LogConfig) -> Self {
+    pub fn from_config(config: &LogConfig) -> Self {
         Self {
             bytes: u64::try_from(config.retention_bytes)
                 .ok()
@@ -52,10 +52,10 @@ impl RetentionLimits {
 
 /// The offsets of a log and the current time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LogStatus {
-    pub(crate) log_start: i64,
-    pub(crate) high_watermark: i64,
-    pub(crate) now_ms: i64,
+pub struct LogStatus {
+    pub log_start: i64,
+    pub high_watermark: i64,
+    pub now_ms: i64,
 }
 
 /// Why a segment is deleted.
@@ -83,7 +83,7 @@ pub struct RetentionPlan {
 }
 
 /// Decides which segments are deleted. `segments` are ordered by offset; the last one is active.
-pub(crate) fn plan_retention(
+pub fn plan_retention(
     segments: &[SegmentStats],
     limits: RetentionLimits,
     status: LogStatus,
@@ -220,6 +220,7 @@ impl Log {
         high_watermark: i64,
         now_ms: i64,
     ) -> Result<RetentionResult, Fault> {
+        self.end_tiering()?;
         let status = LogStatus {
             log_start: self.log_start_offset(),
             high_watermark,
@@ -266,7 +267,15 @@ impl Log {
         &self,
         status: LogStatus,
     ) -> Result<(Vec<SegmentStats>, RetentionPlan), Fault> {
-        let limits = RetentionLimits::from_config(&self.config());
+        let config = self.config();
+        let limits = match config.tiering {
+            // The leader applies the limits to the local and the remote part together.
+            Some(_) => RetentionLimits {
+                bytes: None,
+                age_ms: None,
+            },
+            None => RetentionLimits::from_config(&config),
+        };
         let infos = self.reader().segment_infos().into_iter();
         let stats = infos.map(|info| SegmentStats {
             base_offset: info.base_offset,

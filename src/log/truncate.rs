@@ -43,7 +43,9 @@ impl Log {
             return self.mark_deleted(Vec::new());
         }
         if offset < self.segments[0].base_offset {
-            return self.truncate_fully_and_start_at(offset, now_ms);
+            // A tiered log must not begin above records that are still in remote storage.
+            let start = offset.min(self.log_start_offset());
+            return self.truncate_fully_and_start_at(start, now_ms);
         }
         self.is_modified = true;
         self.undo_unfinished_roll()?;
@@ -73,6 +75,9 @@ impl Log {
         file.sync_data().with_path(&active.log.path())?;
         self.shared
             .set_log_start(self.log_start_offset().min(offset));
+        if let Some(mark) = self.mark.filter(|it| it.log_start > offset) {
+            self.store_mark(mark.local_start)?;
+        }
         self.active_state = ActiveSegmentState::new(&self.config(), now_ms);
         self.forget_gap_from(offset);
         self.update_after_truncation(offset, now_ms)?;
@@ -109,6 +114,7 @@ impl Log {
             self.dir_durability = DirDurability::Durable;
         }
         self.forget_gap_from(0);
+        self.remove_mark()?;
         self.store_truncated_epochs(LeaderEpochs::default())?;
         self.update_after_truncation(offset, now_ms)?;
         Ok(deleted_files)

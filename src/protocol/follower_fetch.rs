@@ -59,6 +59,8 @@ pub enum Fetched {
         end_offset: i64,
     },
     OutOfRange,
+    /// The records at the position are only in remote storage.
+    MovedToTier,
     Refused(ErrorCode),
 }
 
@@ -233,6 +235,7 @@ fn fetched(data: PartitionData) -> Fetched {
             log_start_offset: data.log_start_offset,
         }),
         Err(ErrorCode::OffsetOutOfRange) => Fetched::OutOfRange,
+        Err(ErrorCode::OffsetMovedToTieredStorage) => Fetched::MovedToTier,
         Err(code) => Fetched::Refused(code),
     }
 }

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::changed_partitions::{ChangedPartitions, PartitionKey};
+use super::remote_tier::TierSlot;
 use barnabas_base::logging::{error, warn};
 use barnabas_base::timers::Timers;
 use barnabas_base::{DirectoryId, TopicPartition};
@@ -62,6 +63,7 @@ pub(crate) struct BackgroundWork {
     pub(super) dir_assignments: DirAssignments,
     /// Compressed batches that wait for their validation.
     pub(super) validations: TwoQueues,
+    pub(super) tier: TierSlot,
 }
 
 /// Replicas whose log directory has to be reported to the controller.

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use crate::remote_tier::RemoteFault;
 use barnabas_log::copied_batches::FollowerAppendError;
 use barnabas_log::fault::Fault;
 use barnabas_os::disk_watch::JobError;
@@ -39,6 +40,8 @@ pub enum PartitionFault {
     /// succeed, for example once the disk has space again.
     #[error("the log cannot be written")]
     Write(#[source] Arc<Fault>),
+    #[error(transparent)]
+    Remote(#[from] RemoteFault),
     /// The panic has already been logged.
     #[error("the operation panicked")]
     Panicked,
@@ -55,6 +58,10 @@ pub(super) enum FollowerFault {
     NewerEpoch,
     #[error("the leader refuses the fetch offset, but its log suggests no other one")]
     NoCommonOffset,
+    #[error("the first records are in remote storage, where the search for their end goes on")]
+    AwaitsRemoteHistory,
+    #[error("the first records are in remote storage, but this node has no remote.log.storage.url")]
+    NoRemoteStore,
     #[error(transparent)]
     Batch(FollowerAppendError),
     #[error(transparent)]

@@ -13,6 +13,7 @@
 //! - `background_work`: the queue in which partitions leave work for `background`.
 //! - `changed_partitions`: the partitions that the next round of periodic work visits.
 //! - `cleaner_stats`: the statistics of compaction.
+//! - `remote_tier`: what partitions need from tiered storage.
 //! - `lost_leader`: a leader that has just closed its connection.
 //! - `traffic`: counts the writes and reads of partitions.
 //! - `quota`: limits the bytes per second of throttled replication.
@@ -32,6 +33,7 @@ mod metadata_updates;
 pub mod partition;
 mod pending_updates;
 pub mod quota;
+pub mod remote_tier;
 pub mod replication;
 mod throttler;
 pub mod traffic;

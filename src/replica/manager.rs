@@ -1,8 +1,8 @@
 //! `ReplicaManager` owns the log directories and all partitions that have a replica on this node.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
@@ -16,6 +16,7 @@ use super::partition::config::{duration_from_ms, partition_config};
 use super::partition::replica_move::MoveQueue;
 use super::pending_updates::PendingUpdates;
 use super::quota::{ReplicationQuota, Side};
+use super::remote_tier::RemoteTier;
 use super::traffic::{DepartedTraffic, TrafficCounts};
 use barnabas_base::{FastMap, LeaderEpoch, NodeId, TopicId, TopicPartition};
 use barnabas_config::options::Options;
@@ -172,6 +173,11 @@ impl ReplicaManager {
         (counts.collect(), departed.clone())
     }
 
+    /// Lets the partitions read from remote storage. Only the first call has an effect.
+    pub fn set_remote_tier(&self, tier: Weak<dyn RemoteTier>) {
+        let _ = self.background.tier.0.set(tier);
+    }
+
     pub fn dirs(&self) -> &LogDirs {
         &self.dirs
     }
@@ -200,5 +206,7 @@ impl ReplicaManager {
 /// Whether the partitions of a topic have no directory before their first record. Most partitions of
 /// internal topics stay empty, and so do most of those that `barnabas dev` creates at each reset.
 pub(super) fn is_created_lazily(topic: &str) -> bool {
-    names::is_internal_topic(topic) || node_threads::current().is_some()
+    names::is_internal_topic(topic)
+        || topic == names::REMOTE_LOG_METADATA_TOPIC
+        || node_threads::current().is_some()
 }

@@ -87,6 +87,7 @@ impl ReplicaManager {
                 .or_insert_with(|| config::partition_config(&self.options, image, name));
             let former = partition.reader().config();
             partition.with_log(|open| open.set_config(config.log.clone()));
+            partition.end_tiering();
             partition.flush_if_stricter_than(&former);
             partition.handle_event(|it, end| it.apply_limits(config.isr_limits, end));
             partition.apply_throttles(config, self.node);
@@ -134,6 +135,7 @@ impl ReplicaManager {
         topic_config: &PartitionConfig,
     ) {
         partition.apply_throttles(topic_config, self.node);
+        partition.end_tiering();
         let role = LeaderAndIsr::from_registration(registration, topic_config.isr_limits);
         debug!(partition = %partition.name, leader = role.leader.0, epoch = role.leader_epoch.0, "applying leader and ISR");
         if let Err(fault) = partition.set_leader_and_isr(role, &image.brokers) {

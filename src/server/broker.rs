@@ -15,7 +15,7 @@ use super::publish::Publisher;
 use super::running_listeners::RunningListeners;
 use super::{
     assignments, authorization, broker_services, disks, registration, security_hints, settings,
-    unsupported,
+    tiered, unsupported,
 };
 use barnabas_api::ApiDispatcher;
 use barnabas_api::context::BrokerServices;
@@ -102,9 +102,13 @@ impl Broker {
             .map_err(|why| Fault::Option(why.message))?;
         authorization::check_stored_acls(node.options.startup_config(), &image)?;
         warn_of_settings(node, route, &image);
-        load_logs(&replicas, image.clone()).await?;
+        let tiered = tiered::create(node, route, &services, &brokers).await?;
+        load_logs(&replicas, image.clone(), tiered.is_some()).await?;
         disks::watch_log_dirs(node, &replicas);
         replicas.start_background_tasks(&node.tasks);
+        if let Some(tiered) = tiered {
+            tiered.start(&node.tasks);
+        }
         replicas.start_replication(epoch, brokers, route.channel(), &node.tasks);
         share_states.start(&image);
         groups.start(&image);
@@ -198,7 +202,8 @@ impl Broker {
 /// Warns of options and metadata that lack the effect which an operator expects.
 fn warn_of_settings(node: &NodeParts, route: &ControllerRoute, image: &MetadataImage) {
     let config = node.options.startup_config();
-    unsupported::warn_of_unsupported_features(config, image);
+    unsupported::warn_of_unsupported_features(config);
+    tiered::warn_of_missing_store(config, image);
     authorization::warn_of_open_access(config, image);
     security_hints::warn_of_stored_client_auth(config, &node.options.current().config);
     if node.authorizer.is_some() && !node.quorum.is_only_voter() {
@@ -209,10 +214,14 @@ fn warn_of_settings(node: &NodeParts, route: &ControllerRoute, image: &MetadataI
     unsupported::warn_of_cordoning_below_its_level(&node.options.current().config, image);
 }
 
-async fn load_logs(replicas: &Arc<ReplicaManager>, image: Arc<MetadataImage>) -> Result<(), Fault> {
+async fn load_logs(
+    replicas: &Arc<ReplicaManager>,
+    image: Arc<MetadataImage>,
+    has_store: bool,
+) -> Result<(), Fault> {
     let loading = replicas.clone();
     let loaded = tasks::spawn_blocking(move || {
-        unsupported::check_no_remote_records(loading.dirs(), &image)?;
+        tiered::check_remote_records(loading.dirs(), &image, has_store)?;
         loading.load_logs(&image);
         Ok(())
     });

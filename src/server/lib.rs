@@ -28,6 +28,7 @@
 //! - `dirs`: opens the data directories at the start.
 //! - `disks`: watches their disks, and reacts to one that is slow or hangs.
 //! - `cut_off`: sends clients away from a broker that can no longer follow the metadata.
+//! - `tiered`: starts tiered storage, and refuses logs whose remote records it cannot reach.
 //! - `unsupported`: warnings about requested features that this release does not support.
 //! - `security_hints`: warnings about options that seem to protect a node, but do not.
 //! - `settings`: derives the settings of the quorum and the controller from the options.
@@ -62,7 +63,8 @@ mod running_listeners;
 mod security_hints;
 mod settings;
 mod shared_addresses;
+mod tiered;
 mod unsupported;
 
 pub use self::authentication::load_login;
-pub use self::unsupported::is_tiered;
+pub use self::tiered::is_tiered;

@@ -4,7 +4,7 @@
 use std::convert::Infallible;
 use std::future::pending;
 use std::task::Waker;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::failure::{self, Failure};
 use super::loaded::{Job, LoadedPartition, RETRY_BACKOFF, RETRY_DELAY_MAX};
@@ -119,10 +119,13 @@ async fn read_state(partition: &LoadedPartition) -> Result<StoredState, Refusal>
     partition.services.persister.read(request).await
 }
 
+/// The time that the search for a start offset may wait for remote storage.
+const REMOTE_SEARCH_TIME: Duration = Duration::from_secs(30);
+
 /// The offset at which `share.auto.offset.reset` lets a group begin.
 async fn first_offset(partition: &LoadedPartition, latest: i64) -> Result<i64, PartitionFault> {
     let (replica, settings) = (&partition.replica, partition.settings());
-    let (reader, epoch) = (replica.reader().clone(), partition.leader_epoch);
+    let (reader, epoch) = (replica.reader(), partition.leader_epoch);
     // The previous leader may have had a higher high watermark, up to the end of its records (KIP-207).
     let inherited = reader
         .end_offset_of_epoch(LeaderEpoch(epoch.0 - 1))
@@ -137,7 +140,7 @@ async fn first_offset(partition: &LoadedPartition, latest: i64) -> Result<i64, P
         OffsetReset::ByDuration(age) => i64::try_from(age.as_millis()).unwrap_or(i64::MAX),
     };
     let timestamp = clock::wall_ms().saturating_sub(age).max(0);
-    let found = replica.run_blocking_read(move || reader.offset_by_time(timestamp, latest));
+    let found = replica.offset_by_time(timestamp, latest, clock::now() + REMOTE_SEARCH_TIME);
     Ok(found.await?.map_or(latest, |it| it.offset))
 }
 

@@ -47,8 +47,8 @@ impl Position {
 
     pub(super) fn bytes(&self, replica: &Partition) -> u64 {
         let reader = replica.reader();
-        match self.wanted.offset < reader.log_start_offset() {
-            // Only a read moves the share partition past deleted records.
+        match self.wanted.offset < reader.local_start().0 {
+            // Only a read moves the share partition past deleted records, or downloads remote ones.
             true => u32::MAX.into(),
             false => reader.bytes_between(self.wanted.offset, self.end_offset),
         }

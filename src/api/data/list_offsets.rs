@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -100,6 +100,7 @@ pub(crate) async fn list_offsets(
         }
     }
     let mut response = ListOffsetsResponse::default();
+    let deadline = remote_deadline(&ctx, request.timeout_ms);
     let mut budget = TimestampBudget {
         lookups: RECORD_TIMESTAMPS_MAX,
         deadline: None,
@@ -115,7 +116,9 @@ pub(crate) async fn list_offsets(
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for it in &topic.partitions {
             let found = match times.get_mut(&(name, it.partition_index)) {
-                Some(1) => find_offset(&ctx, name, it, isolation, request.replica_id.0).await,
+                Some(1) => {
+                    find_offset(&ctx, name, it, isolation, request.replica_id.0, deadline).await
+                }
                 // A partition that is listed more than once gets a single error.
                 Some(times @ 2..) => {
                     *times = 0;
@@ -134,6 +137,15 @@ pub(crate) async fn list_offsets(
         response.topics.push(result.with_partitions(partitions));
     }
     Ok(response.into())
+}
+
+/// When the searches of a request stop waiting for remote storage (KIP-1075).
+fn remote_deadline(ctx: &RequestContext, timeout_ms: i32) -> Instant {
+    let timeout_ms = match timeout_ms {
+        1.. if ctx.version >= 10 => timeout_ms.into(),
+        _ => (ctx.node.options.current().config).remote_list_offsets_request_timeout_ms,
+    };
+    clock::now() + Duration::from_millis(timeout_ms.unsigned_abs().min(u32::MAX.into()))
 }
 
 /// What one request may still spend on the timestamps that another broker needs for its lags.
@@ -172,6 +184,7 @@ async fn find_offset(
     requested: &ListOffsetsPartition,
     isolation: FetchIsolation,
     replica_id: i32,
+    deadline: Instant,
 ) -> Result<FoundOffset, ErrorCode> {
     if first_version_for_timestamp(requested.timestamp).is_none_or(|since| ctx.version < since) {
         return Err(ErrorCode::UnsupportedVersion);
@@ -201,39 +214,64 @@ async fn find_offset(
             offset: upper,
             leader_epoch: role.leader_epoch.0,
         }),
-        EARLIEST_TIMESTAMP | EARLIEST_LOCAL_TIMESTAMP => {
-            let epoch = partition.reader().epoch_at(offsets.log_start_offset);
-            Ok(FoundOffset {
-                timestamp: -1,
-                offset: offsets.log_start_offset,
-                leader_epoch: epoch.map_or(-1, |epoch| epoch.0),
-            })
+        EARLIEST_TIMESTAMP => Ok(with_epoch(&partition, offsets.log_start_offset)),
+        EARLIEST_LOCAL_TIMESTAMP => Ok(with_epoch(&partition, partition.reader().local_start().0)),
+        LATEST_TIERED_TIMESTAMP | EARLIEST_PENDING_UPLOAD_TIMESTAMP => {
+            let found = find_end_of_copies(&partition, requested.timestamp, upper, deadline);
+            Box::pin(found).await
         }
-        LATEST_TIERED_TIMESTAMP | EARLIEST_PENDING_UPLOAD_TIMESTAMP => Ok(NO_OFFSET),
-        timestamp => match find_offset_by_time(&partition, timestamp, upper).await? {
-            FoundOffset { offset: -1, .. } if is_end_unknown => Err(not_available),
-            found => Ok(found),
-        },
+        timestamp => {
+            match Box::pin(find_offset_by_time(&partition, timestamp, upper, deadline)).await? {
+                FoundOffset { offset: -1, .. } if is_end_unknown => Err(not_available),
+                found => Ok(found),
+            }
+        }
     }
 }
 
-async fn find_offset_by_time(
-    partition: &Partition,
+fn with_epoch(partition: &Partition, offset: i64) -> FoundOffset {
+    let epoch = partition.reader().epoch_at(offset);
+    FoundOffset {
+        timestamp: -1,
+        offset,
+        leader_epoch: epoch.map_or(-1, |epoch| epoch.0),
+    }
+}
+
+/// The last offset that is in remote storage, or the first one that is not.
+async fn find_end_of_copies(
+    partition: &Arc<Partition>,
     timestamp: i64,
     upper: i64,
+    deadline: Instant,
 ) -> Result<FoundOffset, ErrorCode> {
-    let reader = partition.reader().clone();
-    let search = move || {
-        if timestamp == MAX_TIMESTAMP {
-            reader.offset_of_max_timestamp(upper)
-        } else {
-            reader.offset_by_time(timestamp, upper)
-        }
+    let log = partition.reader();
+    if log.config().tiering.is_none() {
+        return Ok(NO_OFFSET);
+    }
+    let summary = partition.remote_summary(deadline).await;
+    let end_offset = summary.map_err(|it| partition_error(it.into()))?.end_offset;
+    let offset = match (timestamp, end_offset) {
+        (LATEST_TIERED_TIMESTAMP, end_offset) => end_offset.map(|it| it - 1),
+        (_, None) if log.has_remote_part() => None,
+        (_, end_offset) => end_offset
+            .max(Some(log.log_start_offset()))
+            .filter(|it| *it < upper),
     };
-    let found = partition
-        .run_blocking_search(search)
-        .await
-        .map_err(partition_error)?;
+    Ok(offset.map_or(NO_OFFSET, |it| with_epoch(partition, it)))
+}
+
+async fn find_offset_by_time(
+    partition: &Arc<Partition>,
+    timestamp: i64,
+    upper: i64,
+    deadline: Instant,
+) -> Result<FoundOffset, ErrorCode> {
+    let found = match timestamp {
+        MAX_TIMESTAMP => partition.offset_of_max_timestamp(upper, deadline).await,
+        _ => partition.offset_by_time(timestamp, upper, deadline).await,
+    };
+    let found = found.map_err(partition_error)?;
     Ok(found.map_or(NO_OFFSET, |found| FoundOffset {
         timestamp: found.timestamp,
         offset: found.offset,

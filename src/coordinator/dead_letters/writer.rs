@@ -100,16 +100,14 @@ impl DeadLetterWriter {
         image: ImageSource,
     ) -> Self {
         let node = NodeId(options.startup_config().node_id);
-        let leaders = LeaderConnections {
-            pool: ConnectionPool::new(
+        let leaders = LeaderConnections::new(
+            ConnectionPool::new(
                 connector.clone(),
                 format!("broker-{node}{DEAD_LETTER_CLIENT_SUFFIX}"),
             ),
             image,
-            timeout: 2 * TIMEOUT,
-            first_refusals: Default::default(),
-            denial: Default::default(),
-        };
+            2 * TIMEOUT,
+        );
         Self {
             node,
             options,
@@ -304,17 +302,23 @@ impl DeadLetterWriter {
     ) -> Result<LetterBatch, Failure> {
         let partition = self.replicas.partition(source, letters.source.partition);
         let partition = partition.ok_or(Failure::NoSource)?;
+        // Retention may have deleted the first records, but not the others.
+        let first = (letters.next_offset).max(partition.offsets().log_start_offset);
+        let source = partition.wait_for_record_source(first, clock::now() + TIMEOUT);
+        let source = source.await.map_err(|_| Failure::NoSource)?;
         let _permit = self.reads.acquire().await;
         let (log, letters) = (partition.clone(), letters.clone());
         let build = move || {
-            // Retention may have deleted the first records, but not the others.
-            let first = letters.next_offset.max(log.offsets().log_start_offset);
+            let (reader, first) = source.reader_and_offset();
+            let first = first.max(log.offsets().log_start_offset);
             let read_bytes = (letters
                 .offsets()
                 .take(BATCH_BYTES / READ_BYTES_PER_LETTER)
                 .count())
                 * READ_BYTES_PER_LETTER;
-            let batches = match log.read_batches(first, read_bytes) {
+            let batches = match log.read_batches_in(reader, first, read_bytes) {
+                // The segment has left the disk meanwhile, so the next attempt downloads it.
+                Ok(batches) if batches.is_empty() && log.is_remote(first) => return Ok(None),
                 Ok(batches) => batches,
                 Err(fault) if fault.is_corruption() || !letters.has_copies => Bytes::new(),
                 Err(fault) => return Err(fault),
@@ -323,10 +327,14 @@ impl DeadLetterWriter {
                 batches: &batches,
                 inflated_bytes_max: log.reader().config().inflated_bytes_max,
             };
-            Ok(letters.first_batch(originals, rules, clock::wall_ms()))
+            Ok(Some(letters.first_batch(
+                originals,
+                rules,
+                clock::wall_ms(),
+            )))
         };
         let built = partition.run_blocking_read(build).await;
-        built.map_err(|_| Failure::NoSource)
+        built.ok().flatten().ok_or(Failure::NoSource)
     }
 
     async fn append(&self, target: &Target, batch: Bytes) -> Result<(), Failure> {

@@ -64,14 +64,11 @@ impl Persister {
     ) -> Self {
         let shards = &coordinator.shards;
         let client_id = format!("broker-{}-share-persister", shards.node);
-        let brokers = Arc::new(LeaderConnections {
-            pool: ConnectionPool::new(connector.clone(), client_id),
-            image: shards.effect_context.image.clone(),
-            timeout: Duration::from_millis(config.request_timeout_ms.unsigned_abs().into())
-                .min(RETRY_TIME),
-            first_refusals: Default::default(),
-            denial: Default::default(),
-        });
+        let brokers = Arc::new(LeaderConnections::new(
+            ConnectionPool::new(connector.clone(), client_id),
+            shards.effect_context.image.clone(),
+            Duration::from_millis(config.request_timeout_ms.unsigned_abs().into()).min(RETRY_TIME),
+        ));
         Self {
             queues: Arc::new(WriteQueues::new(shards.tasks.clone())),
             outboxes: Arc::new(Outboxes::new(shards.tasks.clone())),

@@ -44,7 +44,7 @@ const CLUSTER_METADATA: &str = "__cluster_metadata";
 pub struct LogDir {
     path: PathBuf,
     id: DirectoryId,
-    cache: Arc<FileCache>,
+    pub(super) cache: Arc<FileCache>,
     lock: Mutex<Option<FileLock>>,
     pub(super) group_sync: GroupSync,
     pub watch: Arc<DiskWatch>,

@@ -18,7 +18,7 @@ pub mod log_dir;
 mod log_map;
 mod manager;
 pub mod relocate;
-mod tiered;
+pub mod tiered;
 
 pub use self::checkpoints::Checkpoints;
 pub use self::log_map::LogHandle;

@@ -38,8 +38,8 @@ impl Log {
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         let here = self.log_end_offset();
         let operation = watch.begin();
-        if here < start || here > end {
-            self.truncate_fully_and_start_at(start, now_ms)?.remove()?;
+        if here < log.local_start().0 || here > end {
+            self.restart_copy(log, now_ms)?;
             return Ok(0);
         }
         self.advance_log_start_offset(start)?;
@@ -64,8 +64,23 @@ impl Log {
             }
             // The records were deleted in the meantime. The first batch is always read completely,
             // even if it is larger than `bytes_max`.
-            LookupResult::OutOfRange | LookupResult::TooLarge(_) => Ok(0),
+            LookupResult::OutOfRange | LookupResult::Remote | LookupResult::TooLarge(_) => Ok(0),
         }
+    }
+
+    /// Empties this copy, and lets it continue with the first local records of `log`.
+    fn restart_copy(&mut self, log: &LogReader, now_ms: i64) -> Result<(), CopyError> {
+        let history = log.with_current_segments(|segments| {
+            let first = segments[0].base_offset;
+            let is_tiered = first > log.log_start_offset();
+            let history = is_tiered.then(|| log.history_before(segments, first));
+            history.transpose()
+        });
+        let deleted_files = match history.map_err(CopyError::Read)? {
+            Some(history) => self.continue_history(&history, now_ms)?,
+            None => self.truncate_fully_and_start_at(log.log_start_offset(), now_ms)?,
+        };
+        Ok(deleted_files.remove()?)
     }
 
     /// Prepares a copy from an earlier process. It continues at a gap that a power loss may have left.
@@ -120,6 +135,11 @@ impl Log {
     pub(super) fn complete_copy(&self, copy: &mut Self) -> Result<(), Fault> {
         debug_assert_eq!(self.log_end_offset(), copy.log_end_offset());
         copy.sync_new_dir()?;
+        if copy.mark.is_some() || self.mark.is_some() {
+            // The checkpoint of the other directory may lack a start that is below the first segment.
+            copy.advance_log_start_offset(self.log_start_offset())?;
+            copy.store_log_start()?;
+        }
         if copy.epochs != self.epochs {
             copy.store_epochs(self.epochs.clone())?;
         }

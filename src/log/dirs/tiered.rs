@@ -1,37 +1,61 @@
-//! Recognizes a log of which Apache Kafka has moved the first segments to remote storage.
+//! What tiered storage needs of the log directories: a place for its cache, and the logs whose first
+//! segments are in remote storage.
 //!
-//! Opening such a log would raise its log start offset to the first local segment and cut its leader
-//! epochs. Kafka would then delete the remote segments.
+//! A log that Apache Kafka has tiered has no mark. Opening it would raise its log start offset to the
+//! first local segment and cut its leader epochs. Kafka would then delete the remote segments.
 
 use std::path::PathBuf;
 
 use super::manager::LogDirs;
 use crate::checkpoint::{self, LEADER_EPOCHS};
-use crate::layout;
+use crate::excerpt::ExcerptDir;
+use crate::{layout, remote_part};
 use barnabas_base::{TopicId, TopicPartition};
 use barnabas_os::disk::Disk;
 
+/// The only name in a log directory that Apache Kafka does not take for that of a partition.
+const CACHE_DIR: &str = "remote-log-index-cache";
+
+/// The directory of a log whose history begins below its first segment.
+#[derive(Debug, PartialEq, Eq)]
+pub struct LogWithRemotePart {
+    pub path: PathBuf,
+    /// Whether a plug-in of Apache Kafka has written the remote segments.
+    pub is_foreign: bool,
+}
+
 impl LogDirs {
-    /// Returns the directory of a log whose history begins below its first segment. The logs must
-    /// not be loaded yet. Files that cannot be read are left to their loading.
+    /// The logs must not be loaded yet. Files that cannot be read are left to their loading.
     pub fn find_log_with_remote_part(
         &self,
         partition: &TopicPartition,
         topic_id: TopicId,
-    ) -> Option<PathBuf> {
+    ) -> Option<LogWithRemotePart> {
         self.dirs().into_iter().find_map(|dir| {
             let path = dir.path().join(partition.to_string());
             let local_start = *layout::segment_offsets(Disk, &path).ok()?.first()?;
+            let mark = remote_part::read_mark(Disk, &path);
             // Kafka writes the epochs at once, and the checkpoint of log start offsets later.
-            let epochs = checkpoint::read_epochs(Disk, &path.join(LEADER_EPOCHS)).ok()?;
-            let start = epochs
-                .first()?
-                .1
-                .max(dir.previous_offsets(partition).log_start);
+            let first_epoch = || checkpoint::read_epochs(Disk, &path.join(LEADER_EPOCHS)).ok();
+            let start = match mark {
+                Some(mark) => mark.log_start,
+                None => first_epoch()?.first()?.1,
+            };
+            let start = start.max(dir.previous_offsets(partition).log_start);
             let is_of_topic = layout::read_topic_id(Disk, &path)
                 .ok()?
                 .is_none_or(|id| id == topic_id);
-            (is_of_topic && start < local_start).then_some(path)
+            let is_foreign = mark.is_none();
+            (is_of_topic && start < local_start).then_some(LogWithRemotePart { path, is_foreign })
         })
+    }
+
+    /// The directory for records from remote storage, in each log directory that is online.
+    pub fn excerpt_dirs(&self) -> Vec<ExcerptDir> {
+        let dirs = self.dirs().into_iter().map(|dir| ExcerptDir {
+            path: dir.path().join(CACHE_DIR).join("records"),
+            files: dir.cache.clone(),
+        });
+        dirs.collect()
     }
 }

@@ -19,7 +19,7 @@ pub(super) fn correct_epochs(log: &mut Log, stored: &[(i32, i64)]) -> Result<(),
     known.truncate_from_end(end);
     let known = known.entries();
     let known_from = known.first().map_or(end, |(_, offset)| *offset);
-    let mut epochs = read_epochs(log, start..known_from)?;
+    let mut epochs = read_epochs(log, log.reader().local_start().0..known_from)?;
     for (epoch, offset) in known {
         epochs.assign(LeaderEpoch(epoch), offset);
     }

@@ -46,6 +46,7 @@ use super::read::SharedState;
 use super::rebuild_producers::{
     ProducersAtOffset, producers_at, remove_unused_snapshots, replay_batch,
 };
+use super::remote_part::Mark;
 use super::resume_points::LogPosition;
 use super::segment::scan::{
     BatchScanner, HEADERS_CHUNK_BYTES, SEARCH_CHUNK_BYTES, SEGMENT_CHUNK_BYTES, ScanError,
@@ -84,7 +85,11 @@ pub(crate) fn open(
     let StoredFiles {
         segments: bases,
         snapshots,
+        mark,
     } = finish_interrupted_changes(&options)?;
+    if let Some(mark) = mark {
+        options.log_start_offset = options.log_start_offset.max(mark.log_start);
+    }
     // Damaged files can lower the recovery point below. The batches under the original recovery
     // point are durable nevertheless.
     let durable = match options.had_clean_shutdown {
@@ -119,8 +124,12 @@ pub(crate) fn open(
         Some(recovered) => recovered.log_end,
         None => find_log_end(&options, &segments, &mut reindexed)?,
     };
-    let log_start = options.log_start_offset.max(segments[0].base_offset);
+    let log_start = match mark {
+        Some(_) => options.log_start_offset,
+        None => options.log_start_offset.max(segments[0].base_offset),
+    };
     let mut log = build_log(&options, segments, (log_start, log_end), epochs);
+    log.mark = mark;
     let is_as_stopped = match &recovered {
         Some(recovered) => recovered.is_unchanged,
         None => true,
@@ -144,8 +153,9 @@ pub(crate) fn open(
         log.flush.truncate_to(options.recovery_point);
     }
     log.shared.set_durable(log.flush.recovery_point());
-    if log_end < log_start {
-        // All records are below the log start offset, so the log continues empty at that offset.
+    if log_end < log_start || mark.is_some_and(|it| log_end < it.local_start.0) {
+        // All records are below the log start offset, or the log was about to continue behind its
+        // remote part. So it continues empty at that offset.
         log.truncate_fully_and_start_at(log_start, options.now_ms)?
             .remove()?;
         return Ok(log);
@@ -261,6 +271,7 @@ fn build_log(
         epoch_file: EpochFile::default(),
         pending_creation: None,
         takeover: None,
+        mark: None,
     }
 }
 
@@ -269,6 +280,7 @@ struct StoredFiles {
     /// The base offsets of all segments.
     segments: BTreeSet<i64>,
     snapshots: BTreeSet<i64>,
+    mark: Option<Mark>,
 }
 
 /// Completes or undoes file changes that a crash interrupted, and returns the remaining files.
@@ -288,11 +300,18 @@ fn finish_interrupted_changes(options: &LogOpenOptions) -> Result<StoredFiles, F
         swap::recover_swap_files(disk, dir)?;
         files = list()?;
     }
+    let others = files.iter().filter(|it| matches!(it.0, FileName::Other));
+    let mark = others.filter_map(|it| Mark::parse(&it.1)).max();
+    // The segments below the mark were being deleted, so some of them may be missing.
+    let first_kept = mark.map_or(0, |it| it.local_start.0);
     let mut live = Vec::new();
     for (name, text) in files {
         let path = dir.join(text);
         match name {
             FileName::Leftover => disk.remove_file(&path).with_path(&path)?,
+            FileName::Live { offset, .. } if offset < first_kept => {
+                disk.remove_file(&path).with_path(&path)?;
+            }
             FileName::Live { offset, kind } => live.push((offset, kind)),
             FileName::Cleaned { .. } | FileName::Swap { .. } | FileName::Other => {}
         }
@@ -316,6 +335,7 @@ fn finish_interrupted_changes(options: &LogOpenOptions) -> Result<StoredFiles, F
     Ok(StoredFiles {
         segments: bases,
         snapshots,
+        mark,
     })
 }
 

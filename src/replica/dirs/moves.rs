@@ -514,7 +514,7 @@ impl CopyJob<'_> {
             unflushed += copied;
             let here = future_log.reader.log_end_offset();
             let end = log.log_end_offset();
-            let follows = here >= log.log_start_offset() && here <= end;
+            let follows = here >= log.local_start().0 && here <= end;
             let is_near = follows && log.bytes_between(here, end) <= REMAINING_BYTES_MAX;
             rounds = if is_near { rounds + 1 } else { 0 };
             // With constant appends the copy never catches up, so a few steps near the end are

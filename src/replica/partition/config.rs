@@ -9,10 +9,10 @@ use crate::quota::lists::ThrottledReplicas;
 use barnabas_base::logging::warn;
 use barnabas_config::options::{EffectiveOptions, Options};
 use barnabas_config::{BrokerConfig, CompressionType, OptionValues, TimestampType, TopicConfig};
-use barnabas_log::config::LogConfig;
+use barnabas_log::config::{LogConfig, Tiering};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::configs::Resource;
-use barnabas_metadata::names::SHARE_GROUP_STATE_TOPIC;
+use barnabas_metadata::names::{self, REMOTE_LOG_METADATA_TOPIC, SHARE_GROUP_STATE_TOPIC};
 use barnabas_os::memory;
 use barnabas_protocol::records::batch;
 use barnabas_protocol::records::compress::{Codec, Compression};
@@ -53,6 +53,7 @@ pub(super) fn log_config(topic: &TopicConfig, broker: &BrokerConfig) -> LogConfi
         delete: cleanup.delete,
         retention_ms: topic.retention_ms,
         retention_bytes: topic.retention_bytes,
+        tiering: tiering(topic, broker),
         file_delete_delay_ms: topic.file_delete_delay_ms,
         delete_retention_ms: topic.delete_retention_ms,
         min_cleanable_ratio: topic.min_cleanable_dirty_ratio,
@@ -64,6 +65,19 @@ pub(super) fn log_config(topic: &TopicConfig, broker: &BrokerConfig) -> LogConfi
         producer_id_expiration_ms: i64::from(broker.producer_id_expiration_ms),
         ..LogConfig::default()
     }
+}
+
+fn tiering(topic: &TopicConfig, broker: &BrokerConfig) -> Option<Tiering> {
+    let or = |own: i64, inherits: i64, other: i64| if own == inherits { other } else { own };
+    let local_retention_ms = or(topic.local_retention_ms, -2, topic.retention_ms);
+    let local_retention_bytes = or(topic.local_retention_bytes, -2, topic.retention_bytes);
+    (topic.remote_storage_enable && broker.remote_store().is_some()).then(|| Tiering {
+        local_retention_ms,
+        local_retention_bytes,
+        copy_lag_ms: or(topic.remote_copy_lag_ms, -1, local_retention_ms),
+        copy_lag_bytes: or(topic.remote_copy_lag_bytes, -1, local_retention_bytes),
+        is_read_only: topic.remote_log_copy_disable,
+    })
 }
 
 /// A segment is compacted only once it is closed, so one that must be compacted soon is closed soon
@@ -114,11 +128,22 @@ pub(crate) fn partition_config(
             topic,
             "cannot parse the configuration of this topic, using the broker's defaults"
         );
-        read_partition_config(&current, &OptionValues::new())
+        // Without this option, a tiered log would give up its remote records.
+        let mut kept = topic_overrides.clone();
+        kept.retain(|name, _| name == "remote.storage.enable");
+        read_partition_config(&current, &kept)
+            .or_else(|| read_partition_config(&current, &OptionValues::new()))
             .expect("the broker's own options were read at its start")
     });
-    if topic == SHARE_GROUP_STATE_TOPIC {
-        // Only its coordinator may delete records of this topic, whatever the options say.
+    if names::is_internal_topic(topic) || topic == REMOTE_LOG_METADATA_TOPIC {
+        Arc::make_mut(&mut config.log).tiering = None;
+    }
+    if topic == REMOTE_LOG_METADATA_TOPIC {
+        // Synced records leave the disk because of this list, so no power loss may shorten it.
+        Arc::make_mut(&mut config.log).flush_messages = 1;
+    }
+    if [SHARE_GROUP_STATE_TOPIC, REMOTE_LOG_METADATA_TOPIC].contains(&topic) {
+        // The state in these topics needs its old records, whatever the options say.
         let log = Arc::make_mut(&mut config.log);
         (log.retention_ms, log.retention_bytes) = (-1, -1);
         (log.compact, log.delete) = (false, true);

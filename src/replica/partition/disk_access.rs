@@ -114,7 +114,7 @@ impl Partition {
         result.map_err(|fault| self.read_failed(fault))
     }
 
-    fn read_failed(&self, fault: Fault) -> PartitionFault {
+    pub(super) fn read_failed(&self, fault: Fault) -> PartitionFault {
         match fault.is_not_found() {
             true => self.background.report_missing_file(&self.name, &fault),
             false => self.report_fault(&fault),

@@ -158,6 +158,20 @@ impl Leadership {
         Ok(alive.fold(log_start_offset, |low, it| low.min(it.log_start_offset)))
     }
 
+    /// The smallest log start offset of the replicas that can succeed the leader in `epoch`. With too
+    /// few in sync, others can be elected as well (KIP-966).
+    pub(super) fn log_start_of_isr(
+        &self,
+        log_start_offset: i64,
+        epoch: LeaderEpoch,
+    ) -> Option<i64> {
+        let is_known = self.state.leader_epoch == epoch && self.state.has_min_isr();
+        let leading = self.leading().filter(|_| is_known)?;
+        let followers = leading.followers.iter();
+        let in_sync = followers.filter(|it| leading.waits_for(it, &self.state));
+        Some(in_sync.fold(log_start_offset, |low, it| low.min(it.log_start_offset)))
+    }
+
     /// The log end offset in the last fetch of a follower, or -1; `None` unless this node leads.
     pub(super) fn follower_end_offset(&self, id: NodeId) -> Option<i64> {
         self.leading()?.follower(id).map(|it| it.log_end_offset)
@@ -450,8 +464,8 @@ impl Leadership {
     }
 
     /// Handles a truncation, after which the log may also start at another offset.
-    pub(crate) fn truncated(&mut self, log_start_offset: i64, end: LogEnd) -> Effects {
-        self.set_high_watermark(self.high_watermark.max(log_start_offset).min(end.offset))
+    pub(crate) fn truncated(&mut self, local_start: i64, end: LogEnd) -> Effects {
+        self.set_high_watermark(self.high_watermark.max(local_start).min(end.offset))
     }
 
     fn set_high_watermark(&mut self, offset: i64) -> Effects {

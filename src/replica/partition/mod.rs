@@ -19,6 +19,8 @@
 //! - `scheduling`: queues the partition for background tasks.
 //! - `throttling`: whether replication quotas apply, and reads under them.
 //! - `verify`: guards the first write of a transaction.
+//! - `remote_reads`: reads the records that are only in remote storage.
+//! - `tiering`: the changes that tiered storage makes to the log.
 //! - `compaction_lock`: keeps compaction and truncation apart.
 //! - `replica_move`: the state of a move to another log directory.
 
@@ -40,10 +42,12 @@ pub mod parked_fetch;
     reason = "the folder also has the parts of a partition"
 )]
 mod partition;
+pub mod remote_reads;
 pub(super) mod replica_move;
 mod scheduling;
 mod selector;
 mod throttling;
+mod tiering;
 mod verify;
 pub mod wait_list;
 mod withdrawal;

@@ -24,6 +24,7 @@ use super::wait_list::WaitList;
 use super::withdrawal::Withdrawal;
 use crate::background_work::BackgroundWork;
 use crate::fault::PartitionFault;
+use crate::remote_tier::RemoteFault;
 use crate::traffic::TrafficCounters;
 use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, TopicId, TopicPartition};
 use barnabas_log::batch_list::{BatchList, BatchRange};
@@ -173,7 +174,7 @@ impl Partition {
         background: Arc<BackgroundWork>,
     ) -> Self {
         let reader = log.reader;
-        let (start, end) = (reader.log_start_offset(), reader.log_end_offset());
+        let (start, end) = (reader.local_start().0, reader.log_end_offset());
         let high_watermark = log.dir.high_watermark(&name).clamp(start, end);
         Self {
             name,
@@ -277,7 +278,7 @@ impl Partition {
         &self.log_end_waiters
     }
 
-    pub(crate) fn wake_all(&self) {
+    pub fn wake_all(&self) {
         // A request that registers meanwhile either sees the change, or is seen in its list.
         fence(Ordering::SeqCst);
         self.waiters.wake_all();
@@ -314,7 +315,7 @@ impl Partition {
     /// The number of offsets that a follower has not fetched yet; `None` unless this node leads.
     pub fn follower_lag(&self, follower: NodeId) -> Option<i64> {
         let fetched = self.leadership().follower_end_offset(follower)?;
-        let start = fetched.max(self.reader.log_start_offset());
+        let start = fetched.max(self.reader.local_start().0);
         Some((self.reader.log_end_offset() - start).max(0))
     }
 
@@ -853,6 +854,21 @@ impl Partition {
 
     /// Lists the batches of a range, on the blocking pool if the disk is needed.
     pub async fn list_batches(
+        self: &Arc<Self>,
+        range: BatchRange,
+    ) -> Result<Option<BatchList>, PartitionFault> {
+        let offset = range.offsets.start;
+        if !self.is_remote(offset) {
+            let list = self.list_local_batches(range.clone()).await?;
+            // The segment may have left the disk meanwhile.
+            if list.is_some() || !self.is_remote(offset) {
+                return Ok(list);
+            }
+        }
+        Box::pin(self.list_remote_batches(range)).await
+    }
+
+    async fn list_local_batches(
         &self,
         range: BatchRange,
     ) -> Result<Option<BatchList>, PartitionFault> {
@@ -886,6 +902,7 @@ impl Partition {
             .reader
             .has_deleted_segment_of(slice.segment_base_offset)
         {
+            true if self.is_remote(offset) => Err(RemoteFault::Pending.into()),
             true => Err(PartitionFault::OffsetOutOfRange),
             false => Ok(found),
         }
@@ -902,6 +919,10 @@ impl Partition {
         {
             // A lookup in the page cache never waits, and other tasks must run too.
             tokio::task::coop::consume_budget().await;
+            if let Some(timestamp) = self.remote_timestamp(offset) {
+                found.push(Some(timestamp));
+                continue;
+            }
             let reader = self.reader.clone();
             let lookup = move || reader.first_timestamp_in(offset..end);
             let timestamp = match self.read_inline(&lookup) {
@@ -918,8 +939,18 @@ impl Partition {
 
     /// Reads whole batches, up to `max_bytes` unless the first one is larger. Blocks on disk I/O.
     pub fn read_batches(&self, offset: i64, max_bytes: usize) -> Result<Bytes, Fault> {
-        let range = ReadRange::new(offset..self.reader.log_end_offset(), max_bytes);
-        let LookupResult::Slice(slice) = self.reader.locate(&range)? else {
+        self.read_batches_in(&self.reader, offset, max_bytes)
+    }
+
+    /// [`Self::read_batches`] in a source of records, which may be remote.
+    pub fn read_batches_in(
+        &self,
+        log: &LogReader,
+        offset: i64,
+        max_bytes: usize,
+    ) -> Result<Bytes, Fault> {
+        let range = ReadRange::new(offset..log.log_end_offset(), max_bytes);
+        let LookupResult::Slice(slice) = log.locate(&range)? else {
             return Ok(Bytes::new());
         };
         Ok(slice.read().with_path(self.dir().path())?.into())

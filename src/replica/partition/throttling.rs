@@ -49,8 +49,10 @@ impl Partition {
         let portion = ReadRange::new(range.offset..range.end_offset, bytes);
         let portion = match self.locate_records(portion).await? {
             LookupResult::Slice(slice) => slice,
-            other
-            @ (LookupResult::TooLarge(_) | LookupResult::Empty | LookupResult::OutOfRange) => {
+            other @ (LookupResult::TooLarge(_)
+            | LookupResult::Empty
+            | LookupResult::OutOfRange
+            | LookupResult::Remote) => {
                 return Ok(other);
             }
         };

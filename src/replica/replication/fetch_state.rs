@@ -12,10 +12,12 @@
 //! leader that has not learned of the topic yet would report that only at the end of the wait.
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use barnabas_base::Backoff;
 use barnabas_log::leader_epochs::EpochEnd;
+use barnabas_log::remote_part::History;
 use barnabas_protocol::follower_fetch::FollowerPosition;
 
 /// The state of one partition in its fetcher, during one leader epoch.
@@ -85,7 +87,7 @@ pub(super) fn has_become_lasting(backoff: &Backoff) -> bool {
 }
 
 /// How a follower removes records from its log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Truncation {
     /// The records from this offset on are removed.
     To(i64),
@@ -95,6 +97,8 @@ pub(super) enum Truncation {
     RestartAt(i64),
     /// All records are removed, because the leader may no longer have a marker that they need.
     AfterMissedMarker,
+    /// All records are removed, and the log continues behind the part that is in remote storage.
+    BehindRemotePart(Arc<History>),
 }
 
 impl Truncation {

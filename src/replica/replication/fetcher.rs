@@ -510,6 +510,7 @@ impl Fetcher {
                     self.truncate(key, truncation).await;
                 }
                 Fetched::OutOfRange => out_of_range.push(key),
+                Fetched::MovedToTier => Box::pin(self.skip_remote_part(key)).await,
                 Fetched::Refused(code) if follower_fetch::is_denial(code) => {
                     self.record_denial(key)
                 }
@@ -554,6 +555,29 @@ impl Fetcher {
         Some(())
     }
 
+    /// Lets a log continue behind the records that its leader has only in remote storage.
+    async fn skip_remote_part(&mut self, key: PartitionKey) {
+        let followed = &self.partitions[&key];
+        let (partition, epoch) = (&followed.partition, followed.position.leader_epoch);
+        let history = match self.manager.background.tier.get() {
+            None => Err(FollowerFault::NoRemoteStore),
+            // The option of the topic has not reached this node yet.
+            Some(_) if partition.reader().config().tiering.is_none() => {
+                Err(FollowerFault::Outdated)
+            }
+            Some(tier) => {
+                (tier.resume_point(partition, epoch)).ok_or(FollowerFault::AwaitsRemoteHistory)
+            }
+        };
+        match history {
+            Ok(it) => {
+                self.truncate(key, Some(Truncation::BehindRemotePart(it)))
+                    .await
+            }
+            Err(fault) => self.record_result(key, Err(fault)),
+        }
+    }
+
     async fn truncate(&mut self, key: PartitionKey, truncation: Option<Truncation>) {
         let Some(truncation) = truncation else {
             return self.record_result(key, Err(FollowerFault::NoCommonOffset));
@@ -562,7 +586,7 @@ impl Fetcher {
         let (partition, position) = (followed.partition.clone(), followed.position);
         let truncated = followed
             .partition
-            .run_blocking_write(move || manager.truncate(&partition, &position, truncation));
+            .run_blocking_write(move || manager.truncate(&partition, &position, &truncation));
         let truncated = truncated.await.unwrap_or_else(|fault| Err(fault.into()));
         // The session counts the high watermark of a diverging response as sent.
         self.link.refresh(key, &mut self.unsettled);

@@ -77,7 +77,7 @@ async fn store(node: &TestNode, response: FetchedRecords) -> Result<(), Follower
 fn truncate(node: &TestNode, offset: i64) -> Result<(), FollowerFault> {
     let truncation = Truncation::To(offset);
     node.manager
-        .truncate(&node.partition(), &position(node), truncation)
+        .truncate(&node.partition(), &position(node), &truncation)
 }
 
 /// Adds a segment with a committed batch of epoch 1, and makes everything durable.
@@ -98,7 +98,7 @@ async fn responses_of_a_replaced_leader_change_nothing() {
     elect(&node, ME);
     let stored = partition.store_fetched(old, response(9, 1)).await;
     assert!(matches!(stored, Err(FollowerFault::Outdated)));
-    let truncated = node.manager.truncate(&partition, &old, Truncation::To(0));
+    let truncated = node.manager.truncate(&partition, &old, &Truncation::To(0));
     assert!(matches!(truncated, Err(FollowerFault::Outdated)));
     assert_eq!((node.end(), partition.high_watermark()), (9, 0));
     elect(&node, OTHER);

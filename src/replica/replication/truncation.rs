@@ -35,7 +35,7 @@ impl ReplicaManager {
         &self,
         partition: &Partition,
         position: &FollowerPosition,
-        truncation: Truncation,
+        truncation: &Truncation,
     ) -> Result<(), FollowerFault> {
         let _no_compaction = partition.compaction.interrupt();
         partition.keep_tail_after_rebuild(position, truncation)?;
@@ -112,9 +112,9 @@ impl Partition {
     fn keep_tail_after_rebuild(
         &self,
         position: &FollowerPosition,
-        truncation: Truncation,
+        truncation: &Truncation,
     ) -> Result<(), FollowerFault> {
-        if let (Truncation::To(offset) | Truncation::AtGap(offset), Some(last_epoch)) =
+        if let (&(Truncation::To(offset) | Truncation::AtGap(offset)), Some(last_epoch)) =
             (truncation, position.last_epoch)
             && position.leader_epoch.is_rebuilt_since(last_epoch)
             && let wanted = (offset..position.log_end_offset, last_epoch)
@@ -142,16 +142,17 @@ impl Partition {
         Ok(())
     }
 
-    fn truncate_log(&self, log: &mut Log, truncation: Truncation) -> Result<Decreased, Fault> {
+    fn truncate_log(&self, log: &mut Log, truncation: &Truncation) -> Result<Decreased, Fault> {
         let (point, start) = (log.recovery_point(), log.log_start_offset());
         let now_ms = clock::wall_ms();
-        let deleted_files = match truncation {
+        let deleted_files = match *truncation {
             Truncation::To(offset) | Truncation::AtGap(offset) => {
                 log.truncate_to(log.batch_start_at(offset)?, now_ms)?
             }
             Truncation::RestartAt(offset) => log.truncate_fully_and_start_at(offset, now_ms)?,
             // No snapshot of producers survives at offset 0.
             Truncation::AfterMissedMarker => log.truncate_fully_and_start_at(0, now_ms)?,
+            Truncation::BehindRemotePart(ref history) => log.continue_history(history, now_ms)?,
         };
         if !deleted_files.is_empty() {
             self.delete_files_later(deleted_files);
@@ -163,19 +164,22 @@ impl Partition {
     }
 
     /// Returns whether committed records were removed.
-    fn after_truncation(&self, before: &FollowerPosition, truncation: Truncation) -> bool {
+    fn after_truncation(&self, before: &FollowerPosition, truncation: &Truncation) -> bool {
         let offsets = self.offsets();
         let (from, to) = (before.log_end_offset, offsets.log_end_offset);
         let required_flush = &self.durability.required_end_offset;
         required_flush.fetch_min(to, Ordering::AcqRel);
-        self.handle_event(|it, end| it.truncated(offsets.log_start_offset, end));
+        let local_start = self.reader().local_start().0;
+        self.handle_event(|it, end| it.truncated(local_start, end));
         self.wake_all();
         self.queue_for_cleanup();
         let high_watermark = offsets.high_watermark;
         if matches!(truncation, Truncation::AtGap(_)) {
             info!(partition = %self.name, from, to, "truncated the log at a gap that a power loss may have left");
-        } else if truncation == Truncation::AfterMissedMarker {
+        } else if *truncation == Truncation::AfterMissedMarker {
             warn!(partition = %self.name, from, "the leader may have compacted the marker of an open transaction away, the whole log is copied again");
+        } else if matches!(truncation, Truncation::BehindRemotePart(_)) {
+            info!(partition = %self.name, from, to, "the log continues behind the records that are in remote storage");
         } else if to < high_watermark {
             warn!(partition = %self.name, from, to, high_watermark, data_at_risk = true, "truncated committed records, which the leader does not have");
         } else if to < from {

@@ -3,6 +3,8 @@
 //! - A fetch waits until `min_bytes` are available or `max_wait_ms` has passed. The first partition
 //!   with records returns at least one whole batch. Records are sent as slices of log files, which
 //!   end at the offset up to which the client may read.
+//! - Records that are only in remote storage come from its cache. Their download holds back no other
+//!   partition, and goes on after the response. A follower is told to skip them (KIP-405).
 //! - The fetch offsets of a follower acknowledge the records below them, before its request waits.
 //! - With a replica selector, the leader directs consumers to a follower in their rack, and sends
 //!   each new high watermark to followers at once. Followers serve consumers from version 11 on.
@@ -88,6 +90,8 @@ struct PendingFetch {
     needs_high_watermarks: bool,
     limits: FetchLimits,
     max_wait_ms: i32,
+    /// How long the request may wait for remote storage, if the last read has found nothing else.
+    download_wait_ms: i32,
     partitions: Vec<ResolvedPartition>,
     session_use: SessionUse,
     /// The use of the replication quota by the last read.
@@ -145,6 +149,7 @@ pub(crate) async fn fetch(
         client,
         limits,
         max_wait_ms: request.max_wait_ms,
+        download_wait_ms: 0,
         session_use,
         throttle: LeaderThrottle::default(),
     };
@@ -196,7 +201,22 @@ impl PendingFetch {
     async fn read(&mut self, received: Option<Instant>) -> Vec<PartitionResult> {
         self.throttle = LeaderThrottle::default();
         let space = ResponseSpace::new(self.limits, &mut self.throttle, &self.ctx);
-        read::read_partitions(&self.partitions, self.client, &self.rack, space, received).await
+        let read =
+            read::read_partitions(&self.partitions, self.client, &self.rack, space, received);
+        let results = read.await;
+        self.download_wait_ms = 0;
+        if results.iter().any(|it| it.awaits_download)
+            && results.iter().all(|it| it.records.is_none())
+        {
+            self.download_wait_ms = self
+                .ctx
+                .node
+                .options
+                .current()
+                .config
+                .remote_fetch_max_wait_ms;
+        }
+        results
     }
 
     /// Reads again whenever a partition changes, until there are enough bytes or the time is over.
@@ -207,7 +227,6 @@ impl PendingFetch {
         mut log_starts: i64,
         changes_before_read: usize,
     ) -> FetchResponseFrame {
-        let deadline = self.deadline(arrival);
         let waker = Arc::new(Notify::new());
         let mut registrations: Vec<_> = self.register(&self.partitions, &waker).collect();
         let parked = self.session_use.parked_activity();
@@ -228,6 +247,7 @@ impl PendingFetch {
                 }
             }
             must_read = true;
+            let deadline = self.deadline(arrival);
             let retry_time = self.throttle.retry_time(deadline);
             tokio::select! {
                 biased;
@@ -293,13 +313,13 @@ impl PendingFetch {
 
     /// The wait counts from the arrival, so that the waits of queued requests do not add up.
     fn deadline(&self, arrival: Instant) -> Instant {
-        let wait = u64::try_from(self.max_wait_ms).unwrap_or(0);
+        let wait = u64::try_from(self.max_wait_ms.max(self.download_wait_ms)).unwrap_or(0);
         arrival + Duration::from_millis(wait)
     }
 
     /// Whether the response can be sent without more records (ReplicaManager.fetchMessages).
     fn can_respond(&self, results: &[PartitionResult]) -> bool {
-        self.max_wait_ms <= 0
+        self.max_wait_ms.max(self.download_wait_ms) <= 0
             || has_min_bytes(results, self.limits.min_bytes)
             || (self.partitions.iter().all(ResolvedPartition::is_refused)
                 && self.session_use.parked_activity().is_none())

@@ -14,12 +14,15 @@ use crate::context::RequestContext;
 use crate::errors::partition_error;
 use crate::state::fetch_session::requested::{FetchPosition, RequestedPartition};
 use barnabas_base::{LeaderEpoch, NodeId};
-use barnabas_log::read::{LogSlice, LookupResult, ReadRange, ReadableBytes};
+use barnabas_log::index::txn_index::AbortedTxn;
+use barnabas_log::read::{LookupResult, ReadRange, ReadableBytes};
 use barnabas_protocol::chunk::FileSlice;
 use barnabas_protocol::error::ErrorCode;
+use barnabas_replica::fault::PartitionFault;
 use barnabas_replica::partition::isr::LeaderAndIsr;
 use barnabas_replica::partition::leader_contact::Referral;
 use barnabas_replica::partition::{FetchIsolation, LogOffsetSnapshot, Partition};
+use barnabas_replica::remote_tier::RemoteFault;
 
 /// The result of reading one partition.
 pub(super) struct PartitionResult {
@@ -31,6 +34,8 @@ pub(super) struct PartitionResult {
     /// Whether the response must be sent at once: after an error, with a diverging epoch or a
     /// preferred replica, or with records from an older segment than the active one.
     pub(super) must_respond: bool,
+    /// Whether the records are on their way from remote storage.
+    pub(super) awaits_download: bool,
 }
 
 impl PartitionResult {
@@ -52,6 +57,7 @@ impl PartitionResult {
             records: None,
             available_bytes: 0,
             must_respond: false,
+            awaits_download: false,
         }
     }
 
@@ -165,7 +171,7 @@ fn refused_partition(index: i32, code: ErrorCode) -> PartitionResult {
 /// Reads a partition, unless the client should read it from another replica.
 async fn read_partition(
     requested: &RequestedPartition,
-    partition: &Partition,
+    partition: &Arc<Partition>,
     reader: FetchClient,
     rack: &ClientRack,
     space: &mut ResponseSpace<'_>,
@@ -198,7 +204,7 @@ async fn read_partition(
 
 async fn read_log(
     requested: &RequestedPartition,
-    partition: &Partition,
+    partition: &Arc<Partition>,
     reader: FetchClient,
     epoch: LeaderEpoch,
     space: &mut ResponseSpace<'_>,
@@ -212,6 +218,9 @@ async fn read_log(
         let log = partition.reader();
         if !(log.log_start_offset()..=log.log_end_offset()).contains(&position.fetch_offset) {
             return Err(ErrorCode::OffsetOutOfRange);
+        }
+        if partition.is_remote(position.fetch_offset) {
+            return Err(ErrorCode::OffsetMovedToTieredStorage);
         }
         partition
             .record_follower_fetch(&fetch, epoch)
@@ -231,17 +240,28 @@ async fn read_log(
         max_bytes: max_bytes.unwrap_or(0),
         min_one_batch: space.must_return_a_batch,
     };
-    match space
-        .throttle
-        .locate_records(space.ctx, reader, partition, want)
-        .await
-        .map_err(partition_error)?
-    {
+    let reads_committed = isolation == FetchIsolation::TxnCommitted;
+    let found = match find_records(partition, reader, want, reads_committed, space).await {
+        Ok((LookupResult::Remote, _)) | Err(PartitionFault::Remote(RemoteFault::Pending))
+            if !reader.is_follower() =>
+        {
+            outcome.awaits_download = true;
+            Ok((LookupResult::Empty, Vec::new()))
+        }
+        Err(fault @ PartitionFault::Remote(_)) => {
+            // A consumer repeats its request without a pause, so the error waits like no records.
+            let mut failed = PartitionResult::error(requested.key.index, partition_error(fault));
+            failed.must_respond = false;
+            return Ok(failed);
+        }
+        found => found,
+    };
+    let (located, aborted) = found.map_err(partition_error)?;
+    match located {
         LookupResult::OutOfRange => Err(ErrorCode::OffsetOutOfRange),
+        LookupResult::Remote => Err(ErrorCode::OffsetMovedToTieredStorage),
         LookupResult::Empty => {
-            if isolation == FetchIsolation::TxnCommitted {
-                outcome.data.aborted_transactions = Some(Vec::new());
-            }
+            outcome.data.aborted_transactions = reads_committed.then(Vec::new);
             Ok(outcome)
         }
         // As in Kafka, a negative size is an error only if there are records (LogSegment.read).
@@ -253,10 +273,7 @@ async fn read_log(
             Ok(outcome)
         }
         LookupResult::Slice(slice) => {
-            if isolation == FetchIsolation::TxnCommitted {
-                let aborted = aborted_transactions(partition, position.fetch_offset, &slice);
-                outcome.data.aborted_transactions = Some(aborted.await?);
-            }
+            outcome.data.aborted_transactions = reads_committed.then(|| aborted_list(&aborted));
             outcome.set_available(slice.readable, position.max_bytes);
             outcome.records = Some(FileSlice {
                 file: slice.file,
@@ -265,6 +282,36 @@ async fn read_log(
             });
             Ok(outcome)
         }
+    }
+}
+
+/// Finds records on the disk or in the cache of remote storage, with their aborted transactions.
+async fn find_records(
+    partition: &Arc<Partition>,
+    client: FetchClient,
+    range: ReadRange,
+    needs_aborted: bool,
+    space: &mut ResponseSpace<'_>,
+) -> Result<(LookupResult, Vec<AbortedTxn>), PartitionFault> {
+    let local = (space.throttle).locate_records(space.ctx, client, partition, range);
+    let located = local.await?;
+    let aborted = match &located {
+        LookupResult::Slice(slice) if needs_aborted => {
+            partition.aborted_transactions(range.offset, slice).await
+        }
+        LookupResult::Remote if !client.is_follower() => Err(RemoteFault::Pending.into()),
+        LookupResult::Slice(_)
+        | LookupResult::TooLarge(_)
+        | LookupResult::Empty
+        | LookupResult::OutOfRange
+        | LookupResult::Remote => Ok(Vec::new()),
+    };
+    match aborted {
+        // The box keeps the future of all other fetches small.
+        Err(PartitionFault::Remote(_)) => {
+            Ok(Box::pin(partition.locate_remote_records(range, needs_aborted)).await?)
+        }
+        aborted => Ok((located, aborted?)),
     }
 }
 
@@ -314,19 +361,11 @@ fn diverging_epoch(
     Ok(diverges.then(|| shared.with_end_offset(end_offset)))
 }
 
-async fn aborted_transactions(
-    partition: &Partition,
-    offset: i64,
-    slice: &LogSlice,
-) -> Result<Vec<AbortedTransaction>, ErrorCode> {
-    let found = partition
-        .aborted_transactions(offset, slice)
-        .await
-        .map_err(partition_error)?;
-    let list = found.into_iter().map(|txn| {
+fn aborted_list(found: &[AbortedTxn]) -> Vec<AbortedTransaction> {
+    let list = found.iter().map(|txn| {
         AbortedTransaction::default()
             .with_producer_id(txn.producer_id.into())
             .with_first_offset(txn.first_offset)
     });
-    Ok(list.collect())
+    list.collect()
 }

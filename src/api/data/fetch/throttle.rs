@@ -96,6 +96,9 @@ fn peer(ctx: &RequestContext, client: FetchClient, applies: impl Fn() -> bool) -
 fn record_bytes(located: &LookupResult) -> usize {
     match located {
         LookupResult::Slice(slice) => slice.len,
-        LookupResult::TooLarge(_) | LookupResult::Empty | LookupResult::OutOfRange => 0,
+        LookupResult::TooLarge(_)
+        | LookupResult::Empty
+        | LookupResult::OutOfRange
+        | LookupResult::Remote => 0,
     }
 }

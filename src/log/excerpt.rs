@@ -1,0 +1,113 @@
+//! Batches from remote storage in the files of a segment, so that they are read like those of a log.
+
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::config::LogConfig;
+use super::fault::Fault;
+use super::file_cache::{FileCache, LazyFile};
+use super::index::txn_index::AbortedTxn;
+use super::leader_epochs::LeaderEpochs;
+use super::read::{LogReader, SharedState};
+use super::segment::{AppendedBatch, Segment};
+use barnabas_protocol::records::any_batch::AnyBatches;
+
+/// The distance between two entries of the indexes. A search reads this much from the page cache.
+const INDEX_INTERVAL_BYTES: u64 = 16 << 10;
+
+/// A directory for excerpts, whose files share the limit of open files with the logs.
+#[derive(Clone, Debug)]
+pub struct ExcerptDir {
+    pub(crate) path: PathBuf,
+    pub(crate) files: Arc<FileCache>,
+}
+
+/// Some batches of a partition in temporary files, which are never synced.
+#[derive(Clone, Debug)]
+pub struct Excerpt {
+    segment: Arc<Segment>,
+    config: Arc<LogConfig>,
+}
+
+impl ExcerptDir {
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Stores checked batches, none of which begins below `base_offset`. `name` must be unique.
+    /// Blocks on disk I/O.
+    pub fn store(
+        &self,
+        name: &str,
+        base_offset: i64,
+        batches: &[u8],
+        aborted: &[AbortedTxn],
+    ) -> Result<Excerpt, Fault> {
+        let (config, suffix) = (Arc::new(LogConfig::default()), format!(".{name}"));
+        let index_bytes = config.segment_index_bytes;
+        let segment =
+            Segment::open_with_suffix(&self.files, &self.path, base_offset, index_bytes, &suffix)?;
+        let excerpt = Excerpt {
+            segment: Arc::new(segment),
+            config,
+        };
+        if let Err(fault) = excerpt.fill(batches, aborted) {
+            let _ = excerpt.remove();
+            return Err(fault);
+        }
+        Ok(excerpt)
+    }
+}
+
+impl Excerpt {
+    fn fill(&self, batches: &[u8], aborted: &[AbortedTxn]) -> Result<(), Fault> {
+        let segment = &self.segment;
+        segment.create_files()?;
+        segment.write_at_end(&[batches])?;
+        let (mut position, mut last_indexed, mut end_offset) = (0, 0, segment.base_offset);
+        for batch in AnyBatches::new(batches).map_while(Result::ok) {
+            let header = batch.header(end_offset);
+            let needs_index_entry = position - last_indexed > INDEX_INTERVAL_BYTES;
+            if needs_index_entry {
+                last_indexed = position;
+            }
+            let appended = AppendedBatch {
+                base_offset: header.base_offset,
+                last_offset: header.last_offset(),
+                max_timestamp: header.max_timestamp,
+                needs_index_entry,
+            };
+            segment.index_batch(position, appended)?;
+            position += batch.bytes().len() as u64;
+            end_offset = header.next_offset();
+        }
+        segment.truncate_file(position)?;
+        for transaction in aborted {
+            segment.txn_index.append(*transaction)?;
+        }
+        segment.trim_and_release()?;
+        segment.release_files();
+        Ok(())
+    }
+
+    /// A reader of a log that has only these offsets of the excerpt.
+    pub fn reader(&self, offsets: Range<i64>) -> LogReader {
+        let (segments, config) = (vec![self.segment.clone()], self.config.clone());
+        let ends = (offsets.start, offsets.end);
+        LogReader::new(SharedState::new(
+            segments,
+            ends,
+            LeaderEpochs::default(),
+            config,
+        ))
+    }
+
+    /// Deletes the files. Responses that are being sent keep theirs open. Blocks on disk I/O.
+    pub fn remove(&self) -> Result<(), Fault> {
+        let files = self.segment.all_files().into_iter();
+        files
+            .map(LazyFile::close_and_delete)
+            .fold(Ok(()), Result::and)
+    }
+}

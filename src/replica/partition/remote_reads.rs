@@ -1,0 +1,283 @@
+//! Reads and searches of a partition whose oldest records are only in remote storage.
+//!
+//! A read never waits for the store. It finds its records in the cache, or starts their download and
+//! fails with `Pending`; the end of the download wakes the waiters of the partition.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::Notify;
+
+use super::partition::Partition;
+use crate::fault::PartitionFault;
+use crate::remote_tier::{Cached, RemoteFault, RemoteSummary, RemoteTier};
+use barnabas_log::batch_list::{BatchList, BatchRange};
+use barnabas_log::excerpt::Excerpt;
+use barnabas_log::fault::Fault;
+use barnabas_log::index::txn_index::AbortedTxn;
+use barnabas_log::read::{LogReader, LookupResult, ReadRange, TimestampAndOffset};
+use barnabas_os::{clock, disk, tasks};
+
+/// A download that has failed starts again only at the next attempt to read.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The log in which a read finds the next records: an excerpt, or the local log after a gap.
+#[derive(Clone)]
+pub struct RecordSource {
+    reader: LogReader,
+    offset: i64,
+    /// Keeps the files of `reader` in the cache.
+    _excerpt: Option<Arc<Excerpt>>,
+}
+
+impl RecordSource {
+    /// The log, and the wanted offset or a later one if there are no records in between.
+    pub fn reader_and_offset(&self) -> (&LogReader, i64) {
+        (&self.reader, self.offset)
+    }
+}
+
+impl Partition {
+    fn tier(&self) -> Result<Arc<dyn RemoteTier>, RemoteFault> {
+        self.background.tier.get().ok_or(RemoteFault::Unreadable)
+    }
+
+    /// Whether an offset is in the log, but not on the local disk.
+    pub fn is_remote(&self, offset: i64) -> bool {
+        offset < self.reader().local_start().0 && offset >= self.reader().log_start_offset()
+    }
+
+    /// The log that has the first records from `offset` on.
+    pub fn record_source(self: &Arc<Self>, mut offset: i64) -> Result<RecordSource, RemoteFault> {
+        while self.is_remote(offset) {
+            match self.tier()?.cached(self, offset) {
+                Cached::Absent(fault) => return Err(fault),
+                Cached::Records {
+                    excerpt: Some(excerpt),
+                    end_offset,
+                } => {
+                    return Ok(RecordSource {
+                        reader: excerpt.reader(offset..end_offset),
+                        offset,
+                        _excerpt: Some(excerpt),
+                    });
+                }
+                Cached::Records { end_offset, .. } => offset = end_offset,
+            }
+        }
+        Ok(RecordSource {
+            reader: self.reader().clone(),
+            offset,
+            _excerpt: None,
+        })
+    }
+
+    /// [`Self::record_source`], after the download if that ends before `deadline`.
+    pub async fn wait_for_record_source(
+        self: &Arc<Self>,
+        offset: i64,
+        deadline: Instant,
+    ) -> Result<RecordSource, PartitionFault> {
+        let waker = Arc::new(Notify::new());
+        let _registration = self.waiters().register(&waker);
+        loop {
+            self.check_online()?;
+            match self.record_source(offset) {
+                Err(RemoteFault::Pending) if clock::now() < deadline => {
+                    let _ = clock::timeout(RETRY_INTERVAL, waker.notified()).await;
+                }
+                source => return Ok(source?),
+            }
+        }
+    }
+
+    /// Runs a lookup in the source of `offset`. A fault of the cache takes no directory offline: the
+    /// records are downloaded again.
+    async fn read_source<T: Send + 'static>(
+        &self,
+        source: RecordSource,
+        read: impl Fn(&RecordSource) -> Result<T, Fault> + Send + 'static,
+    ) -> Result<T, RemoteFault> {
+        let offset = source.offset;
+        if let Ok(found) = disk::with_nonblocking_reads(|| read(&source)) {
+            return Ok(found);
+        }
+        let found = tasks::spawn_blocking(move || read(&source)).await;
+        found.ok().and_then(Result::ok).ok_or_else(|| {
+            if let Ok(tier) = self.tier() {
+                tier.discard(self, offset);
+            }
+            RemoteFault::Pending
+        })
+    }
+
+    /// Finds the remote records of a fetch and, on request, their aborted transactions.
+    pub async fn locate_remote_records(
+        self: &Arc<Self>,
+        range: ReadRange,
+        needs_aborted: bool,
+    ) -> Result<(LookupResult, Vec<AbortedTxn>), RemoteFault> {
+        let source = self.record_source(range.offset)?;
+        let locate = move |RecordSource { reader, offset, .. }: &RecordSource| {
+            let mut found = reader.locate(&ReadRange {
+                offset: *offset,
+                end_offset: range.end_offset.min(reader.log_end_offset()),
+                ..range
+            })?;
+            let mut aborted = Vec::new();
+            if let LookupResult::Slice(slice) = &mut found {
+                // No wait brings more records into an excerpt.
+                slice.readable.on_older_segment = true;
+                if needs_aborted {
+                    aborted = reader.aborted_transactions(*offset, slice)?;
+                }
+                if reader.has_deleted_segment_of(slice.segment_base_offset) {
+                    found = LookupResult::Remote;
+                }
+            }
+            Ok((found, aborted))
+        };
+        self.read_source(source, locate).await
+    }
+
+    /// Lists the batches at a remote offset; `None` while they are on their way.
+    pub(super) async fn list_remote_batches(
+        self: &Arc<Self>,
+        range: BatchRange,
+    ) -> Result<Option<BatchList>, PartitionFault> {
+        let offset = range.offsets.start;
+        let list = move |RecordSource { reader, offset, .. }: &RecordSource| {
+            let offsets = *offset..range.offsets.end.min(reader.log_end_offset());
+            reader.list_batches(&BatchRange {
+                offsets,
+                ..range.clone()
+            })
+        };
+        let listed = async { self.read_source(self.record_source(offset)?, list).await };
+        match listed.await {
+            Err(RemoteFault::Pending) => Ok(None),
+            listed => Ok(listed?),
+        }
+    }
+
+    /// The first record below `end_offset` with this timestamp or a later one.
+    pub async fn offset_by_time(
+        self: &Arc<Self>,
+        timestamp: i64,
+        end_offset: i64,
+        deadline: Instant,
+    ) -> Result<Option<TimestampAndOffset>, PartitionFault> {
+        let mut from = 0;
+        loop {
+            let local_start = self.reader().local_start().0;
+            let remote = self.search_remote_part((from, local_start), timestamp, deadline);
+            if let Some(found) = Box::pin(remote).await? {
+                return Ok(Some(found).filter(|it| it.offset < end_offset));
+            }
+            let reader = self.reader().clone();
+            let search = move || reader.offset_by_time(timestamp, end_offset);
+            let found = self.run_blocking_search(search).await?;
+            // Segments may have left the disk between the two searches.
+            if !self.is_remote(local_start) {
+                return Ok(found);
+            }
+            from = local_start;
+        }
+    }
+
+    async fn search_remote_part(
+        self: &Arc<Self>,
+        (mut from, end): (i64, i64),
+        timestamp: i64,
+        deadline: Instant,
+    ) -> Result<Option<TimestampAndOffset>, PartitionFault> {
+        loop {
+            from = from.max(self.reader().log_start_offset());
+            if from >= end {
+                return Ok(None);
+            }
+            let tier = self.tier()?;
+            let approach = || {
+                tier.clone()
+                    .approach_time(self.clone(), (from, end), timestamp)
+            };
+            let Some(offset) = repeat_until(deadline, approach).await? else {
+                return Ok(None);
+            };
+            let source = self.wait_for_record_source(offset, deadline).await?;
+            let end_offset = source.reader.log_end_offset();
+            // The search may decompress batches, so it never runs on the thread of the request.
+            let search = move || {
+                source
+                    .reader_and_offset()
+                    .0
+                    .offset_by_time(timestamp, end_offset)
+            };
+            match self.dir().watch.search(search).await? {
+                Ok(Some(found)) if found.offset >= self.reader().log_start_offset() => {
+                    return Ok(Some(found));
+                }
+                Ok(Some(_)) => {}
+                Ok(None) => from = end_offset,
+                Err(fault) if fault.is_corruption() => return Err(PartitionFault::read(fault)),
+                Err(_) => {
+                    tier.discard(self, offset);
+                    return Err(RemoteFault::Pending.into());
+                }
+            }
+        }
+    }
+
+    /// The first record with the largest timestamp in the log, if it is below `end_offset`.
+    pub async fn offset_of_max_timestamp(
+        self: &Arc<Self>,
+        end_offset: i64,
+        deadline: Instant,
+    ) -> Result<Option<TimestampAndOffset>, PartitionFault> {
+        let reader = self.reader().clone();
+        let search = move || reader.offset_of_max_timestamp(i64::MAX);
+        let mut found = self.run_blocking_search(search).await?;
+        if self.reader().has_remote_part()
+            && let Some(remote) = self.remote_summary(deadline).await?.max_timestamp
+            && found.is_none_or(|local| local.timestamp <= remote)
+        {
+            let earlier = self.offset_by_time(remote, i64::MAX, deadline).await?;
+            found = earlier.or(found);
+        }
+        Ok(found.filter(|it| it.offset < end_offset))
+    }
+
+    /// What is copied of a tiered partition.
+    pub async fn remote_summary(
+        self: &Arc<Self>,
+        deadline: Instant,
+    ) -> Result<RemoteSummary, RemoteFault> {
+        let tier = self.tier()?;
+        repeat_until(deadline, || tier.clone().summary(self.clone())).await
+    }
+
+    /// A rough timestamp at an offset that is only in remote storage.
+    pub(super) fn remote_timestamp(&self, offset: i64) -> Option<i64> {
+        let offset = offset.max(self.reader().log_start_offset());
+        let tier = self.tier().ok().filter(|_| self.is_remote(offset))?;
+        tier.timestamp_near(self, offset)
+    }
+}
+
+/// Repeats a call while the store or the list is not available.
+async fn repeat_until<T, F: Future<Output = Result<T, RemoteFault>>>(
+    deadline: Instant,
+    call: impl Fn() -> F,
+) -> Result<T, RemoteFault> {
+    let attempts = async {
+        loop {
+            match call().await {
+                Err(RemoteFault::Pending) => clock::sleep(RETRY_INTERVAL).await,
+                result => return result,
+            }
+        }
+    };
+    let limit = deadline.saturating_duration_since(clock::now());
+    let result = clock::timeout(limit, attempts).await;
+    result.unwrap_or(Err(RemoteFault::Pending))
+}

@@ -1,0 +1,85 @@
+//! What partitions need from tiered storage, which a crate above this one implements.
+
+use std::sync::{Arc, OnceLock, Weak};
+
+use futures_util::future::BoxFuture;
+
+use crate::partition::Partition;
+use barnabas_base::LeaderEpoch;
+use barnabas_log::excerpt::Excerpt;
+use barnabas_log::remote_part::History;
+
+/// The remote store and the list of its segments. No method waits on the thread of its caller.
+pub trait RemoteTier: Send + Sync {
+    /// The records at an offset below the first local segment. If they are not in the cache, their
+    /// download begins, and the waiters of the partition are woken at its end.
+    fn cached(self: Arc<Self>, partition: &Arc<Partition>, offset: i64) -> Cached;
+
+    /// Forgets the cached records at an offset, because their files cannot be read.
+    fn discard(&self, partition: &Partition, offset: i64);
+
+    /// An offset from `offset` on that lies shortly before the first remote record with at least
+    /// this timestamp; `None` if there is no such record below `end_offset`.
+    fn approach_time(
+        self: Arc<Self>,
+        partition: Arc<Partition>,
+        offsets: (i64, i64),
+        timestamp: i64,
+    ) -> BoxFuture<'static, Result<Option<i64>, RemoteFault>>;
+
+    /// What the list says of the remote segments that agree with the log.
+    fn summary(
+        self: Arc<Self>,
+        partition: Arc<Partition>,
+    ) -> BoxFuture<'static, Result<RemoteSummary, RemoteFault>>;
+
+    /// A rough timestamp of a remote record, from what is in memory.
+    fn timestamp_near(&self, partition: &Partition, offset: i64) -> Option<i64>;
+
+    /// The history with which a follower continues behind the remote part of its leader. The first
+    /// call begins the search, and a later one has the result.
+    fn resume_point(
+        self: Arc<Self>,
+        partition: &Arc<Partition>,
+        epoch: LeaderEpoch,
+    ) -> Option<Arc<History>>;
+}
+
+/// What the cache has for an offset.
+pub enum Cached {
+    /// The offsets below `end_offset` are in the excerpt, or have no records if there is none. The
+    /// files of an excerpt stay while it is shared.
+    Records {
+        excerpt: Option<Arc<Excerpt>>,
+        end_offset: i64,
+    },
+    Absent(RemoteFault),
+}
+
+/// Why remote records cannot be read now. The cause has been logged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RemoteFault {
+    /// A download runs, or the store or the list is not available.
+    #[error("the records have not arrived from remote storage")]
+    Pending,
+    #[error("the records are missing or damaged in remote storage")]
+    Unreadable,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RemoteSummary {
+    /// The offset after the last record that is copied.
+    pub end_offset: Option<i64>,
+    /// The largest timestamp in the segments that begin below the local ones.
+    pub max_timestamp: Option<i64>,
+}
+
+/// The tier of a node that has one. The tier owns the partitions, so they must not own it.
+#[derive(Debug, Default)]
+pub(crate) struct TierSlot(pub(crate) OnceLock<Weak<dyn RemoteTier>>);
+
+impl TierSlot {
+    pub(crate) fn get(&self) -> Option<Arc<dyn RemoteTier>> {
+        self.0.get()?.upgrade()
+    }
+}

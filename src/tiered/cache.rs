@@ -1,0 +1,339 @@
+//! Downloaded chunks as files in a log directory, from which responses are sent like from a segment.
+//!
+//! One budget bounds their bytes and their number, and the chunk that was used longest ago goes
+//! first. The files are never synced, so a start deletes them all.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+use crate::fault::Fault;
+use crate::indexes::{CHUNK_BYTES, Indexes};
+use crate::list::follower::PartitionKey;
+use barnabas_base::{LeaderEpoch, Uuid};
+use barnabas_log::excerpt::{Excerpt, ExcerptDir};
+use barnabas_log::index::txn_index::AbortedTxn;
+use barnabas_log::read::LogReader;
+use barnabas_os::disk::Disk;
+use barnabas_os::{clock, tasks};
+use barnabas_replica::remote_tier::RemoteFault;
+
+/// Each entry counts at least this much, which bounds the number of files.
+const ENTRY_BYTES_MIN: u64 = 256 << 10;
+/// The cache takes at most one in so many bytes that the logs leave free.
+const FREE_SPACE_DIVISOR: u64 = 4;
+const INDEXES_MAX: usize = 1024;
+const INDEXES_BYTES_MAX: usize = 16 << 20;
+/// The time for which a failed download is not repeated.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// Why a chunk is downloaded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reason {
+    Demand,
+    ReadAhead,
+}
+
+/// The checked batches for some offsets. They may be none, if compaction had removed the records.
+pub(crate) struct Download {
+    pub(crate) offsets: Range<i64>,
+    /// The leader epoch at the last offset, which tells whether a log still has these records.
+    pub(crate) last_epoch: Option<LeaderEpoch>,
+    /// An offset at or below that of the first batch.
+    pub(crate) base_offset: i64,
+    pub(crate) batches: Bytes,
+    pub(crate) aborted: Vec<AbortedTxn>,
+}
+
+pub(crate) struct Hit {
+    pub(crate) excerpt: Option<Arc<Excerpt>>,
+    pub(crate) end_offset: i64,
+    /// Why the chunk was downloaded, if this is its first read.
+    pub(crate) first_read: Option<Reason>,
+}
+
+struct Entry {
+    start_offset: i64,
+    last_epoch: Option<LeaderEpoch>,
+    excerpt: Option<Arc<Excerpt>>,
+    bytes: u64,
+    used: Instant,
+    unread: Option<Reason>,
+}
+
+#[derive(Default)]
+pub(crate) struct Cache(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    /// By partition and end offset. The entries of a partition do not overlap.
+    entries: BTreeMap<(PartitionKey, i64), Entry>,
+    /// Excerpts that have left the cache, until no lookup uses them.
+    evicted: Vec<Arc<Excerpt>>,
+    /// The budget at the last write, which depends on the free space.
+    budget: Option<u64>,
+    /// The offsets for which a job runs.
+    wanted: BTreeSet<(PartitionKey, i64)>,
+    /// The chunks that these jobs download, by their segments.
+    claimed: BTreeSet<(Uuid, usize)>,
+    failures: BTreeMap<(PartitionKey, i64), (Instant, RemoteFault)>,
+    /// The most recently used ones are last.
+    indexes: VecDeque<(Uuid, Arc<Indexes>)>,
+    files_written: u64,
+}
+
+/// The right to download a chunk.
+pub(crate) struct Claim<'a>(&'a Cache, (Uuid, usize));
+
+impl Drop for Claim<'_> {
+    fn drop(&mut self) {
+        self.0.0.lock().claimed.remove(&self.1);
+    }
+}
+
+impl State {
+    fn find(
+        &mut self,
+        key: PartitionKey,
+        offset: i64,
+        log: &LogReader,
+    ) -> Option<(i64, &mut Entry)> {
+        let mut later = self.entries.range_mut((key, offset + 1)..=(key, i64::MAX));
+        let (&(_, end), entry) = later.next()?;
+        (entry.start_offset <= offset && log.epoch_at(end - 1) == entry.last_epoch)
+            .then_some((end, entry))
+    }
+
+    fn evict_if(&mut self, is_evicted: impl Fn(&(PartitionKey, i64), &Entry) -> bool) {
+        let evicted = self
+            .entries
+            .extract_if(.., |key, entry| is_evicted(key, entry));
+        self.evicted
+            .extend(evicted.filter_map(|(_, entry)| entry.excerpt));
+    }
+
+    fn bytes(&self) -> u64 {
+        self.entries.values().map(|it| it.bytes).sum()
+    }
+
+    fn shrink_to(&mut self, limit: u64) {
+        let mut bytes = self.bytes();
+        while bytes > limit
+            && let Some((&key, _)) = self.entries.iter().min_by_key(|it| it.1.used)
+            && let Some(entry) = self.entries.remove(&key)
+        {
+            bytes -= entry.bytes;
+            self.evicted.extend(entry.excerpt);
+        }
+    }
+}
+
+impl Cache {
+    pub(crate) async fn empty_dirs(&self, dirs: Vec<ExcerptDir>) {
+        let remove = move || {
+            dirs.iter()
+                .for_each(|it| drop(Disk.remove_dir_all(it.path())))
+        };
+        let _ = tasks::spawn_blocking(remove).await;
+    }
+
+    pub(crate) fn read(&self, key: PartitionKey, offset: i64, log: &LogReader) -> Option<Hit> {
+        let mut state = self.0.lock();
+        let (end_offset, entry) = state.find(key, offset, log)?;
+        entry.used = clock::now();
+        Some(Hit {
+            excerpt: entry.excerpt.clone(),
+            end_offset,
+            first_read: entry.unread.take(),
+        })
+    }
+
+    pub(crate) fn has(&self, key: PartitionKey, offset: i64, log: &LogReader) -> bool {
+        self.0.lock().find(key, offset, log).is_some()
+    }
+
+    pub(crate) fn discard(&self, key: PartitionKey, offset: i64) {
+        let contains =
+            |&(of, end): &_, it: &Entry| of == key && (it.start_offset..end).contains(&offset);
+        self.0.lock().evict_if(contains);
+    }
+
+    /// Registers a job for an offset. Fails if one runs or has just failed, or if `jobs_max` do run.
+    pub(crate) fn begin(
+        &self,
+        key: PartitionKey,
+        offset: i64,
+        jobs_max: usize,
+    ) -> Result<(), RemoteFault> {
+        let mut state = self.0.lock();
+        let failure = state.failures.get(&(key, offset)).copied();
+        let may_begin = failure.is_none_or(|(at, _)| clock::now() >= at + RETRY_DELAY)
+            && state.wanted.len() < jobs_max;
+        match may_begin && state.wanted.insert((key, offset)) {
+            true => Ok(()),
+            false => Err(failure.map_or(RemoteFault::Pending, |it| it.1)),
+        }
+    }
+
+    /// How the last job for an offset has failed. That stays the answer during the next job.
+    pub(crate) fn last_failure(&self, key: PartitionKey, offset: i64) -> Option<RemoteFault> {
+        self.0.lock().failures.get(&(key, offset)).map(|it| it.1)
+    }
+
+    pub(crate) fn end(&self, key: PartitionKey, offset: i64, failure: Option<RemoteFault>) {
+        let (mut state, now) = (self.0.lock(), clock::now());
+        state.wanted.remove(&(key, offset));
+        (state.failures).retain(|at, it| *at != (key, offset) && now < it.0 + 20 * RETRY_DELAY);
+        state
+            .failures
+            .extend(failure.map(|it| ((key, offset), (now, it))));
+    }
+
+    /// Returns `None` if another job downloads this chunk.
+    pub(crate) fn claim(&self, segment: Uuid, chunk: usize) -> Option<Claim<'_>> {
+        let is_free = self.0.lock().claimed.insert((segment, chunk));
+        is_free.then(|| Claim(self, (segment, chunk)))
+    }
+
+    /// Whether a chunk that nobody waits for would leave room for those that are in use.
+    pub(crate) fn has_room_ahead(&self, limit: u64) -> bool {
+        let (state, now) = (self.0.lock(), clock::now());
+        // A consumer that has stopped must not hold the room for ever.
+        let is_awaited =
+            |it: &&Entry| it.unread.is_some() && now < it.used + Duration::from_secs(30);
+        let unread: u64 = state
+            .entries
+            .values()
+            .filter(is_awaited)
+            .map(|it| it.bytes)
+            .sum();
+        let coming = (state.wanted.len() as u64 + 1) * CHUNK_BYTES as u64;
+        unread + coming <= limit.min(state.budget.unwrap_or(limit)) / 2
+    }
+
+    /// Writes a download to the directory with the most free space. It stays even if it exceeds the
+    /// budget by itself, or its records could never be read.
+    pub(crate) async fn insert(
+        &self,
+        key: PartitionKey,
+        (download, reason): (Download, Reason),
+        dirs: Vec<ExcerptDir>,
+        limit: u64,
+    ) -> Result<(), Fault> {
+        let (offsets, last_epoch) = (download.offsets.clone(), download.last_epoch);
+        let bytes = ENTRY_BYTES_MIN.max(download.batches.len() as u64);
+        let number = {
+            let mut state = self.0.lock();
+            let budget = limit.min(state.budget.unwrap_or(limit));
+            state.shrink_to(budget.saturating_sub(bytes));
+            state.files_written += 1;
+            state.files_written
+        };
+        self.remove_files().await;
+        let written = tasks::spawn_blocking(move || write(&dirs, number, &download)).await;
+        let written = written.unwrap_or_else(|_| Err("the write has crashed".to_owned()));
+        let result = {
+            let mut state = self.0.lock();
+            // On a full disk, the logs need the space more.
+            let budget = written.as_ref().map_or(0, |(_, free)| {
+                (free + state.bytes() + bytes) / FREE_SPACE_DIVISOR
+            });
+            state.budget = Some(budget);
+            state.evict_if(|&(of, end), it| {
+                of == key && end > offsets.start && it.start_offset < offsets.end
+            });
+            state.shrink_to(limit.min(budget).saturating_sub(bytes));
+            written.map(|(excerpt, _)| {
+                let entry = Entry {
+                    start_offset: offsets.start,
+                    last_epoch,
+                    excerpt: excerpt.map(Arc::new),
+                    bytes,
+                    used: clock::now(),
+                    unread: Some(reason),
+                };
+                state.entries.insert((key, offsets.end), entry);
+            })
+        };
+        self.remove_files().await;
+        result.map_err(Fault::Cache)
+    }
+
+    /// Evicts what is unused for `ttl`, or of a partition that has left. Returns whether the cache
+    /// has any files.
+    pub(crate) fn expire(
+        &self,
+        ttl: Option<Duration>,
+        is_hosted: impl Fn(&PartitionKey) -> bool,
+    ) -> bool {
+        let (mut state, now) = (self.0.lock(), clock::now());
+        state
+            .evict_if(|(key, _), it| !is_hosted(key) || ttl.is_some_and(|ttl| now - it.used > ttl));
+        state.failures.retain(|(key, _), _| is_hosted(key));
+        if state.entries.is_empty() && state.wanted.is_empty() {
+            state.indexes = VecDeque::new();
+        }
+        !state.entries.is_empty() || !state.evicted.is_empty()
+    }
+
+    /// Deletes the files of evicted chunks that no lookup uses. Responses keep theirs open.
+    pub(crate) async fn remove_files(&self) {
+        let is_unused = |it: &mut Arc<Excerpt>| Arc::strong_count(it) == 1;
+        let unused: Vec<_> = self.0.lock().evicted.extract_if(.., is_unused).collect();
+        if !unused.is_empty() {
+            let remove = move || unused.iter().for_each(|it| drop(it.remove()));
+            let _ = tasks::spawn_blocking(remove).await;
+        }
+    }
+
+    pub(crate) fn indexes(&self, segment: Uuid) -> Option<Arc<Indexes>> {
+        let indexes = &mut self.0.lock().indexes;
+        let found = indexes.remove(indexes.iter().rposition(|it| it.0 == segment)?)?;
+        indexes.push_back(found.clone());
+        Some(found.1)
+    }
+
+    pub(crate) fn keep_indexes(&self, segment: Uuid, new: Arc<Indexes>) {
+        let indexes = &mut self.0.lock().indexes;
+        indexes.retain(|it| it.0 != segment);
+        let mut bytes =
+            new.memory_bytes() + indexes.iter().map(|it| it.1.memory_bytes()).sum::<usize>();
+        while (bytes > INDEXES_BYTES_MAX || indexes.len() >= INDEXES_MAX)
+            && let Some((_, oldest)) = indexes.pop_front()
+        {
+            bytes -= oldest.memory_bytes();
+        }
+        indexes.push_back((segment, new));
+    }
+}
+
+/// Returns the excerpt, and the free space beside it. Blocks on disk I/O.
+fn write(
+    dirs: &[ExcerptDir],
+    number: u64,
+    download: &Download,
+) -> Result<(Option<Excerpt>, u64), String> {
+    let free = |dir: &ExcerptDir| {
+        Disk.create_dir_all(dir.path())?;
+        Disk.space(dir.path()).map(|it| it.usable)
+    };
+    let spaces = dirs.iter().map(|dir| (dir, free(dir)));
+    let (dir, free) = spaces
+        .max_by_key(|it| it.1.as_ref().ok().copied())
+        .ok_or("no log directory is online")?;
+    let free = free.map_err(|why| format!("{}: {why}", dir.path().display()))?;
+    let Download {
+        base_offset,
+        batches,
+        aborted,
+        ..
+    } = download;
+    let excerpt = (!batches.is_empty())
+        .then(|| dir.store(&number.to_string(), *base_offset, batches, aborted));
+    let excerpt = excerpt.transpose().map_err(|why| why.to_string())?;
+    Ok((excerpt, free.saturating_sub(batches.len() as u64)))
+}

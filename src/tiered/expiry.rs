@@ -1,0 +1,148 @@
+//! The leader applies the retention of the whole log, and releases the remote segments below its
+//! start (rule 3). This needs no request to the store: `removal` deletes the objects.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::cover::Cover;
+use crate::fault::Fault;
+use crate::list::follower::Freshness;
+use crate::list::record;
+use crate::local_retention::status_of;
+use crate::plan;
+use crate::storage::{TieredStorage, name_of};
+use barnabas_base::LeaderEpoch;
+use barnabas_base::logging::{info, warn};
+use barnabas_log::record_ages::RecordAges;
+use barnabas_log::retention::{DeletionReason, RetentionLimits};
+use barnabas_os::clock;
+use barnabas_replica::fault::PartitionFault;
+use barnabas_replica::partition::{Partition, commit};
+
+const LOGGER: &str = "barnabas::tiered::expiry";
+
+/// Followers report a new log start offset within a round trip. Others are left to the next round.
+const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl TieredStorage {
+    pub(crate) async fn apply_total_retention(
+        &self,
+        partition: &Arc<Partition>,
+        freshness: Freshness,
+    ) -> Result<(), Fault> {
+        let epoch = partition.check_leader(-1)?.leader_epoch;
+        let expired = self.raise_log_start(partition, epoch, freshness).await;
+        expired.and(self.release_segments(partition, epoch, freshness).await)
+    }
+
+    async fn raise_log_start(
+        &self,
+        partition: &Arc<Partition>,
+        epoch: LeaderEpoch,
+        freshness: Freshness,
+    ) -> Result<(), Fault> {
+        let log = partition.reader();
+        if log.log_start_offset() == log.log_end_offset() && log.size() == 0 {
+            return Ok(());
+        }
+        let local = partition.local_segments().await?;
+        // A log that is all on the disk expires also while the list is not available.
+        let mut cover = Arc::<Cover>::default();
+        if log.has_remote_part() {
+            cover = self.cover(partition, freshness).await?;
+            self.skip_deleted_records(partition, epoch, &cover).await?;
+        }
+        let limits = RetentionLimits::from_config(&log.config());
+        let ages = RecordAges::of(&partition.name, log);
+        let aged = |timestamp_ms, offset| ages.aged(timestamp_ms, offset);
+        let expiry = plan::total_expiry(&local, &cover, (limits, status_of(partition)), aged);
+        if let Some((log_start, reason)) = expiry.map_err(Fault::Hole)? {
+            partition.expire_below(log_start, epoch).await?;
+            let why = match reason {
+                DeletionReason::BelowLogStart | DeletionReason::Age => {
+                    "they are older than retention.ms"
+                }
+                DeletionReason::Size => "the log is larger than retention.bytes",
+            };
+            info!(partition = %partition.name, log_start, "deleting segments: {why}");
+        }
+        Ok(())
+    }
+
+    /// A leader from an unclean election may have missed that the log start offset has risen.
+    async fn skip_deleted_records(
+        &self,
+        partition: &Arc<Partition>,
+        epoch: LeaderEpoch,
+        cover: &Cover,
+    ) -> Result<(), Fault> {
+        let log = partition.reader();
+        let remote = log.log_start_offset()..log.local_start().0;
+        let Some(hole) = cover
+            .first_hole(remote.clone())
+            .filter(|it| it.start == remote.start)
+        else {
+            return Ok(());
+        };
+        let listed = self
+            .list
+            .read_for(partition.key(), Freshness::Loaded)
+            .await?;
+        let log_start = listed
+            .with_partition(partition.key(), |it| it.deleted_below)?
+            .min(hole.end);
+        if log_start > remote.start {
+            partition.expire_below(log_start, epoch).await?;
+            warn!(partition = %partition.name, log_start, "raised the log start offset: an earlier leader has deleted the remote segments below it");
+        }
+        Ok(())
+    }
+
+    async fn release_segments(
+        &self,
+        partition: &Arc<Partition>,
+        epoch: LeaderEpoch,
+        freshness: Freshness,
+    ) -> Result<(), Fault> {
+        let (key, log_start) = (partition.key(), partition.reader().log_start_offset());
+        let listed = self.list.read_for(key, freshness).await?;
+        let (mut expired, remote, delete_lag) = listed.with_partition(key, |it| {
+            let finished = it.finished.values().filter(|it| it.is_in(None));
+            let expired = finished.clone().filter(|it| it.offsets.end <= log_start);
+            let undeleted = expired.clone().chain(it.deleting.values());
+            let sizes = (
+                finished.map(|it| it.size).collect(),
+                undeleted.map(|it| it.size).collect(),
+            );
+            (Vec::from_iter(expired.cloned()), sizes.0, sizes.1)
+        })?;
+        self.with_view(partition, |view| {
+            (view.remote, view.delete_lag) = (remote, delete_lag)
+        });
+        // The metrics compare the log with the last cover, also while an upload hangs.
+        self.cover(partition, Freshness::Loaded).await?;
+        if expired.is_empty() {
+            return Ok(());
+        }
+        let _ = commit::wait_until_deleted_by(partition, log_start, clock::sleep(FOLLOWER_TIMEOUT))
+            .await;
+        let replicated = partition.replicated_log_start(epoch).await?;
+        expired.retain(|it| Some(it.offsets.end) <= replicated);
+        if expired.is_empty() {
+            return Ok(());
+        }
+        let image = self.current_metadata().await?.image;
+        if image
+            .partition_by_id(key.0, key.1)
+            .is_none_or(|it| it.leader_epoch != epoch)
+        {
+            return Err(PartitionFault::NotLeader.into());
+        }
+        expired.sort_by_key(|it| it.offsets.end);
+        let name = name_of(partition);
+        let records = expired
+            .iter()
+            .map(|it| self.update(&name, it.id, record::DELETE_STARTED));
+        self.record(key, records.collect()).await
+    }
+}

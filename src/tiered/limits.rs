@@ -1,0 +1,77 @@
+//! Bounds on the number of jobs and on their bytes per second. Both follow options that can change.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use barnabas_os::clock;
+
+/// The longest time until a waiting job notices a new rate.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// Admits jobs in the order of their arrival.
+pub(crate) struct Slots {
+    permits: Arc<Semaphore>,
+    count: Mutex<usize>,
+}
+
+impl Slots {
+    pub(crate) fn new() -> Self {
+        Self {
+            permits: Arc::new(Semaphore::new(0)),
+            count: Mutex::new(0),
+        }
+    }
+
+    /// Waits until fewer than `limit` jobs run.
+    pub(crate) async fn take(&self, limit: i32) -> OwnedSemaphorePermit {
+        let limit = usize::try_from(limit).unwrap_or(1).clamp(1, 1024);
+        loop {
+            {
+                let mut count = self.count.lock();
+                self.permits.add_permits(limit.saturating_sub(*count));
+                *count = limit.max(*count);
+            }
+            let permit = self.permits.clone().acquire_owned().await;
+            let permit = permit.expect("the semaphore is never closed");
+            let mut count = self.count.lock();
+            if *count <= limit {
+                return permit;
+            }
+            *count -= 1;
+            permit.forget();
+        }
+    }
+}
+
+/// Delays transfers so that their average stays at a rate.
+#[derive(Default)]
+pub(crate) struct Pacer {
+    /// The bytes that were granted ahead of the rate, and when that was computed.
+    debt: tokio::sync::Mutex<Option<(f64, Instant)>>,
+}
+
+impl Pacer {
+    /// Waits until the earlier transfers are paid for, and counts this one.
+    pub(crate) async fn take(&self, bytes: u64, bytes_per_second: impl Fn() -> i64) {
+        let mut debt = self.debt.lock().await;
+        loop {
+            let (now, rate) = (clock::now(), bytes_per_second());
+            if rate == i64::MAX {
+                *debt = None;
+                return;
+            }
+            let rate = rate.max(1) as f64;
+            let owed = debt.map_or(0.0, |(owed, at)| owed - (now - at).as_secs_f64() * rate);
+            if owed < 1.0 {
+                *debt = Some((bytes as f64, now));
+                return;
+            }
+            *debt = Some((owed, now));
+            let pause = Duration::from_secs_f64((owed / rate).min(PAUSE_MAX.as_secs_f64()));
+            clock::sleep(pause.max(Duration::from_millis(1))).await;
+        }
+    }
+}

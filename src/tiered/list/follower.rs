@@ -1,0 +1,300 @@
+//! Keeps the state of each partition of the list that this broker needs. Nothing is read until a job
+//! asks for it, so a start does not wait for the list.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use super::record::{ListRecord, list_partition_of};
+use super::snapshot;
+use super::state::{ListState, PartitionSegments};
+use super::transport::{Read, Target, Transport};
+use crate::fault::Fault;
+use barnabas_base::TopicId;
+use barnabas_base::logging::{error, warn};
+use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
+use barnabas_os::disk::Disk;
+use barnabas_os::{clock, tasks};
+use barnabas_protocol::records::build::BatchBuilder;
+use barnabas_quorum::PublishedImage;
+
+const LOGGER: &str = "barnabas::tiered::list::follower";
+
+/// The number of records after which a new snapshot is written.
+const SNAPSHOT_INTERVAL: i64 = 10_000;
+/// The most records of one append, which stay far below the size limit of a batch.
+pub(crate) const APPEND_RECORDS_MAX: usize = 256;
+/// A new leader may report an older high watermark for a moment.
+const READ_BACK_DELAYS: [Duration; 4] = [
+    Duration::ZERO,
+    Duration::from_millis(10),
+    Duration::from_millis(100),
+    Duration::from_secs(1),
+];
+
+pub(crate) type PartitionKey = (TopicId, i32);
+
+/// How old the state may be that a job works with.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Freshness {
+    /// Any state that was once complete.
+    Loaded,
+    /// A state whose read has begun after this time.
+    After(Instant),
+}
+
+pub(crate) struct SegmentList {
+    transport: Transport,
+    metadata: watch::Receiver<PublishedImage>,
+    snapshot_dir: Option<PathBuf>,
+    followed: Mutex<BTreeMap<PartitionKey, Arc<Followed>>>,
+}
+
+/// One partition of the list.
+#[derive(Default)]
+pub(crate) struct Followed {
+    /// `None` until the list has been read to its end once: a part of it would show false holes.
+    state: Mutex<Option<ListState>>,
+    reading: tokio::sync::Mutex<Reading>,
+}
+
+#[derive(Default)]
+struct Reading {
+    /// When the last read has begun, and how it has ended. Jobs that have waited for it share that.
+    last: Option<(Instant, Result<(), Fault>)>,
+    /// The state during the first read.
+    incomplete: Option<ListState>,
+    snapshot_offset: i64,
+}
+
+impl Followed {
+    /// Looks at the state, which is empty while the list is read anew.
+    pub(crate) fn with_state<T>(&self, look: impl FnOnce(&ListState) -> T) -> Result<T, Fault> {
+        let state = self.state.lock();
+        let loading = || Fault::List("it is being read".to_owned());
+        state.as_ref().map(look).ok_or_else(loading)
+    }
+
+    pub(crate) fn with_partition<T>(
+        &self,
+        key: PartitionKey,
+        look: impl FnOnce(&PartitionSegments) -> T,
+    ) -> Result<T, Fault> {
+        self.with_state(|state| match state.partitions.get(&key) {
+            Some(segments) => look(segments),
+            None => look(&PartitionSegments::default()),
+        })
+    }
+}
+
+impl SegmentList {
+    pub(crate) fn new(
+        transport: Transport,
+        metadata: watch::Receiver<PublishedImage>,
+        snapshot_dir: Option<PathBuf>,
+    ) -> Self {
+        Self {
+            transport,
+            metadata,
+            snapshot_dir,
+            followed: Mutex::default(),
+        }
+    }
+
+    /// The id of the topic and the number of its partitions, once it exists.
+    pub(crate) fn topic(&self) -> Option<(TopicId, usize)> {
+        let published = self.metadata.borrow();
+        let topic = published
+            .image
+            .topics
+            .topic_by_name(REMOTE_LOG_METADATA_TOPIC)?;
+        Some((topic.id, topic.partitions.len()))
+    }
+
+    fn target(&self, (topic, index): PartitionKey) -> Result<Target, Fault> {
+        let published = self.metadata.borrow();
+        let partition = published.image.partition_by_id(topic, index);
+        let partition = partition.ok_or_else(|| Fault::List("it was deleted".to_owned()))?;
+        Ok(Target {
+            topic,
+            index,
+            leader: partition.leader,
+            epoch: partition.leader_epoch,
+        })
+    }
+
+    fn place_of(&self, key: PartitionKey) -> Option<PartitionKey> {
+        let (topic, count) = self.topic()?;
+        Some((topic, list_partition_of(key, count)))
+    }
+
+    /// The partition of the list with the segments of `key`. It is empty if the topic does not exist.
+    pub(crate) async fn read_for(
+        &self,
+        key: PartitionKey,
+        freshness: Freshness,
+    ) -> Result<Arc<Followed>, Fault> {
+        match self.place_of(key) {
+            Some(place) => self.read(place, freshness).await,
+            None => Ok(Arc::new(Followed {
+                state: Mutex::new(Some(ListState::default())),
+                ..Followed::default()
+            })),
+        }
+    }
+
+    /// Reads one partition of the list up to its high watermark, unless its state is fresh enough.
+    pub(crate) async fn read(
+        &self,
+        place: PartitionKey,
+        freshness: Freshness,
+    ) -> Result<Arc<Followed>, Fault> {
+        let followed = {
+            let mut all = self.followed.lock();
+            all.retain(|(topic, _), _| *topic == place.0);
+            all.entry(place).or_default().clone()
+        };
+        let since = match freshness {
+            Freshness::Loaded if followed.state.lock().is_some() => return Ok(followed),
+            Freshness::Loaded => clock::now(),
+            Freshness::After(since) => since,
+        };
+        let mut reading = followed.reading.lock().await;
+        let result = match &reading.last {
+            Some((begun, result)) if *begun > since => result.clone(),
+            Some(_) | None => {
+                let begun = clock::now();
+                let result = self.catch_up(place, &followed, &mut reading).await;
+                reading.last = Some((begun, result.clone()));
+                result
+            }
+        };
+        drop(reading);
+        result.map(|()| followed)
+    }
+
+    async fn catch_up(
+        &self,
+        place: PartitionKey,
+        followed: &Followed,
+        reading: &mut Reading,
+    ) -> Result<(), Fault> {
+        let target = self.target(place)?;
+        if followed.state.lock().is_none() && reading.incomplete.is_none() {
+            let state = self.load_snapshot(&target).await.unwrap_or_default();
+            reading.snapshot_offset = state.next_offset;
+            reading.incomplete = Some(state);
+        }
+        loop {
+            let position = |it: &mut ListState| (it.next_offset, it.last_epoch);
+            let (offset, last_epoch) = change_state(followed, reading, position);
+            let Read::Batches {
+                bytes,
+                high_watermark,
+            } = self.transport.read(&target, offset, last_epoch).await?
+            else {
+                if offset == 0 {
+                    return Err(target.fault("its first records are deleted"));
+                }
+                error!(
+                    partition = target.index,
+                    data_at_risk = true,
+                    "{REMOTE_LOG_METADATA_TOPIC} has lost records, and is read again"
+                );
+                *followed.state.lock() = None;
+                (reading.incomplete, reading.snapshot_offset) = (Some(ListState::default()), 0);
+                continue;
+            };
+            let apply = |it: &mut ListState| it.apply_batches(&bytes).map(|n| (n, it.next_offset));
+            let (unknown, next_offset) = change_state(followed, reading, apply)
+                .map_err(|at| target.fault(format_args!("the batch at offset {at} is damaged")))?;
+            if unknown > 0 {
+                warn!(
+                    partition = target.index,
+                    offset, unknown, "ignoring unknown records in {REMOTE_LOG_METADATA_TOPIC}"
+                );
+            }
+            if next_offset >= high_watermark {
+                if let Some(state) = reading.incomplete.take() {
+                    *followed.state.lock() = Some(state);
+                }
+                if next_offset - reading.snapshot_offset >= SNAPSHOT_INTERVAL {
+                    reading.snapshot_offset = next_offset;
+                    self.store_snapshot(&target, followed).await;
+                }
+                return Ok(());
+            } else if next_offset == offset {
+                return Err(target.fault(format_args!("no batch can be read at offset {offset}")));
+            }
+        }
+    }
+
+    fn snapshot_path(&self, target: &Target) -> Option<PathBuf> {
+        Some(
+            self.snapshot_dir
+                .as_ref()?
+                .join(format!("list-{}", target.index)),
+        )
+    }
+
+    async fn load_snapshot(&self, target: &Target) -> Option<ListState> {
+        let (path, topic) = (self.snapshot_path(target)?, target.topic);
+        let load = move || snapshot::decode(&Disk.read(&path).ok()?, topic);
+        tasks::spawn_blocking(load).await.ok()?
+    }
+
+    /// A failure costs only time at the next start.
+    async fn store_snapshot(&self, target: &Target, followed: &Followed) -> Option<()> {
+        let (path, topic) = (self.snapshot_path(target)?, target.topic);
+        let state = followed.with_state(ListState::clone).ok()?;
+        let store = move || {
+            Disk.create_dir_all(path.parent()?).ok()?;
+            (Disk.replace_without_sync(&path, &snapshot::encode(&state, topic))).ok()
+        };
+        tasks::spawn_blocking(store).await.ok()?
+    }
+
+    /// Appends records about one partition of a topic, and reads them back.
+    pub(crate) async fn append(
+        &self,
+        key: PartitionKey,
+        records: &[ListRecord],
+    ) -> Result<Arc<Followed>, Fault> {
+        let place = self.place_of(key);
+        let place = place.ok_or_else(|| Fault::List("it does not exist".to_owned()))?;
+        let (target, mut batch) = (self.target(place)?, BatchBuilder::new(0));
+        for record in records {
+            batch.append(clock::wall_ms(), None, Some(&record.encode()), &[]);
+        }
+        let batch = batch
+            .build()
+            .expect("building a batch in memory never fails");
+        let offset = self.transport.append(&target, batch.into()).await?;
+        for delay in READ_BACK_DELAYS {
+            if !delay.is_zero() {
+                clock::sleep(delay).await;
+            }
+            if let Ok(followed) = self.read(place, Freshness::After(clock::now())).await
+                && followed.with_state(|it| it.next_offset > offset)?
+            {
+                return Ok(followed);
+            }
+        }
+        Err(target.fault("a written record cannot be read back"))
+    }
+}
+
+fn change_state<T>(
+    followed: &Followed,
+    reading: &mut Reading,
+    change: impl FnOnce(&mut ListState) -> T,
+) -> T {
+    match &mut reading.incomplete {
+        Some(state) => change(state),
+        None => change(followed.state.lock().get_or_insert_default()),
+    }
+}

@@ -1,0 +1,197 @@
+//! Reads and appends at the leader of a partition of the list. A leader on this broker is called
+//! directly, since a broker cannot always reach its own advertised address.
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{FetchRequest, ProduceRequest};
+
+use crate::fault::Fault;
+use barnabas_base::{LeaderEpoch, NodeId, TopicId};
+use barnabas_client::names::topic_name;
+use barnabas_coordinator::leaders::LeaderConnections;
+use barnabas_log::fault::WithPath;
+use barnabas_log::read::{LookupResult, ReadRange};
+use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_replica::TransactionVerification;
+use barnabas_replica::manager::ReplicaManager;
+use barnabas_replica::partition::{LeaderAppendError, Partition, commit};
+
+const APPEND_TIMEOUT_MS: u16 = 10_000;
+/// The time for any request to another broker.
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+const READ_BYTES: i32 = 1 << 20;
+
+/// A partition of the list, and its leader in the metadata of this node.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Target {
+    pub(super) topic: TopicId,
+    pub(super) index: i32,
+    pub(super) leader: NodeId,
+    pub(super) epoch: LeaderEpoch,
+}
+
+pub(super) enum Read {
+    Batches {
+        bytes: Bytes,
+        high_watermark: i64,
+    },
+    /// The list lacks records that were read from it before.
+    Truncated,
+}
+
+pub(crate) struct Transport {
+    pub(crate) node: NodeId,
+    pub(crate) replicas: Arc<ReplicaManager>,
+    pub(crate) leaders: Arc<LeaderConnections>,
+}
+
+impl Target {
+    pub(super) fn fault(&self, why: impl Display) -> Fault {
+        Fault::List(format!("partition {}: {why}", self.index))
+    }
+}
+
+impl Transport {
+    fn local(&self, target: &Target) -> Result<Arc<Partition>, Fault> {
+        let partition = self.replicas.hosted_partition(target.topic, target.index);
+        let leading = partition.and_then(|it| it.check_leader(target.epoch.0).map(|_| it));
+        leading.map_err(|why| target.fault(why))
+    }
+
+    /// Reads committed batches from `offset` on. The batch before that offset had `last_epoch`.
+    pub(super) async fn read(
+        &self,
+        target: &Target,
+        offset: i64,
+        last_epoch: Option<i32>,
+    ) -> Result<Read, Fault> {
+        if target.leader != self.node {
+            return self.fetch(target, offset, last_epoch).await;
+        }
+        let partition = self.local(target)?;
+        if partition.is_high_watermark_behind() {
+            return Err(target.fault("its new leader waits for the followers"));
+        }
+        let (log, high_watermark) = (partition.reader(), partition.high_watermark());
+        if offset > 0
+            && (offset > log.log_end_offset()
+                || log.epoch_at(offset - 1).map(|it| it.0) != last_epoch)
+        {
+            return Ok(Read::Truncated);
+        }
+        let range = ReadRange::new(offset..high_watermark, READ_BYTES as usize);
+        let bytes = match partition.locate_records(range).await {
+            Ok(LookupResult::Slice(slice)) => {
+                let dir = partition.dir();
+                let read = partition.run_blocking_read(move || slice.read().with_path(dir.path()));
+                read.await.map_err(|why| target.fault(why))?.into()
+            }
+            Ok(LookupResult::OutOfRange) => return Ok(Read::Truncated),
+            Ok(_) => Bytes::new(),
+            Err(why) => return Err(target.fault(why)),
+        };
+        Ok(Read::Batches {
+            bytes,
+            high_watermark,
+        })
+    }
+
+    async fn fetch(
+        &self,
+        target: &Target,
+        offset: i64,
+        last_epoch: Option<i32>,
+    ) -> Result<Read, Fault> {
+        let partition = FetchPartition::default()
+            .with_partition(target.index)
+            .with_current_leader_epoch(target.epoch.0)
+            .with_fetch_offset(offset)
+            .with_last_fetched_epoch(last_epoch.unwrap_or(-1))
+            .with_partition_max_bytes(READ_BYTES);
+        let topic = FetchTopic::default()
+            .with_topic_id(target.topic.into())
+            .with_partitions(vec![partition]);
+        let request = FetchRequest::default()
+            .with_max_bytes(READ_BYTES)
+            .with_topics(vec![topic]);
+        let response = self.leaders.call(target.leader, &request).await;
+        let topics = response.into_iter().flat_map(|it| it.responses);
+        let data = topics.flat_map(|it| it.partitions).next();
+        let data = data.ok_or_else(|| target.fault("it has no leader that responds"))?;
+        if data.diverging_epoch.epoch >= 0 || data.error_code == ErrorCode::OffsetOutOfRange.code()
+        {
+            return Ok(Read::Truncated);
+        }
+        self.check(target, data.error_code)?;
+        Ok(Read::Batches {
+            bytes: data.records.unwrap_or_default(),
+            high_watermark: data.high_watermark,
+        })
+    }
+
+    /// Appends a batch once, and returns one of its offsets when it is committed. After a fault it may
+    /// be committed nevertheless.
+    pub(super) async fn append(&self, target: &Target, batch: Bytes) -> Result<i64, Fault> {
+        if target.leader != self.node {
+            return self.produce(target, batch).await;
+        }
+        let partition = self.local(target)?;
+        let appended = partition.append(batch, TransactionVerification::NotRequired, true);
+        let last_offset = match appended.await {
+            Ok(appended) => appended.last_offset,
+            Err(LeaderAppendError::Unavailable(why)) => return Err(target.fault(why)),
+            Err(LeaderAppendError::Rejected(why)) => return Err(target.fault(why.reason)),
+        };
+        let timeout = clock::sleep(Duration::from_millis(APPEND_TIMEOUT_MS.into()));
+        let commit =
+            commit::wait_until_committed_by(partition, last_offset + 1, target.epoch, timeout);
+        commit.await.map_err(|why| target.fault(why))?;
+        Ok(last_offset)
+    }
+
+    async fn produce(&self, target: &Target, batch: Bytes) -> Result<i64, Fault> {
+        let partition = PartitionProduceData::default()
+            .with_index(target.index)
+            .with_records(Some(batch));
+        let topic = TopicProduceData::default()
+            .with_name(topic_name(REMOTE_LOG_METADATA_TOPIC))
+            .with_topic_id(target.topic.into())
+            .with_partition_data(vec![partition]);
+        let request = ProduceRequest::default()
+            .with_acks(-1)
+            .with_timeout_ms(APPEND_TIMEOUT_MS.into())
+            .with_topic_data(vec![topic]);
+        let response = self.leaders.call(target.leader, &request).await;
+        let topics = response.iter().flat_map(|it| &it.responses);
+        let result = topics.flat_map(|it| &it.partition_responses).next();
+        let result = result.ok_or_else(|| target.fault("it has no leader that responds"))?;
+        self.check(target, result.error_code)?;
+        Ok(result.base_offset)
+    }
+
+    fn check(&self, target: &Target, error_code: i16) -> Result<(), Fault> {
+        match ErrorCode::check(error_code) {
+            Ok(()) => Ok(()),
+            Err(ErrorCode::TopicAuthorizationFailed) => Err(target.fault(
+                "the principal of this broker must be in super.users, or be allowed to read and \
+                 write the topic",
+            )),
+            Err(code) => {
+                if matches!(
+                    code,
+                    ErrorCode::NotLeaderOrFollower | ErrorCode::UnknownTopicId
+                ) {
+                    self.leaders.record_refusal(target.leader);
+                }
+                Err(target.fault(code.message()))
+            }
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! The three objects of a segment, and the requests for them. Each request has a deadline, so a store
+//! that hangs stops no job for ever.
+//!
+//! A key is `TOPIC-TOPIC_ID/PARTITION/START_OFFSET-SEGMENT_ID.SUFFIX`. The id is new for each attempt,
+//! so no object is ever overwritten.
+
+use std::ops::Range;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt, TryStreamExt};
+use serde_json::json;
+
+use crate::fault::Fault;
+use crate::indexes::{self, Indexes};
+use crate::list::record::TopicIdPartitionEntry;
+use crate::list::state::RemoteSegment;
+use crate::store::{Store, StoreError, StoreResult};
+use barnabas_log::remote_part::History;
+use barnabas_os::clock;
+
+/// The segment file as it is.
+pub const LOG: &str = "log";
+pub const INDEXES: &str = "indexes";
+/// Describes the segment in JSON. It is written last, so it shows that the other two are complete.
+pub const MANIFEST: &str = "manifest";
+pub const SUFFIXES: [&str; 3] = [LOG, INDEXES, MANIFEST];
+
+/// Longer than a request to S3 takes with all its repetitions.
+const DEADLINE: Duration = Duration::from_secs(120);
+const INDEXES_BYTES_MAX: u64 = 1 << 30;
+/// The parts of one object that are on their way at once.
+const PARTS_AT_ONCE: usize = 4;
+
+/// The folder with all objects of a partition.
+pub fn folder(partition: &TopicIdPartitionEntry) -> String {
+    // A file name has at most 255 bytes, and the id alone makes it unique.
+    format!(
+        "{:.200}-{}/{}",
+        partition.name, partition.id, partition.partition
+    )
+}
+
+pub fn key(partition: &TopicIdPartitionEntry, segment: &RemoteSegment, suffix: &str) -> String {
+    let (folder, start) = (folder(partition), segment.offsets.start);
+    format!("{folder}/{start:020}-{}.{suffix}", segment.id)
+}
+
+pub fn keys(partition: &TopicIdPartitionEntry, segment: &RemoteSegment) -> [String; 3] {
+    SUFFIXES.map(|suffix| key(partition, segment, suffix))
+}
+
+pub(crate) fn manifest(
+    cluster_id: &str,
+    partition: &TopicIdPartitionEntry,
+    segment: &RemoteSegment,
+) -> Bytes {
+    let epochs = segment.epochs.iter();
+    let epochs = epochs.map(|(epoch, offset)| json!({"epoch": epoch, "start_offset": offset}));
+    let manifest = json!({
+        "version": 1,
+        "cluster_id": cluster_id,
+        "topic": partition.name,
+        "topic_id": partition.id.to_string(),
+        "partition": partition.partition,
+        "segment_id": segment.id.to_string(),
+        "start_offset": segment.offsets.start,
+        "last_offset": segment.offsets.end - 1,
+        "size_bytes": segment.size,
+        "max_timestamp_ms": segment.max_timestamp_ms,
+        "leader_epochs": epochs.collect::<Vec<_>>(),
+        "has_aborted_transactions": segment.has_aborted,
+        "broker_id": segment.broker.0,
+        "copied_at_ms": segment.started_ms,
+    });
+    format!("{manifest:#}\n").into()
+}
+
+/// A store whose requests have deadlines, and whose errors name their keys.
+#[derive(Clone)]
+pub struct Objects(pub Arc<dyn Store>);
+
+async fn in_time<T>(key: &str, request: StoreResult<'_, T>) -> Result<T, Fault> {
+    let late = || StoreError::Failed(format!("no response within {} s", DEADLINE.as_secs()));
+    let result = clock::timeout(DEADLINE, request).await;
+    result
+        .unwrap_or_else(|_| Err(late()))
+        .map_err(|source| Fault::Store {
+            key: key.to_owned(),
+            source,
+        })
+}
+
+impl Objects {
+    pub(crate) async fn put(&self, key: &str, content: Bytes) -> Result<(), Fault> {
+        in_time(key, self.0.put(key, content)).await
+    }
+
+    pub(crate) async fn create(&self, key: &str, content: Bytes) -> Result<(), Fault> {
+        in_time(key, self.0.create(key, content)).await
+    }
+
+    /// Writes an object whose parts are read only when they can be sent.
+    pub(crate) async fn put_parts(
+        &self,
+        key: &str,
+        parts: impl Stream<Item = Result<Bytes, Fault>> + Send,
+    ) -> Result<(), Fault> {
+        let mut object = in_time(key, self.0.begin(key)).await?;
+        let mut result = {
+            let requests = parts.map_ok(|part| in_time(key, object.add(part)));
+            let mut results = pin!(requests.try_buffer_unordered(PARTS_AT_ONCE));
+            loop {
+                match results.next().await {
+                    Some(Ok(())) => {}
+                    last => break last.unwrap_or(Ok(())),
+                }
+            }
+        };
+        if result.is_ok() {
+            result = in_time(key, object.complete()).await;
+        }
+        if result.is_err() {
+            let _ = in_time(key, object.abort()).await;
+        }
+        result
+    }
+
+    pub async fn get(&self, key: &str, range: Range<u64>) -> Result<Bytes, Fault> {
+        in_time(key, self.0.get(key, range)).await
+    }
+
+    /// Reads a range of an object that should have at least `range.end` bytes.
+    pub(crate) async fn get_exactly(&self, key: &str, range: Range<u64>) -> Result<Bytes, Fault> {
+        let is_short = match self.get(key, range.clone()).await {
+            Ok(bytes) if bytes.len() as u64 == range.end - range.start => return Ok(bytes),
+            Ok(_) => Ok(()),
+            Err(fault) if fault.is_loss() => Err(fault),
+            // A range beyond the end fails like any other request.
+            Err(fault) => match self.size(key).await {
+                Ok(size) if size < range.end => Ok(()),
+                Ok(_) | Err(_) => Err(fault),
+            },
+        };
+        is_short?;
+        Err(damaged(key, "it is too short"))
+    }
+
+    pub(crate) async fn size(&self, key: &str) -> Result<u64, Fault> {
+        in_time(key, self.0.size(key)).await
+    }
+
+    pub async fn delete(&self, keys: Vec<String>) -> Result<(), Fault> {
+        for keys in keys.chunks(1000) {
+            in_time(&keys[0], self.0.delete(keys.to_vec())).await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn list(&self, folder: &str) -> Result<Vec<(String, u64)>, Fault> {
+        in_time(folder, self.0.list(folder)).await
+    }
+
+    pub(crate) async fn indexes(
+        &self,
+        partition: &TopicIdPartitionEntry,
+        segment: &RemoteSegment,
+    ) -> Result<(Indexes, History), Fault> {
+        let key = key(partition, segment, INDEXES);
+        let bytes = match self.get(&key, 0..INDEXES_BYTES_MAX).await {
+            Err(fault) if !fault.is_loss() && matches!(self.size(&key).await, Ok(0)) => {
+                Bytes::new()
+            }
+            bytes => bytes?,
+        };
+        let decoded = indexes::decode(&bytes, (segment.id, &segment.offsets, segment.size));
+        decoded.map_err(|why| damaged(&key, why))
+    }
+
+    /// Checks that the indexes of a segment can be read, and that its log has the listed size.
+    pub async fn check(
+        &self,
+        partition: &TopicIdPartitionEntry,
+        segment: &RemoteSegment,
+    ) -> Result<(), Fault> {
+        let key = key(partition, segment, LOG);
+        let (size, _) = tokio::try_join!(self.size(&key), self.indexes(partition, segment))?;
+        match size == segment.size {
+            true => Ok(()),
+            false => Err(damaged(&key, "its size is not that of the segment")),
+        }
+    }
+}
+
+pub(crate) fn damaged(key: &str, why: &'static str) -> Fault {
+    let key = key.to_owned();
+    Fault::Damaged { key, why }
+}

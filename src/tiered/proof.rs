@@ -1,0 +1,93 @@
+//! Finds out that the metadata of this broker is current, although the broker, and the controller with
+//! it, may just have been frozen for any time.
+
+use std::time::Duration;
+
+use kafka_protocol::messages::describe_quorum_response::PartitionData;
+use kafka_protocol::messages::{DescribeQuorumRequest, describe_quorum_request};
+
+use crate::fault::Fault;
+use crate::storage::TieredStorage;
+use barnabas_client::names::topic_name;
+use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
+use barnabas_os::clock;
+use barnabas_quorum::PublishedImage;
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+impl TieredStorage {
+    /// Returns metadata with all changes that were committed before this call.
+    pub(crate) async fn current_metadata(&self) -> Result<PublishedImage, Fault> {
+        let asked = clock::now();
+        let prove = async {
+            let mut last_proof = self.last_proof.lock().await;
+            if last_proof.is_none_or(|begun| begun <= asked) {
+                let (begun, committed) = (clock::now(), self.committed_offset().await?);
+                let mut metadata = self.links.metadata.clone();
+                metadata
+                    .wait_for(|it| it.end_offset >= committed)
+                    .await
+                    .ok()?;
+                *last_proof = Some(begun);
+            }
+            Some(self.metadata())
+        };
+        let proven = clock::timeout(TIMEOUT, prove).await;
+        proven.ok().flatten().ok_or(Fault::Unconfirmed)
+    }
+
+    /// The high watermark of a controller that a majority has followed after this call.
+    async fn committed_offset(&self) -> Option<i64> {
+        let quorum = &self.links.quorum;
+        if quorum.is_only_voter() {
+            return Some(*quorum.high_watermark().borrow());
+        }
+        let mut state = self.describe_quorum().await?;
+        // The first response of a voter may have waited in a buffer since before the freeze.
+        for _ in 0..2 {
+            let (epoch, since_ms) = (state.leader_epoch, time_of(&state)?);
+            while !is_followed_since(&state, since_ms) {
+                clock::sleep(POLL_INTERVAL).await;
+                state = (self.describe_quorum().await).filter(|it| it.leader_epoch == epoch)?;
+            }
+        }
+        // A new controller knows the high watermark only later, but its log has all that is committed.
+        let leader = state
+            .current_voters
+            .iter()
+            .find(|it| it.replica_id == state.leader_id);
+        Some(state.high_watermark.max(leader?.log_end_offset))
+    }
+
+    async fn describe_quorum(&self) -> Option<PartitionData> {
+        let topic = describe_quorum_request::TopicData::default()
+            .with_topic_name(topic_name(CLUSTER_METADATA_TOPIC))
+            .with_partitions(vec![describe_quorum_request::PartitionData::default()]);
+        let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
+        let response = self.links.controller.call(&request, TIMEOUT).await.ok()?;
+        let state = response
+            .topics
+            .into_iter()
+            .flat_map(|it| it.partitions)
+            .next();
+        state.filter(|it| it.error_code == 0)
+    }
+}
+
+/// The time of a response on the clock of the controller.
+fn time_of(state: &PartitionData) -> Option<i64> {
+    let leader = state
+        .current_voters
+        .iter()
+        .find(|it| it.replica_id == state.leader_id);
+    leader.map(|it| it.last_fetch_timestamp)
+}
+
+fn is_followed_since(state: &PartitionData, since_ms: i64) -> bool {
+    let voters = &state.current_voters;
+    let following = voters
+        .iter()
+        .filter(|it| it.last_fetch_timestamp > since_ms);
+    following.count() > voters.len() / 2
+}

@@ -1,0 +1,448 @@
+//! Downloads remote records into the cache. A download is a job of its own, so it outlives the fetch
+//! that has started it, and a store that is slower than any fetch waits still lets consumers advance.
+//!
+//! The first read of a chunk starts the downloads of the next ones.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use tokio::sync::oneshot;
+
+use crate::cache::{Download, Reason};
+use crate::cover::{Cover, Piece};
+use crate::fault::Fault;
+use crate::indexes::{CHUNK_BYTES, Indexes};
+use crate::list::follower::Freshness;
+use crate::objects::{self, LOG};
+use crate::stats::Counter;
+use crate::storage::{TieredStorage, name_of};
+use barnabas_base::LeaderEpoch;
+use barnabas_log::remote_part::History;
+use barnabas_os::{clock, tasks};
+use barnabas_protocol::records::any_batch::AnyBatches;
+use barnabas_protocol::records::checksum::crc32c;
+use barnabas_replica::partition::Partition;
+use barnabas_replica::remote_tier::{Cached, RemoteFault, RemoteSummary, RemoteTier};
+
+/// How far a consumer that goes on reading is ahead of its position, in chunks and in bytes.
+const AHEAD_CHUNKS: usize = 16;
+const AHEAD_BYTES: u64 = 40 << 20;
+/// The same after its first chunk, since it may want only a few records.
+const FIRST_AHEAD_CHUNKS: usize = 2;
+
+const NOT_READ: &str = "records cannot be read from remote storage";
+
+impl RemoteTier for TieredStorage {
+    fn cached(self: Arc<Self>, partition: &Arc<Partition>, offset: i64) -> Cached {
+        let Some(hit) = self.cache.read(partition.key(), offset, partition.reader()) else {
+            let jobs_max = self.options().config.remote_log_reader_max_pending_tasks;
+            let begun = self.begin_download(partition, offset, Reason::Demand, jobs_max);
+            let fault = begun
+                .err()
+                .or_else(|| self.cache.last_failure(partition.key(), offset));
+            return Cached::Absent(fault.unwrap_or(RemoteFault::Pending));
+        };
+        if let Some(reason) = hit.first_read {
+            let (this, partition) = (self.clone(), partition.clone());
+            let job = async move { this.read_ahead(&partition, hit.end_offset, reason) };
+            let _ = self.reads.send(Box::pin(job));
+        }
+        Cached::Records {
+            excerpt: hit.excerpt,
+            end_offset: hit.end_offset,
+        }
+    }
+
+    fn discard(&self, partition: &Partition, offset: i64) {
+        self.cache.discard(partition.key(), offset);
+        partition.wake_all();
+    }
+
+    fn approach_time(
+        self: Arc<Self>,
+        partition: Arc<Partition>,
+        (from, end): (i64, i64),
+        timestamp: i64,
+    ) -> BoxFuture<'static, Result<Option<i64>, RemoteFault>> {
+        self.look_up(partition, move |this, partition| async move {
+            let cover = this.cover_without_hole(&partition, from, end).await?;
+            let hole = cover.first_hole(from..end);
+            // The record may be in a hole, unless an earlier piece has it.
+            let searched = from..hole.as_ref().map_or(end, |it| it.start);
+            let pieces = cover.within(&searched).iter();
+            for piece in pieces.filter(|it| it.segment.max_timestamp_ms >= timestamp) {
+                let _slot = this.download_slot().await;
+                let indexes = this.indexes_of(&partition, piece).await?;
+                let start = from.max(piece.offsets.start);
+                let is_late = |at: &usize| indexes.chunks[*at].max_timestamp_ms >= timestamp;
+                let chunk = indexes
+                    .chunk_at(start)
+                    .and_then(|at| (at..indexes.chunks.len()).find(is_late));
+                let offset = chunk.map(|at| indexes.bounds(at, start).0.start.max(start));
+                if let Some(offset) = offset.filter(|it| *it < piece.offsets.end) {
+                    return Ok(Some(offset).filter(|it| *it < end));
+                }
+            }
+            hole.map_or(Ok(None), |it| Err(Fault::Hole(it)))
+        })
+    }
+
+    fn summary(
+        self: Arc<Self>,
+        partition: Arc<Partition>,
+    ) -> BoxFuture<'static, Result<RemoteSummary, RemoteFault>> {
+        self.look_up(partition, |this, partition| async move {
+            let cover = this
+                .cover(&partition, Freshness::After(clock::now()))
+                .await?;
+            let log = partition.reader();
+            let remote = cover.within(&(0..log.local_start().0)).iter();
+            Ok(RemoteSummary {
+                end_offset: cover
+                    .pieces
+                    .last()
+                    .map(|it| it.offsets.end.min(log.log_end_offset())),
+                max_timestamp: remote.map(|it| it.segment.max_timestamp_ms).max(),
+            })
+        })
+    }
+
+    fn timestamp_near(&self, partition: &Partition, offset: i64) -> Option<i64> {
+        let cover = self.known_cover(partition)?;
+        let later = cover.from(offset);
+        let (piece, before) = (
+            later.first()?,
+            cover.pieces[..cover.pieces.len() - later.len()].last(),
+        );
+        let last_ms = piece.segment.max_timestamp_ms;
+        let first_ms = before.map_or(last_ms, |it| it.segment.max_timestamp_ms.min(last_ms));
+        // Timestamps are assumed to rise evenly within a segment.
+        let done = i128::from((offset - piece.offsets.start).max(0));
+        let span_ms = i128::from(last_ms) - i128::from(first_ms);
+        let passed_ms = span_ms * done / i128::from(piece.offsets.end - piece.offsets.start);
+        (i128::from(first_ms) + passed_ms).try_into().ok()
+    }
+
+    fn resume_point(
+        self: Arc<Self>,
+        partition: &Arc<Partition>,
+        epoch: LeaderEpoch,
+    ) -> Option<Arc<History>> {
+        self.take_resume_point(partition, epoch)
+    }
+}
+
+impl TieredStorage {
+    /// Runs a lookup on the thread of the reads, for as long as its caller waits.
+    fn look_up<T: Send + 'static, F: Future<Output = Result<T, Fault>> + Send + 'static>(
+        self: Arc<Self>,
+        partition: Arc<Partition>,
+        lookup: impl FnOnce(Arc<Self>, Arc<Partition>) -> F,
+    ) -> BoxFuture<'static, Result<T, RemoteFault>> {
+        let (mut sender, receiver) = oneshot::channel();
+        let (this, lookup) = (self.clone(), lookup(self.clone(), partition.clone()));
+        let _ = self.reads.send(Box::pin(async move {
+            let result = tokio::select! {
+                biased;
+                () = sender.closed() => return,
+                result = lookup => result,
+            };
+            let result = match result {
+                Ok(found) => Ok(found),
+                Err(fault) => Err(this.fail_read(&partition, fault).await),
+            };
+            let _ = sender.send(result);
+        }));
+        Box::pin(async { receiver.await.unwrap_or(Err(RemoteFault::Pending)) })
+    }
+
+    /// Logs why a read has failed, and returns what its client is told.
+    async fn fail_read(&self, partition: &Partition, mut fault: Fault) -> RemoteFault {
+        // All objects seem to be missing while a directory is not mounted.
+        if fault.is_loss()
+            && let Err(of_store) = self.verify_owner().await
+        {
+            fault = of_store;
+        }
+        self.count(&partition.name.topic, Counter::FetchErrors, 1);
+        self.report(NOT_READ, &partition.name, &fault);
+        match fault.is_loss() || matches!(fault, Fault::Hole(_)) {
+            true => RemoteFault::Unreadable,
+            false => RemoteFault::Pending,
+        }
+    }
+
+    fn begin_download(
+        self: &Arc<Self>,
+        partition: &Arc<Partition>,
+        offset: i64,
+        reason: Reason,
+        jobs_max: i32,
+    ) -> Result<(), RemoteFault> {
+        let key = partition.key();
+        self.cache
+            .begin(key, offset, jobs_max.try_into().unwrap_or(1))?;
+        let (this, partition) = (self.clone(), partition.clone());
+        let _ = self.reads.send(Box::pin(async move {
+            let result = this.download(&partition, offset, reason).await;
+            let is_left_to_other_job = matches!(result, Ok(false));
+            let failure = match result {
+                // Retention may have passed the offset meanwhile.
+                Err(fault) if partition.is_remote(offset) => {
+                    Some(this.fail_read(&partition, fault).await)
+                }
+                Ok(_) | Err(_) => None,
+            };
+            this.cache.end(key, offset, failure);
+            if !is_left_to_other_job {
+                partition.wake_all();
+            }
+        }));
+        Ok(())
+    }
+
+    /// A cover for which the list was read again if it lacks some of these offsets.
+    async fn cover_without_hole(
+        &self,
+        partition: &Partition,
+        from: i64,
+        end: i64,
+    ) -> Result<Arc<Cover>, Fault> {
+        self.store_id().await?;
+        let cover = self.cover(partition, Freshness::Loaded).await?;
+        match cover.has_copies_of(from..end) {
+            true => Ok(cover),
+            false => self.cover(partition, Freshness::After(clock::now())).await,
+        }
+    }
+
+    async fn download_slot(&self) -> impl Send + use<> {
+        let limit = self.options().config.remote_log_reader_threads;
+        self.downloads.take(limit).await
+    }
+
+    fn cache_limit(&self) -> u64 {
+        (self
+            .options()
+            .config
+            .remote_log_index_file_cache_total_size_bytes)
+            .unsigned_abs()
+    }
+
+    async fn indexes_of(
+        &self,
+        partition: &Partition,
+        piece: &Piece,
+    ) -> Result<Arc<Indexes>, Fault> {
+        if let Some(indexes) = self.cache.indexes(piece.segment.id) {
+            return Ok(indexes);
+        }
+        let read = self
+            .objects
+            .indexes(&name_of(partition), &piece.segment)
+            .await;
+        let indexes = Arc::new(self.avoid_if_lost(partition, piece, read)?.0);
+        self.cache.keep_indexes(piece.segment.id, indexes.clone());
+        Ok(indexes)
+    }
+
+    fn avoid_if_lost<T>(
+        &self,
+        partition: &Partition,
+        piece: &Piece,
+        read: Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        if read.as_ref().is_err_and(Fault::is_loss) {
+            self.avoid(partition, piece.segment.id);
+        }
+        read
+    }
+
+    /// Brings the chunk with `offset` into the cache. Returns false if another job does that.
+    async fn download(
+        &self,
+        partition: &Partition,
+        offset: i64,
+        reason: Reason,
+    ) -> Result<bool, Fault> {
+        let cover = self
+            .cover_without_hole(partition, offset, offset + 1)
+            .await?;
+        let next = cover.from(offset).first();
+        let Some(piece) = next.filter(|it| it.offsets.start <= offset) else {
+            let local_start = partition.reader().local_start().0;
+            let end = next.map_or(local_start, |it| it.offsets.start.min(local_start));
+            return Err(Fault::Hole(offset..end.max(offset + 1)));
+        };
+        let _slot = self.download_slot().await;
+        let segment = &piece.segment;
+        // A small segment is one chunk, which need not wait for its indexes.
+        let (chunk, bytes) = match segment.size {
+            size if (1..=CHUNK_BYTES as u64).contains(&size) => (Some(0), 0..size),
+            _ => {
+                let indexes = self.indexes_of(partition, piece).await?;
+                let chunk = indexes.chunk_at(offset);
+                (chunk, chunk.map_or(0..0, |at| indexes.bounds(at, 0).1))
+            }
+        };
+        let Some(_claim) = self.cache.claim(segment.id, chunk.unwrap_or(usize::MAX)) else {
+            return Ok(false);
+        };
+        if self.cache.has(partition.key(), offset, partition.reader()) {
+            return Ok(true);
+        }
+        let key = objects::key(&name_of(partition), segment, LOG);
+        let batches = async {
+            let read = self.get_batches(partition, &key, bytes).await;
+            self.avoid_if_lost(partition, piece, read)
+        };
+        let (indexes, (batches, checksum)) =
+            tokio::try_join!(self.indexes_of(partition, piece), batches)?;
+        if chunk.is_some_and(|at| {
+            indexes
+                .chunks
+                .get(at)
+                .is_none_or(|it| it.checksum != checksum)
+        }) {
+            let damaged = objects::damaged(&key, "the checksum of a chunk is wrong");
+            return self.avoid_if_lost(partition, piece, Err(damaged));
+        }
+        let download = cut_to_piece(&cover, piece, &indexes, offset, batches);
+        let dirs = self.links.replicas.dirs().excerpt_dirs();
+        (self.cache.insert(
+            partition.key(),
+            (download, reason),
+            dirs,
+            self.cache_limit(),
+        ))
+        .await?;
+        Ok(true)
+    }
+
+    /// Returns the bytes with their checksum.
+    async fn get_batches(
+        &self,
+        partition: &Partition,
+        key: &str,
+        range: std::ops::Range<u64>,
+    ) -> Result<(Bytes, u32), Fault> {
+        if range.is_empty() {
+            return Ok((Bytes::new(), 0));
+        }
+        let rate = || {
+            self.options()
+                .config
+                .remote_log_manager_fetch_max_bytes_per_second
+        };
+        self.fetch_rate.take(range.end - range.start, rate).await;
+        self.count(&partition.name.topic, Counter::FetchRequests, 1);
+        let bytes = self.objects.get_exactly(key, range).await?;
+        self.count(
+            &partition.name.topic,
+            Counter::FetchBytes,
+            bytes.len() as u64,
+        );
+        let checked = tasks::spawn_blocking(move || (crc32c(&bytes), bytes)).await;
+        checked
+            .map(|(checksum, bytes)| (bytes, checksum))
+            .or(Err(Fault::Obsolete))
+    }
+
+    fn read_ahead(self: &Arc<Self>, partition: &Arc<Partition>, from: i64, reason: Reason) {
+        let Some(cover) = self.known_cover(partition) else {
+            return;
+        };
+        let chunks_max = match reason {
+            Reason::Demand => FIRST_AHEAD_CHUNKS,
+            Reason::ReadAhead => AHEAD_CHUNKS,
+        };
+        let mut bytes = 0;
+        let ahead = chunks_from(&cover, from, |piece| self.cache.indexes(piece.segment.id));
+        // Further jobs would only wait in front of those that consumers need now.
+        let jobs_max = self
+            .options()
+            .config
+            .remote_log_reader_threads
+            .saturating_mul(2);
+        for (offset, size) in ahead.take(chunks_max) {
+            bytes += size;
+            if bytes > AHEAD_BYTES || !partition.is_remote(offset) {
+                break;
+            }
+            if !self.cache.has(partition.key(), offset, partition.reader()) {
+                if !self.cache.has_room_ahead(self.cache_limit()) {
+                    break;
+                }
+                let _ = self.begin_download(partition, offset, Reason::ReadAhead, jobs_max);
+            }
+        }
+    }
+}
+
+/// The first offset and the size of each chunk from `offset` on. Of a segment whose indexes are not
+/// known yet, that is the first chunk, with the size of the whole segment after it.
+fn chunks_from(
+    cover: &Cover,
+    offset: i64,
+    indexes_of: impl Fn(&Piece) -> Option<Arc<Indexes>>,
+) -> impl Iterator<Item = (i64, u64)> {
+    cover.from(offset).iter().flat_map(move |piece| {
+        let (start, size) = (offset.max(piece.offsets.start), piece.segment.size);
+        let Some(indexes) = indexes_of(piece) else {
+            let first = size.min(CHUNK_BYTES as u64);
+            let rest = (size > first).then_some((start, size - first));
+            return Vec::from_iter(std::iter::once((start, first)).chain(rest));
+        };
+        let numbers = indexes
+            .chunk_at(start)
+            .into_iter()
+            .flat_map(|at| at..indexes.chunks.len());
+        let bounds = numbers
+            .take(AHEAD_CHUNKS)
+            .map(|at| indexes.bounds(at, start));
+        let chunks =
+            bounds.map(|(offsets, bytes)| (offsets.start.max(start), bytes.end - bytes.start));
+        chunks.filter(|it| it.0 < piece.offsets.end).collect()
+    })
+}
+
+/// Keeps of the chunk with `offset` what belongs to its piece. Without records from that offset on,
+/// the result is the gap up to the end of the piece.
+fn cut_to_piece(
+    cover: &Cover,
+    piece: &Piece,
+    indexes: &Indexes,
+    offset: i64,
+    batches: Bytes,
+) -> Download {
+    let segment_start = piece.segment.offsets.start;
+    let chunk = indexes
+        .chunk_at(offset)
+        .map(|at| indexes.bounds(at, segment_start).0);
+    let chunk = chunk.unwrap_or(offset..offset);
+    let (mut len, mut end_offset) = (batches.len(), chunk.end);
+    if chunk.end > piece.offsets.end {
+        (len, end_offset) = (0, chunk.start);
+        for batch in AnyBatches::new(&batches).map_while(Result::ok) {
+            if batch.last_offset() >= piece.offsets.end {
+                break;
+            }
+            (len, end_offset) = (len + batch.bytes().len(), batch.last_offset() + 1);
+        }
+    }
+    let (offsets, len) = match end_offset > offset {
+        true => (chunk.start.max(piece.offsets.start)..end_offset, len),
+        false => (offset..piece.offsets.end, 0),
+    };
+    let aborted = indexes.aborted.iter().copied();
+    let aborted =
+        aborted.filter(|it| it.last_offset >= chunk.start && it.first_offset < end_offset);
+    Download {
+        last_epoch: cover.epochs.epoch_at(offsets.end - 1),
+        offsets,
+        base_offset: chunk.start,
+        batches: batches.slice(..len),
+        aborted: aborted.collect(),
+    }
+}

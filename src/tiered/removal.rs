@@ -1,0 +1,229 @@
+//! Deletes objects. The leader of a partition of the list does that for all segments in it, since a
+//! deleted topic has no leader of its own. Each duty stays in the list until it is done.
+
+use std::sync::Arc;
+
+use crate::fault::Fault;
+use crate::list::follower::{APPEND_RECORDS_MAX, Freshness, PartitionKey};
+use crate::list::record::{
+    self, ListRecord, RemotePartitionDeleteMetadataRecord, TopicIdPartitionEntry,
+};
+use crate::list::state::{PartitionSegments, RemoteSegment};
+use crate::objects;
+use crate::stats::Counter;
+use crate::storage::{TieredStorage, is_tiered_in};
+use barnabas_base::logging::info;
+use barnabas_os::clock;
+use barnabas_quorum::{PublishedImage, spans_rebuild};
+
+const LOGGER: &str = "barnabas::tiered::removal";
+
+/// The time after which a former leader that still runs has surely ended its upload.
+const UPLOAD_TIME_MAX_MS: i64 = 10 * 60 * 1000;
+
+/// What the metadata says of a topic that has remote segments.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fate {
+    /// The topic is tiered, or the metadata proves nothing.
+    Kept,
+    SwitchedOff,
+    Deleted,
+}
+
+/// Metadata that is older than the segments, or that was rebuilt since, may lack a topic that nobody
+/// has deleted (rule 5).
+fn fate_of(segments: &PartitionSegments, metadata: &PublishedImage) -> Fate {
+    let (key, offset) = (segments.partition.key(), metadata.end_offset);
+    let is_later = segments
+        .tiered_at
+        .is_some_and(|at| offset >= at && !spans_rebuild(at, offset));
+    if segments.is_marked {
+        Fate::Deleted
+    } else if !is_later || is_tiered_in(&metadata.image, key) {
+        Fate::Kept
+    } else if metadata.image.topics.topic_by_id(key.0).is_some() {
+        Fate::SwitchedOff
+    } else {
+        Fate::Deleted
+    }
+}
+
+/// Whether the broker of an unfinished copy has probably stopped working on it. A mistake costs only
+/// that copy (rule 4).
+fn is_abandoned(copy: &RemoteSegment, key: PartitionKey, metadata: &PublishedImage) -> bool {
+    let Some(origin) = copy
+        .origin
+        .filter(|it| it.metadata_offset <= metadata.end_offset)
+    else {
+        return false;
+    };
+    let image = &metadata.image;
+    // The epoch of a broker is the offset of its registration.
+    let registration = image.brokers.registration(copy.broker);
+    let has_restarted = registration.is_none_or(|it| it.epoch >= origin.metadata_offset);
+    let leads = image
+        .partition_by_id(key.0, key.1)
+        .is_some_and(|it| it.leader == copy.broker);
+    let is_old = clock::wall_ms().saturating_sub(copy.started_ms) > UPLOAD_TIME_MAX_MS;
+    has_restarted
+        || !image.is_alive(copy.broker)
+        || (is_old && !(leads && is_tiered_in(image, key)))
+}
+
+fn has_duties(segments: &PartitionSegments, metadata: &PublishedImage) -> bool {
+    let key = segments.partition.key();
+    let has_segments_to_delete = match fate_of(segments, metadata) {
+        Fate::Kept => false,
+        Fate::SwitchedOff => segments.finished.values().any(|it| it.is_in(None)),
+        Fate::Deleted => true,
+    };
+    has_segments_to_delete
+        || segments.deleting.values().any(|it| it.is_in(None))
+        || segments
+            .copying
+            .values()
+            .any(|it| is_abandoned(it, key, metadata))
+}
+
+impl TieredStorage {
+    /// Does what one partition of the list asks for.
+    pub(crate) async fn remove_objects(
+        &self,
+        place: PartitionKey,
+        freshness: Freshness,
+    ) -> Result<(), Fault> {
+        let (listed, metadata) = (self.list.read(place, freshness).await?, self.metadata());
+        let due: Vec<_> = listed.with_state(|state| {
+            let due = state
+                .partitions
+                .iter()
+                .filter(|it| has_duties(it.1, &metadata));
+            due.map(|(key, _)| *key).collect()
+        })?;
+        let mut result = Ok(());
+        for key in due {
+            let limit = self
+                .options()
+                .config
+                .remote_log_manager_expiration_thread_pool_size;
+            let _slot = self.deletions.take(limit).await;
+            let segments = self.listed_segments(key).await?;
+            let removed = self.remove_objects_of(&segments).await;
+            if removed.is_err() {
+                self.count(&segments.partition.name, Counter::DeleteErrors, 1);
+            }
+            result = result.and(removed);
+        }
+        result
+    }
+
+    async fn listed_segments(&self, key: PartitionKey) -> Result<PartitionSegments, Fault> {
+        let listed = self.list.read_for(key, Freshness::Loaded).await?;
+        listed.with_partition(key, PartitionSegments::clone)
+    }
+
+    async fn remove_objects_of(&self, segments: &PartitionSegments) -> Result<(), Fault> {
+        let (name, key, metadata) = (
+            &segments.partition,
+            segments.partition.key(),
+            self.metadata(),
+        );
+        let abandoned = segments
+            .copying
+            .values()
+            .filter(|it| is_abandoned(it, key, &metadata));
+        self.record(key, abandoned.map(|it| self.give_up(name, it.id)).collect())
+            .await?;
+        match fate_of(segments, &metadata) {
+            Fate::Kept => {}
+            Fate::SwitchedOff => self.release_all(segments).await?,
+            Fate::Deleted => return self.purge(segments).await,
+        }
+        let mut deleting = Vec::from_iter(self.listed_segments(key).await?.deleting.into_values());
+        deleting.retain(|it| it.is_in(None));
+        for segments in deleting.chunks(APPEND_RECORDS_MAX) {
+            self.delete_segments(name, segments).await?;
+        }
+        Ok(())
+    }
+
+    /// The topic may be tiered again by now, so this needs current metadata.
+    async fn release_all(&self, segments: &PartitionSegments) -> Result<(), Fault> {
+        let finished = Vec::from_iter(segments.finished.values().filter(|it| it.is_in(None)));
+        let name = &segments.partition;
+        if !finished.is_empty()
+            && fate_of(segments, &self.current_metadata().await?) == Fate::SwitchedOff
+        {
+            let records = finished
+                .iter()
+                .map(|it| self.update(name, it.id, record::DELETE_STARTED));
+            self.record(name.key(), records.collect()).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails if this broker cannot reach the store in which these segments are.
+    async fn verify_store_of<'a>(
+        &self,
+        segments: impl IntoIterator<Item = &'a Arc<RemoteSegment>>,
+    ) -> Result<(), Fault> {
+        let stores = Vec::from_iter(segments.into_iter().filter_map(|it| Some(it.origin?.store)));
+        let own = self.verify_owner().await?;
+        match stores.iter().all(|it| *it == own) {
+            true => Ok(()),
+            false => Err(Fault::other_store()),
+        }
+    }
+
+    async fn delete_segments(
+        &self,
+        name: &TopicIdPartitionEntry,
+        segments: &[Arc<RemoteSegment>],
+    ) -> Result<(), Fault> {
+        self.count(&name.name, Counter::DeleteRequests, segments.len() as u64);
+        self.verify_store_of(segments).await?;
+        // Manifests go first, so that none describes a segment whose records are gone.
+        let keys = objects::SUFFIXES.iter().rev();
+        let keys = keys.flat_map(|suffix| segments.iter().map(|it| objects::key(name, it, suffix)));
+        self.objects.delete(keys.collect()).await?;
+        let records = segments
+            .iter()
+            .map(|it| self.update(name, it.id, record::DELETE_FINISHED));
+        self.record(name.key(), records.collect()).await?;
+        info!(partition = %format_args!("{}-{}", name.name, name.partition), segments = segments.len(), "deleted segments from remote storage");
+        Ok(())
+    }
+
+    /// Deletes all objects of a partition whose topic is deleted, also those that the list lacks.
+    async fn purge(&self, segments: &PartitionSegments) -> Result<(), Fault> {
+        let (name, key) = (&segments.partition, segments.partition.key());
+        let state = |remote_partition_delete_state| {
+            ListRecord::PartitionDelete(RemotePartitionDeleteMetadataRecord {
+                topic_id_partition: name.clone(),
+                broker_id: self.links.node,
+                event_timestamp_ms: clock::wall_ms(),
+                remote_partition_delete_state,
+            })
+        };
+        if !segments.is_marked {
+            let begun = [record::PARTITION_MARKED, record::PARTITION_STARTED].map(state);
+            self.record(key, begun.into()).await?;
+        }
+        let segments = self.listed_segments(key).await?;
+        self.count(&name.name, Counter::DeleteRequests, 1);
+        self.verify_store_of(Vec::from_iter(segments.all())).await?;
+        let mut keys = Vec::from_iter(segments.all().flat_map(|it| objects::keys(name, it)));
+        let found = self.objects.list(&objects::folder(name)).await?;
+        keys.extend(found.into_iter().map(|(key, _)| key));
+        keys.sort_unstable();
+        keys.dedup();
+        self.objects.delete(keys).await?;
+        // An upload that still runs may add objects, which the next round deletes.
+        if !segments.copying.values().any(|it| it.is_in(None)) {
+            self.record(key, vec![state(record::PARTITION_FINISHED)])
+                .await?;
+            info!(partition = %format_args!("{}-{}", name.name, name.partition), "deleted the remote segments of a deleted topic");
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,235 @@
+//! Lets a follower skip the records that its leader has only in remote storage (TierStateMachine).
+//!
+//! The follower continues at the end of a remote segment, with the leader epochs and the producers
+//! that the segment has. The segment must agree with the log of the leader, and reach its local part.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::offset_for_leader_epoch_request::{
+    OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
+use kafka_protocol::messages::{ListOffsetsRequest, OffsetForLeaderEpochRequest};
+
+use crate::cover::Cover;
+use crate::fault::Fault;
+use crate::list::follower::Freshness;
+use crate::list::state::RemoteSegment;
+use crate::stats::Counter;
+use crate::storage::{Resume, TieredStorage, name_of};
+use barnabas_base::{LeaderEpoch, NodeId};
+use barnabas_client::EARLIEST;
+use barnabas_client::names::topic_name;
+use barnabas_log::leader_epochs::LeaderEpochs;
+use barnabas_log::remote_part::History;
+use barnabas_os::clock;
+use barnabas_protocol::newer;
+use barnabas_replica::partition::Partition;
+
+const EARLIEST_LOCAL: i64 = -4;
+const LATEST_TIERED: i64 = -5;
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// The leader of a partition in one epoch.
+#[derive(Clone, Copy)]
+struct Leader<'a> {
+    partition: &'a Partition,
+    id: NodeId,
+    epoch: LeaderEpoch,
+}
+
+impl TieredStorage {
+    pub(crate) fn take_resume_point(
+        self: Arc<Self>,
+        partition: &Arc<Partition>,
+        epoch: LeaderEpoch,
+    ) -> Option<Arc<History>> {
+        let (found, begins) = self.with_view(partition, |view| {
+            match view.resume.take().filter(|it| it.0 == epoch) {
+                Some((_, Resume::Found(history))) => (Some(history), false),
+                state => {
+                    let begins = match state {
+                        Some((_, Resume::Failed(at))) => clock::now() >= at + RETRY_DELAY,
+                        Some(_) => false,
+                        None => true,
+                    };
+                    view.resume = if begins {
+                        Some((epoch, Resume::Searching))
+                    } else {
+                        state
+                    };
+                    (None, begins)
+                }
+            }
+        });
+        if begins {
+            let _ = self
+                .reads
+                .send(Box::pin(self.clone().search(partition.clone(), epoch)));
+        }
+        found
+    }
+
+    async fn search(self: Arc<Self>, partition: Arc<Partition>, epoch: LeaderEpoch) {
+        self.count(&partition.name.topic, Counter::ResumeRequests, 1);
+        let outcome = match self.find_history(&partition, epoch).await {
+            Ok(history) => Resume::Found(Arc::new(history)),
+            Err(fault) => {
+                self.count(&partition.name.topic, Counter::ResumeErrors, 1);
+                self.report(
+                    "a replica cannot skip the remote records of its leader",
+                    &partition.name,
+                    &fault,
+                );
+                Resume::Failed(clock::now())
+            }
+        };
+        self.with_view(&partition, |view| {
+            if view.resume.as_ref().is_some_and(|it| it.0 == epoch) {
+                view.resume = Some((epoch, outcome));
+            }
+        });
+    }
+
+    async fn find_history(
+        &self,
+        partition: &Partition,
+        epoch: LeaderEpoch,
+    ) -> Result<History, Fault> {
+        let id = partition.check_leader_epoch(epoch.0)?.leader;
+        let leader = Leader {
+            partition,
+            id,
+            epoch,
+        };
+        let store = Some(self.store_id().await?);
+        let log_start = self.list_offset(leader, EARLIEST).await?;
+        let local_start = self.list_offset(leader, EARLIEST_LOCAL).await?;
+        if local_start <= log_start {
+            return Err(Fault::Obsolete);
+        }
+        let mut target = local_start;
+        if self
+            .options()
+            .config
+            .follower_fetch_last_tiered_offset_enable
+            && partition.reader().size() == 0
+        {
+            target = target.max(self.list_offset(leader, LATEST_TIERED).await? + 1);
+        }
+        let listed = self
+            .list
+            .read_for(partition.key(), Freshness::After(clock::now()))
+            .await?;
+        let mut segments: Vec<_> = listed.with_partition(partition.key(), |it| {
+            let here = it
+                .finished
+                .values()
+                .filter(|it| it.is_in(store) && it.offsets.end >= local_start);
+            here.cloned().collect()
+        })?;
+        segments.sort_by_key(|it| it.offsets.end.abs_diff(target));
+        let mut epoch_ends = BTreeMap::new();
+        let mut failure = Fault::Hole(local_start - 1..local_start);
+        for segment in &segments {
+            if !self.agrees_with(leader, segment, &mut epoch_ends).await? {
+                continue;
+            }
+            let mut history = match self.objects.indexes(&name_of(partition), segment).await {
+                Ok((_, history)) => history,
+                Err(fault) if fault.is_loss() => {
+                    failure = fault;
+                    continue;
+                }
+                Err(fault) => return Err(fault),
+            };
+            history.log_start = history.log_start.max(log_start);
+            // This replica will lack the records that it skips, also those that the leader still has.
+            let epochs = Arc::new(LeaderEpochs::load(history.epochs.iter().copied()));
+            let cover = Cover::new(
+                segments.iter().map(|it| (it, false)),
+                epochs,
+                history.log_start,
+            );
+            let skipped = local_start.max(history.log_start)..history.end_offset;
+            if let Some(hole) = cover.first_hole(skipped.clone()) {
+                return Err(Fault::Hole(hole));
+            }
+            for piece in cover.within(&skipped) {
+                self.objects
+                    .check(&name_of(partition), &piece.segment)
+                    .await?;
+            }
+            return Ok(history);
+        }
+        Err(failure)
+    }
+
+    /// Whether the last record of a segment is in the log of the leader, and with it all before.
+    async fn agrees_with(
+        &self,
+        leader: Leader<'_>,
+        segment: &RemoteSegment,
+        epoch_ends: &mut BTreeMap<i32, Option<i64>>,
+    ) -> Result<bool, Fault> {
+        // Records from before Kafka 0.11 have no epoch.
+        let Some(&(epoch, _)) = segment.epochs.last() else {
+            return Ok(true);
+        };
+        let end = match epoch_ends.get(&epoch) {
+            Some(end) => *end,
+            None => self.end_of_epoch(leader, epoch).await?,
+        };
+        epoch_ends.insert(epoch, end);
+        Ok(end >= Some(segment.offsets.end))
+    }
+
+    async fn end_of_epoch(&self, leader: Leader<'_>, epoch: i32) -> Result<Option<i64>, Fault> {
+        let name = &leader.partition.name;
+        let partition = OffsetForLeaderPartition::default()
+            .with_partition(name.partition)
+            .with_current_leader_epoch(leader.epoch.0)
+            .with_leader_epoch(epoch);
+        let topic = OffsetForLeaderTopic::default()
+            .with_topic(topic_name(&name.topic))
+            .with_partitions(vec![partition]);
+        let request = OffsetForLeaderEpochRequest::default()
+            .with_replica_id(self.links.node.0.into())
+            .with_topics(vec![topic]);
+        let response = self.leaders.call(leader.id, &request).await;
+        let mut results = response
+            .into_iter()
+            .flat_map(|it| it.topics)
+            .flat_map(|it| it.partitions);
+        let result = results
+            .find(|it| it.error_code == 0)
+            .ok_or(Fault::NoLeader)?;
+        Ok((result.leader_epoch == epoch).then_some(result.end_offset))
+    }
+
+    async fn list_offset(&self, leader: Leader<'_>, timestamp: i64) -> Result<i64, Fault> {
+        let name = &leader.partition.name;
+        let partition = ListOffsetsPartition::default()
+            .with_partition_index(name.partition)
+            .with_current_leader_epoch(leader.epoch.0)
+            .with_timestamp(timestamp);
+        let topic = ListOffsetsTopic::default()
+            .with_name(topic_name(&name.topic))
+            .with_partitions(vec![partition]);
+        let request = ListOffsetsRequest::default()
+            .with_replica_id(self.links.node.0.into())
+            .with_topics(vec![topic]);
+        let request = newer::list_offsets::ListOffsetsRequest(request);
+        let response = self.leaders.call(leader.id, &request).await;
+        let mut results = response
+            .into_iter()
+            .flat_map(|it| it.0.topics)
+            .flat_map(|it| it.partitions);
+        Ok(results
+            .find(|it| it.error_code == 0)
+            .ok_or(Fault::NoLeader)?
+            .offset)
+    }
+}

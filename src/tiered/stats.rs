@@ -1,0 +1,71 @@
+//! The counts of tiered storage, for the metrics with Kafka's names (RemoteStorageMetrics).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// What is counted for each topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Counter {
+    CopyBytes,
+    CopyRequests,
+    CopyErrors,
+    FetchBytes,
+    FetchRequests,
+    FetchErrors,
+    DeleteRequests,
+    DeleteErrors,
+    /// The searches of followers for the end of the remote part.
+    ResumeRequests,
+    ResumeErrors,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counts([u64; Counter::ResumeErrors as usize + 1]);
+
+impl Counts {
+    pub fn get(&self, counter: Counter) -> u64 {
+        self.0[counter as usize]
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Traffic {
+    /// Includes the topics that are deleted.
+    pub total: Counts,
+    pub by_topic: BTreeMap<Arc<str>, Counts>,
+}
+
+impl Traffic {
+    pub(crate) fn add(&mut self, topic: &str, counter: Counter, amount: u64) {
+        self.total.0[counter as usize] += amount;
+        self.by_topic.entry(topic.into()).or_default().0[counter as usize] += amount;
+    }
+}
+
+/// A number of segments, and their bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Amount {
+    pub segments: u64,
+    pub bytes: u64,
+}
+
+impl FromIterator<u64> for Amount {
+    fn from_iter<I: IntoIterator<Item = u64>>(sizes: I) -> Self {
+        sizes.into_iter().fold(Self::default(), |sum, size| Self {
+            segments: sum.segments + 1,
+            bytes: sum.bytes + size,
+        })
+    }
+}
+
+/// The state of one tiered partition.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PartitionStats {
+    /// The finished copies, also those that overlap or wait for their deletion.
+    pub remote: Amount,
+    /// The closed local segments without a copy. This is read from the log, so it also grows while
+    /// an upload hangs.
+    pub copy_lag: Amount,
+    /// The copies below the log start offset whose objects are not deleted yet.
+    pub delete_lag: Amount,
+}

@@ -1,0 +1,411 @@
+//! The state that all jobs of tiered storage on one broker share.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::sync::{mpsc, watch};
+
+use crate::cache::Cache;
+use crate::cover::Cover;
+use crate::fault::Fault;
+use crate::limits::{Pacer, Slots};
+use crate::list::follower::{APPEND_RECORDS_MAX, Freshness, PartitionKey, SegmentList};
+use crate::list::record::{
+    self, ListRecord, RemoteLogSegmentIdEntry, RemoteLogSegmentMetadataUpdateRecord,
+    TopicIdPartitionEntry,
+};
+use crate::list::transport::{REQUEST_TIMEOUT, Transport};
+use crate::objects::Objects;
+use crate::owner::{OWNER_KEY, Owner};
+use crate::stats::{Amount, Counter, PartitionStats, Traffic};
+use crate::store::Store;
+use barnabas_base::logging::{debug, error, warn};
+use barnabas_base::{LeaderEpoch, NodeId, Uuid};
+use barnabas_client::{ConnectionPool, ControllerChannel, NodeConnector};
+use barnabas_config::options::{EffectiveOptions, Options};
+use barnabas_config::remote_store::StoreLocation;
+use barnabas_config::share::is_true;
+use barnabas_coordinator::leaders::LeaderConnections;
+use barnabas_log::remote_part::History;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::configs::Resource;
+use barnabas_os::clock;
+use barnabas_quorum::{PublishedImage, QuorumView};
+use barnabas_replica::manager::ReplicaManager;
+use barnabas_replica::partition::Partition;
+
+const LOGGER: &str = "barnabas::tiered::storage";
+
+/// The time between two log lines about the same kind of failure.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
+/// The time for which a segment counts as damaged. Its objects may have been restored by then.
+const DAMAGE_MEMORY: Duration = Duration::from_secs(60);
+
+/// What tiered storage needs of its broker.
+pub struct BrokerLinks {
+    pub node: NodeId,
+    pub cluster_id: String,
+    pub options: Arc<Options>,
+    pub replicas: Arc<ReplicaManager>,
+    pub brokers: NodeConnector,
+    pub controller: ControllerChannel,
+    pub quorum: QuorumView,
+    /// The metadata that the partitions have applied.
+    pub metadata: watch::Receiver<PublishedImage>,
+    /// Creates `__remote_log_metadata` unless it exists.
+    pub create_list: Box<dyn Fn() -> BoxFuture<'static, Result<(), String>> + Send + Sync>,
+}
+
+pub(crate) type Job = BoxFuture<'static, ()>;
+
+/// The tiered storage of one broker.
+pub struct TieredStorage {
+    pub(crate) links: BrokerLinks,
+    pub(crate) location: StoreLocation,
+    pub(crate) objects: Objects,
+    /// The id in the owner object, once that was read.
+    store_id: Mutex<Option<Uuid>>,
+    pub(crate) leaders: Arc<LeaderConnections>,
+    pub(crate) list: SegmentList,
+    pub(crate) views: Mutex<BTreeMap<PartitionKey, View>>,
+    pub(crate) cache: Cache,
+    /// The jobs that requests and fetchers wait for. They have a thread of their own.
+    pub(crate) reads: mpsc::UnboundedSender<Job>,
+    pub(crate) waiting_reads: Mutex<Option<mpsc::UnboundedReceiver<Job>>>,
+    pub(crate) downloads: Slots,
+    pub(crate) uploads: Slots,
+    pub(crate) upload_buffers: Slots,
+    pub(crate) deletions: Slots,
+    pub(crate) fetch_rate: Pacer,
+    pub(crate) copy_rate: Pacer,
+    /// When the last successful proof of current metadata has begun.
+    pub(crate) last_proof: tokio::sync::Mutex<Option<Instant>>,
+    pub(crate) traffic: Mutex<Traffic>,
+    /// When each kind of failure was last logged.
+    logged: Mutex<BTreeMap<(&'static str, u8), Instant>>,
+}
+
+/// What this broker has found out about the remote part of one of its replicas.
+#[derive(Default)]
+pub(crate) struct View {
+    cover: Option<(CoverBasis, Arc<Cover>)>,
+    damaged: BTreeMap<Uuid, Instant>,
+    pub(crate) remote: Amount,
+    pub(crate) delete_lag: Amount,
+    pub(crate) resume: Option<(LeaderEpoch, Resume)>,
+}
+
+/// The search of a follower for the history with which it continues.
+pub(crate) enum Resume {
+    Searching,
+    Found(Arc<History>),
+    Failed(Instant),
+}
+
+/// All that a cover depends on, besides the leader epochs.
+#[derive(Clone, PartialEq)]
+struct CoverBasis {
+    changed_at: i64,
+    finished: usize,
+    log_start: i64,
+    store: Option<Uuid>,
+    damaged: Vec<Uuid>,
+}
+
+pub(crate) fn name_of(partition: &Partition) -> TopicIdPartitionEntry {
+    TopicIdPartitionEntry {
+        name: partition.name.topic.to_string(),
+        id: partition.topic_id,
+        partition: partition.name.partition,
+    }
+}
+
+/// Whether the topic of a partition exists and is tiered.
+pub(crate) fn is_tiered_in(image: &MetadataImage, (topic, _): PartitionKey) -> bool {
+    let option =
+        |name: &str| (image.configs).option_value(&Resource::topic(name), "remote.storage.enable");
+    let topic = image.topics.topic_by_id(topic);
+    topic.and_then(|it| option(&it.name)).is_some_and(is_true)
+}
+
+impl TieredStorage {
+    pub fn new(links: BrokerLinks, location: StoreLocation, store: Arc<dyn Store>) -> Arc<Self> {
+        let metadata = links.metadata.clone();
+        let leaders = Arc::new(LeaderConnections::new(
+            ConnectionPool::new(
+                links.brokers.clone(),
+                format!("broker-{}-tiered", links.node),
+            ),
+            Arc::new(move || metadata.borrow().image.clone()),
+            REQUEST_TIMEOUT,
+        ));
+        let transport = Transport {
+            node: links.node,
+            replicas: links.replicas.clone(),
+            leaders: leaders.clone(),
+        };
+        let cache_dirs = links.replicas.dirs().excerpt_dirs();
+        let snapshot_dir = cache_dirs.first().and_then(|it| it.path().parent());
+        let (reads, waiting_reads) = mpsc::unbounded_channel();
+        Arc::new(Self {
+            list: SegmentList::new(
+                transport,
+                links.metadata.clone(),
+                snapshot_dir.map(Into::into),
+            ),
+            links,
+            location,
+            objects: Objects(store),
+            store_id: Mutex::default(),
+            leaders,
+            views: Mutex::default(),
+            cache: Cache::default(),
+            reads,
+            waiting_reads: Mutex::new(Some(waiting_reads)),
+            downloads: Slots::new(),
+            uploads: Slots::new(),
+            upload_buffers: Slots::new(),
+            deletions: Slots::new(),
+            fetch_rate: Pacer::default(),
+            copy_rate: Pacer::default(),
+            last_proof: tokio::sync::Mutex::default(),
+            traffic: Mutex::default(),
+            logged: Mutex::default(),
+        })
+    }
+
+    pub(crate) fn options(&self) -> Arc<EffectiveOptions> {
+        self.links.options.current()
+    }
+
+    pub(crate) fn metadata(&self) -> PublishedImage {
+        self.links.metadata.borrow().clone()
+    }
+
+    /// The id of the store, which is asked only the first time.
+    pub(crate) async fn store_id(&self) -> Result<Uuid, Fault> {
+        let known = *self.store_id.lock();
+        match known {
+            Some(id) => Ok(id),
+            None => self.verify_owner().await,
+        }
+    }
+
+    /// Checks that the store belongs to this cluster now (rule 6), and returns its id.
+    pub(crate) async fn verify_owner(&self) -> Result<Uuid, Fault> {
+        let owner = match Owner::read(&self.objects).await? {
+            Some(owner) => owner,
+            None => {
+                self.check_nothing_is_copied().await?;
+                Owner::claim(&self.objects, &self.links.cluster_id).await?
+            }
+        };
+        self.accept_owner(&owner)
+    }
+
+    pub(crate) fn accept_owner(&self, owner: &Owner) -> Result<Uuid, Fault> {
+        if owner.cluster_id != self.links.cluster_id {
+            return Err(Fault::Owner(format!(
+                "it belongs to the cluster {}, and this is the cluster {}; give each cluster a \
+                 prefix or a directory of its own, or empty the store if the other cluster is gone",
+                owner.cluster_id.escape_debug(),
+                self.links.cluster_id
+            )));
+        }
+        *self.store_id.lock() = Some(owner.store_id);
+        Ok(owner.store_id)
+    }
+
+    /// An empty store in place of a used one is a wrong URL, or a disk that is not mounted.
+    async fn check_nothing_is_copied(&self) -> Result<(), Fault> {
+        let Some((topic, count)) = self.list.topic() else {
+            return Ok(());
+        };
+        let freshness = Freshness::After(clock::now());
+        for index in (0..).take(count) {
+            let listed = self.list.read((topic, index), freshness).await?;
+            let origin = listed.with_state(|state| {
+                let mut all = state.partitions.values().flat_map(|it| it.all());
+                all.find_map(|it| it.origin)
+            })?;
+            if let Some(origin) = origin {
+                let owner = Owner {
+                    cluster_id: self.links.cluster_id.clone(),
+                    store_id: origin.store,
+                };
+                return Err(Fault::Owner(format!(
+                    "it lacks the object {OWNER_KEY}, although this cluster has copied segments; \
+                     correct the URL or mount the directory, or, if the objects are lost, create \
+                     {OWNER_KEY} with the content {}",
+                    owner.to_json()
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// The copies of a replica's records. While the id of the store is unknown, those in any store.
+    pub(crate) async fn cover(
+        &self,
+        partition: &Partition,
+        freshness: Freshness,
+    ) -> Result<Arc<Cover>, Fault> {
+        let listed = self.list.read_for(partition.key(), freshness).await?;
+        let log = partition.reader();
+        // The epochs are cut after the start has risen, so they reach down to this start.
+        let (epochs, log_start) = (log.epochs(), log.log_start_offset());
+        let store = *self.store_id.lock();
+        let (damaged, known) = self.with_view(partition, |view| {
+            view.damaged
+                .retain(|_, at| clock::now() < *at + DAMAGE_MEMORY);
+            (view.damaged.keys().copied().collect(), view.cover.clone())
+        });
+        let (basis, cover) = listed.with_partition(partition.key(), |segments| {
+            let basis = CoverBasis {
+                changed_at: segments.changed_at,
+                finished: segments.finished.len(),
+                log_start,
+                store,
+                damaged,
+            };
+            let known = known.filter(|it| it.0 == basis && it.1.epochs == epochs);
+            known.unwrap_or_else(|| {
+                let here = segments.finished.values().filter(|it| it.is_in(store));
+                let here = here.map(|it| (it, basis.damaged.contains(&it.id)));
+                let cover = Cover::new(here, epochs, log_start);
+                (basis, Arc::new(cover))
+            })
+        })?;
+        self.with_view(partition, |view| view.cover = Some((basis, cover.clone())));
+        Ok(cover)
+    }
+
+    /// The last cover that a job has computed.
+    pub(crate) fn known_cover(&self, partition: &Partition) -> Option<Arc<Cover>> {
+        Some(
+            self.views
+                .lock()
+                .get(&partition.key())?
+                .cover
+                .as_ref()?
+                .1
+                .clone(),
+        )
+    }
+
+    pub(crate) fn with_view<T>(
+        &self,
+        partition: &Partition,
+        change: impl FnOnce(&mut View) -> T,
+    ) -> T {
+        change(self.views.lock().entry(partition.key()).or_default())
+    }
+
+    /// Lets other copies replace a segment whose object is missing or damaged.
+    pub(crate) fn avoid(&self, partition: &Partition, segment: Uuid) {
+        self.with_view(partition, |view| view.damaged.insert(segment, clock::now()));
+    }
+
+    /// The record that moves a segment to another state.
+    pub(crate) fn update(
+        &self,
+        partition: &TopicIdPartitionEntry,
+        id: Uuid,
+        state: i8,
+    ) -> ListRecord {
+        ListRecord::Update(RemoteLogSegmentMetadataUpdateRecord {
+            remote_log_segment_id: RemoteLogSegmentIdEntry {
+                topic_id_partition: partition.clone(),
+                id,
+            },
+            broker_id: self.links.node,
+            event_timestamp_ms: clock::wall_ms(),
+            custom_metadata: None,
+            remote_log_segment_state: state,
+        })
+    }
+
+    /// The record that gives a copy up, unless it has finished before (rule 4).
+    pub(crate) fn give_up(&self, partition: &TopicIdPartitionEntry, id: Uuid) -> ListRecord {
+        let mut deletion = self.update(partition, id, record::DELETE_STARTED);
+        if let ListRecord::Update(update) = &mut deletion {
+            update.custom_metadata = Some(record::IF_UNFINISHED.into());
+        }
+        deletion
+    }
+
+    /// Appends any number of records about one partition to the list.
+    pub(crate) async fn record(
+        &self,
+        key: PartitionKey,
+        records: Vec<ListRecord>,
+    ) -> Result<(), Fault> {
+        for records in records.chunks(APPEND_RECORDS_MAX) {
+            self.list.append(key, records).await?;
+        }
+        Ok(())
+    }
+
+    /// Logs a failure. In an outage all partitions fail in each round, so one line stands for all.
+    pub(crate) fn report(&self, consequence: &'static str, partition: impl Display, fault: &Fault) {
+        let (now, store) = (clock::now(), &self.location);
+        let is_due = !fault.is_expected() && {
+            let mut logged = self.logged.lock();
+            let kind = (consequence, fault.kind());
+            let is_due = logged.get(&kind).is_none_or(|at| now >= *at + LOG_INTERVAL);
+            logged.extend(is_due.then_some((kind, now)));
+            is_due
+        };
+        match fault {
+            _ if !is_due => debug!(%partition, "{consequence}: {fault}"),
+            // The list is away for a moment whenever a broker stops.
+            Fault::List(_) | Fault::Unconfirmed | Fault::NoLeader => {
+                warn!(%partition, "{consequence} for now: {fault}");
+            }
+            Fault::Owner(why) => {
+                error!(%partition, "{consequence}: {store} is not used, because {why}")
+            }
+            Fault::Store { .. } | Fault::Damaged { .. } | Fault::Hole(_) => {
+                error!(%partition, %store, "{consequence}: {fault}");
+            }
+            Fault::Cache(_) | Fault::Obsolete | Fault::Partition(_) => {
+                error!(%partition, "{consequence}: {fault}");
+            }
+        }
+    }
+
+    pub(crate) fn count(&self, topic: &str, counter: Counter, amount: u64) {
+        self.traffic.lock().add(topic, counter, amount);
+    }
+
+    pub fn traffic(&self) -> Traffic {
+        self.traffic.lock().clone()
+    }
+
+    /// The state of a partition as its leader sees it; `None` on a follower, and for a topic that
+    /// is not tiered.
+    pub fn partition_stats(&self, partition: &Partition) -> Option<PartitionStats> {
+        let log = partition.reader();
+        let tiering = log.config().tiering?;
+        partition.check_leader(-1).ok()?;
+        let (cover, log_start) = (
+            self.known_cover(partition).unwrap_or_default(),
+            log.log_start_offset(),
+        );
+        let mut closed = log.closed_segment_sizes();
+        closed.retain(|(it, _)| {
+            !tiering.is_read_only && !cover.has_copies_of(it.start.max(log_start)..it.end)
+        });
+        let views = self.views.lock();
+        let view = views.get(&partition.key());
+        Some(PartitionStats {
+            remote: view.map(|it| it.remote).unwrap_or_default(),
+            copy_lag: closed.into_iter().map(|(_, size)| size).collect(),
+            delete_lag: view.map(|it| it.delete_lag).unwrap_or_default(),
+        })
+    }
+}

@@ -1,0 +1,122 @@
+//! A [`Store`] on the crate `object_store`.
+
+use std::ops::Range;
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use futures_util::{FutureExt, StreamExt, TryFutureExt, TryStreamExt, stream};
+use object_store::path::Path;
+use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, PutMode};
+
+use super::errors::reduce;
+use super::interface::{PartialObject, Store, StoreError, StoreResult};
+use barnabas_os::disk::Disk;
+use barnabas_os::tasks;
+
+/// The end of the name under which a store in a directory first writes an object.
+const STAGING_SUFFIX: &str = "#1";
+
+pub(super) struct Adapter {
+    pub(super) inner: Box<dyn ObjectStore>,
+    /// Set for a store in a directory.
+    pub(super) directory: Option<PathBuf>,
+}
+
+fn path(key: &str) -> Result<Path, StoreError> {
+    Path::parse(key).map_err(|why| StoreError::Failed(why.to_string()))
+}
+
+impl Adapter {
+    fn write<'a>(&'a self, key: &'a str, content: Bytes, mode: PutMode) -> StoreResult<'a, ()> {
+        Box::pin(async move {
+            let path = path(key)?;
+            let written = self.inner.put_opts(&path, content.into(), mode.into());
+            written.await.map(drop).map_err(reduce)
+        })
+    }
+
+    /// A process that was killed during a write has left a file that no list shows.
+    async fn remove_staging_files(&self, keys: &[String]) {
+        let Some(directory) = &self.directory else {
+            return;
+        };
+        let staged = keys
+            .iter()
+            .map(|it| directory.join(format!("{it}{STAGING_SUFFIX}")));
+        let staged: Vec<_> = staged.collect();
+        let directory = directory.clone();
+        let remove = move || {
+            for file in staged.iter().filter(|it| Disk.exists(it)) {
+                let _ = Disk.remove_file(file);
+                // The removal of a folder fails unless the folder is empty.
+                let folders = file.ancestors().skip(1).take_while(|it| *it != directory);
+                let _ = folders.into_iter().try_for_each(std::fs::remove_dir);
+            }
+        };
+        let _ = tasks::spawn_blocking(remove).await;
+    }
+}
+
+impl Store for Adapter {
+    fn put<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, ()> {
+        self.write(key, content, PutMode::Overwrite)
+    }
+
+    fn create<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, ()> {
+        self.write(key, content, PutMode::Create)
+    }
+
+    fn begin<'a>(&'a self, key: &'a str) -> StoreResult<'a, Box<dyn PartialObject>> {
+        Box::pin(async move {
+            let upload = self.inner.put_multipart(&path(key)?).await;
+            Ok(Box::new(Parts(upload.map_err(reduce)?)) as _)
+        })
+    }
+
+    fn get<'a>(&'a self, key: &'a str, range: Range<u64>) -> StoreResult<'a, Bytes> {
+        Box::pin(async move { (self.inner.get_range(&path(key)?, range).await).map_err(reduce) })
+    }
+
+    fn size<'a>(&'a self, key: &'a str) -> StoreResult<'a, u64> {
+        Box::pin(async move { Ok(self.inner.head(&path(key)?).await.map_err(reduce)?.size) })
+    }
+
+    fn delete(&self, keys: Vec<String>) -> StoreResult<'_, ()> {
+        Box::pin(async move {
+            self.remove_staging_files(&keys).await;
+            let paths: Vec<_> = keys.iter().map(|it| path(it)).collect::<Result<_, _>>()?;
+            let mut results = (self.inner).delete_stream(stream::iter(paths).map(Ok).boxed());
+            while let Some(result) = results.next().await {
+                match result.map_err(reduce) {
+                    Ok(_) | Err(StoreError::Missing) => {}
+                    Err(error) => return Err(error),
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn list<'a>(&'a self, folder: &'a str) -> StoreResult<'a, Vec<(String, u64)>> {
+        Box::pin(async move {
+            let objects = self.inner.list(Some(&path(folder)?));
+            let objects = objects.map_ok(|it| (it.location.into(), it.size));
+            objects.try_collect().await.map_err(reduce)
+        })
+    }
+}
+
+struct Parts(Box<dyn MultipartUpload>);
+
+impl PartialObject for Parts {
+    fn add(&mut self, part: Bytes) -> StoreResult<'static, ()> {
+        self.0.put_part(part.into()).map_err(reduce).boxed()
+    }
+
+    fn complete(&mut self) -> StoreResult<'_, ()> {
+        self.0.complete().map_ok(drop).map_err(reduce).boxed()
+    }
+
+    fn abort(&mut self) -> StoreResult<'_, ()> {
+        self.0.abort().map_err(reduce).boxed()
+    }
+}

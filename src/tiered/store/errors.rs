@@ -1,0 +1,96 @@
+//! Reduces an error of the crate `object_store` to its cause. The whole text has the body of the
+//! response, in which a server may repeat keys and tokens.
+
+use std::error::Error;
+
+use super::interface::StoreError;
+
+/// The codes of S3 that a wrong option causes.
+const HINTS: [(&str, &str); 7] = [
+    ("NoSuchBucket", "the bucket does not exist"),
+    (
+        "InvalidAccessKeyId",
+        "the server does not know the access key",
+    ),
+    ("SignatureDoesNotMatch", "the secret access key is wrong"),
+    (
+        "AccessDenied",
+        "the access key must be allowed to read, write, list and delete",
+    ),
+    ("AuthorizationHeaderMalformed", WRONG_REGION),
+    ("PermanentRedirect", WRONG_REGION),
+    ("RequestTimeTooSkewed", "the clock of this machine is wrong"),
+];
+const WRONG_REGION: &str = "check remote.log.storage.s3.region";
+
+pub(super) fn reduce(error: object_store::Error) -> StoreError {
+    let first: &dyn Error = &error;
+    let causes = std::iter::successors(Some(first), |it| (*it).source());
+    let innermost = causes.last().unwrap_or(first).to_string();
+    let text = error.to_string();
+    let code = code_in(&text);
+    if matches!(error, object_store::Error::NotFound { .. })
+        && matches!(code, None | Some("NoSuchKey"))
+    {
+        return StoreError::Missing;
+    }
+    if matches!(error, object_store::Error::AlreadyExists { .. }) {
+        return StoreError::Exists;
+    }
+    StoreError::Failed(describe(&text, &innermost))
+}
+
+fn code_in(text: &str) -> Option<&str> {
+    let (code, _) = text.split_once("<Code>")?.1.split_once("</Code>")?;
+    let is_plain = code.len() <= 64 && code.chars().all(|c| c.is_ascii_alphanumeric());
+    is_plain.then_some(code)
+}
+
+fn describe(text: &str, innermost: &str) -> String {
+    let status = text
+        .split_once("status code: ")
+        .and_then(|it| it.1.get(..3));
+    let status = status.filter(|it| it.bytes().all(|b| b.is_ascii_digit()));
+    let code = code_in(text);
+    if status.is_none() && code.is_none() && !text.contains("error response: ") {
+        let cause: String = innermost.chars().take(200).collect();
+        return cause.escape_debug().to_string();
+    }
+    let mut description = "the server has responded with an error".to_owned();
+    description.extend(
+        [status, code]
+            .into_iter()
+            .flatten()
+            .map(|it| format!(" {it}")),
+    );
+    let hint = HINTS.iter().find(|it| Some(it.0) == code);
+    description.extend(hint.map(|it| format!(": {}", it.1)));
+    description
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nothing_but_the_status_and_the_code_of_a_response_is_shown() {
+        let start = "Error performing GET http://host/b/k in 2ms - Server returned";
+        for (rest, expected) in [
+            (
+                "non-2xx status code: 403 Forbidden: <Code>SignatureDoesNotMatch</Code><K>hunter2</K>",
+                " 403 SignatureDoesNotMatch: the secret access key is wrong",
+            ),
+            ("non-2xx status code: 502 Bad Gateway: hunter2", " 502"),
+            (
+                "non-2xx status code: 400 Bad: <Code>hunter2\n</Code>",
+                " 400",
+            ),
+            ("error response: hunter2", ""),
+        ] {
+            let text = format!("{start} {rest}");
+            let expected = format!("the server has responded with an error{expected}");
+            assert_eq!(describe(&text, &text), expected);
+        }
+        assert_eq!(describe(start, "Connection refused"), "Connection refused");
+    }
+}

@@ -1,0 +1,50 @@
+//! The requests to a store. The simulation has a store of its own behind them.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+
+/// Why a request has failed. No text contains a secret.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum StoreError {
+    #[error("the object does not exist")]
+    Missing,
+    #[error("the object exists already")]
+    Exists,
+    /// The request may have had its effect nevertheless.
+    #[error("{0}")]
+    Failed(String),
+}
+
+pub type StoreResult<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
+
+pub trait Store: Send + Sync {
+    fn put<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, ()>;
+
+    /// Writes an object unless it exists.
+    fn create<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, ()>;
+
+    /// Begins an object that is written in parts, and appears only when it is complete.
+    fn begin<'a>(&'a self, key: &'a str) -> StoreResult<'a, Box<dyn PartialObject>>;
+
+    /// Reads a range that begins inside the object. It is cut at the end of the object.
+    fn get<'a>(&'a self, key: &'a str, range: Range<u64>) -> StoreResult<'a, Bytes>;
+
+    fn size<'a>(&'a self, key: &'a str) -> StoreResult<'a, u64>;
+
+    /// Deletes objects. One that is missing is no error.
+    fn delete(&self, keys: Vec<String>) -> StoreResult<'_, ()>;
+
+    /// The keys and sizes of all objects below a folder, in any order.
+    fn list<'a>(&'a self, folder: &'a str) -> StoreResult<'a, Vec<(String, u64)>>;
+}
+
+pub trait PartialObject: Send {
+    /// Adds the next part. Several can be on their way at once.
+    fn add(&mut self, part: Bytes) -> StoreResult<'static, ()>;
+
+    fn complete(&mut self) -> StoreResult<'_, ()>;
+
+    fn abort(&mut self) -> StoreResult<'_, ()>;
+}

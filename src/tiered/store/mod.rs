@@ -1,0 +1,81 @@
+//! An object store, as far as tiered storage needs one. Keys are relative to its prefix.
+//!
+//! - `interface`: the requests and their errors.
+//! - `adapter`: passes them to the crate `object_store`.
+//! - `errors`: reduces the errors of that crate to a cause without secrets.
+//! - `s3`: the address of a bucket.
+//! - `credentials`: its keys.
+//! - `http`: the connections to it.
+
+mod adapter;
+mod credentials;
+mod errors;
+mod http;
+mod interface;
+mod s3;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use object_store::local::LocalFileSystem;
+use object_store::prefix::PrefixStore;
+
+use self::adapter::Adapter;
+pub use self::interface::{PartialObject, Store, StoreError, StoreResult};
+use barnabas_config::BrokerConfig;
+use barnabas_config::remote_store::{StoreLocation, URL_OPTION};
+use barnabas_os::disk::Disk;
+
+/// Creates the client of a store, without a request to it. Blocks on disk I/O.
+pub fn open(location: &StoreLocation, config: &BrokerConfig) -> Result<Arc<dyn Store>, String> {
+    let opened = match location {
+        StoreLocation::Directory(path) => open_directory(path.as_ref(), config),
+        StoreLocation::Bucket { name, prefix } => {
+            let variable = |name: &str| std::env::var(name).ok().filter(|it| !it.is_empty());
+            s3::open(name, config, &variable).map(|bucket| Adapter {
+                inner: Box::new(PrefixStore::new(bucket, prefix.as_str())),
+                directory: None,
+            })
+        }
+    };
+    match opened {
+        Ok(adapter) => Ok(Arc::new(adapter)),
+        Err(why) => Err(format!("{URL_OPTION}={location} cannot be used: {why}")),
+    }
+}
+
+/// Only the last part of the path is created: a missing parent is likely a disk that is not mounted.
+fn open_directory(path: &Path, config: &BrokerConfig) -> Result<Adapter, String> {
+    let real = |path: &Path| {
+        let absolute = Disk.absolute(path);
+        let in_parent = || {
+            Some(
+                Disk.canonical(absolute.parent()?)
+                    .ok()?
+                    .join(absolute.file_name()?),
+            )
+        };
+        Disk.canonical(path).ok().or_else(in_parent)
+    };
+    let data_dirs = config.data_dirs().into_iter().chain(config.metadata_dir());
+    let mut data_dirs = data_dirs.filter_map(|it| real(it.as_ref()));
+    if real(path).is_some_and(|store| data_dirs.any(|it| store.starts_with(it))) {
+        return Err("it is inside a log directory".to_owned());
+    }
+    if !Disk.exists(path) {
+        let created = Disk.create_dir(path);
+        let synced = created.and_then(|()| Disk.sync_dir(path.parent().unwrap_or(path)));
+        match synced {
+            // Another node may have been quicker.
+            Err(why) if !Disk.exists(path) => return Err(format!("it cannot be created: {why}")),
+            Ok(()) | Err(_) => {}
+        }
+    }
+    Disk.list(path).map_err(|why| why.to_string())?;
+    let files = LocalFileSystem::new_with_prefix(path).map_err(|why| why.to_string())?;
+    Ok(Adapter {
+        // Without a sync, a power loss would cost the records that have left the log directories.
+        inner: Box::new(files.with_fsync(true).with_automatic_cleanup(true)),
+        directory: Some(path.to_owned()),
+    })
+}

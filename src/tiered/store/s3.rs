@@ -1,0 +1,63 @@
+//! The client of a bucket, from the options of the node and the usual variables.
+
+use std::time::Duration;
+
+use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::{BackoffConfig, RetryConfig};
+
+use super::credentials::{self, Variables};
+use super::http::Connections;
+use barnabas_config::BrokerConfig;
+use barnabas_config::remote_store::check_endpoint;
+
+/// Short outages and throttling are bridged here. After longer ones, a job starts again.
+const RETRIES: RetryConfig = RetryConfig {
+    backoff: BackoffConfig {
+        init_backoff: Duration::from_millis(50),
+        max_backoff: Duration::from_secs(2),
+        base: 2.0,
+    },
+    max_retries: 4,
+    retry_timeout: Duration::from_secs(45),
+};
+
+pub(super) fn open(
+    bucket: &str,
+    config: &BrokerConfig,
+    variable: Variables<'_>,
+) -> Result<AmazonS3, String> {
+    let first_of = |option: &String, names: [&str; 2]| {
+        let option = Some(option.clone()).filter(|it| !it.is_empty());
+        option.or_else(|| names.into_iter().find_map(variable))
+    };
+    let endpoint = first_of(
+        &config.s3_endpoint,
+        ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"],
+    );
+    let is_plain = endpoint
+        .as_ref()
+        .is_some_and(|it| it.starts_with("http://"));
+    let mut builder = AmazonS3Builder::new()
+        .with_bucket_name(bucket)
+        .with_retry(RETRIES)
+        .with_allow_http(is_plain)
+        .with_http_connector(Connections::new(!is_plain)?);
+    if let Some(endpoint) = endpoint {
+        check_endpoint(&endpoint).map_err(|why| format!("AWS_ENDPOINT_URL is invalid: {why}"))?;
+        if reqwest::Url::parse(&endpoint).is_err() || endpoint.parse::<hyper::Uri>().is_err() {
+            return Err("the endpoint has an invalid host or port".to_owned());
+        }
+        builder = builder.with_endpoint(endpoint);
+    }
+    if let Some(region) = first_of(&config.s3_region, ["AWS_REGION", "AWS_DEFAULT_REGION"]) {
+        if !region
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
+        {
+            return Err("the region must be a name such as eu-west-1".to_owned());
+        }
+        builder = builder.with_region(region);
+    }
+    let built = credentials::add(builder, config, variable)?.build();
+    built.map_err(|why| why.to_string())
+}

@@ -1,0 +1,270 @@
+//! The leader copies closed segments to the store, oldest first (rule 1).
+//!
+//! A copy is announced in the list before its first object, so that no crash leaves objects of which
+//! the list knows nothing. It counts only after the record that says it has finished.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use tokio::sync::OwnedSemaphorePermit;
+
+use crate::fault::Fault;
+use crate::indexes::{self, CHUNK_BYTES};
+use crate::list::follower::Freshness;
+use crate::list::record::{self, ListRecord, Origin};
+use crate::list::state::RemoteSegment;
+use crate::objects::{self, INDEXES, LOG, MANIFEST};
+use crate::plan;
+use crate::stats::Counter;
+use crate::storage::{TieredStorage, is_tiered_in, name_of};
+use barnabas_base::logging::info;
+use barnabas_base::{LeaderEpoch, Uuid};
+use barnabas_log::closed_segment::ClosedSegment;
+use barnabas_log::config::Tiering;
+use barnabas_os::{clock, random};
+use barnabas_replica::partition::Partition;
+
+const LOGGER: &str = "barnabas::tiered::upload";
+
+/// S3 needs at least 5 MiB in each part but the last.
+const PART_BYTES: usize = 5 << 20;
+/// The parts that all uploads of a broker have in memory together.
+const BUFFERS: i32 = 5;
+const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A part of a segment, which counts for the memory of uploads until it is sent.
+struct Part(
+    Vec<u8>,
+    #[expect(dead_code, reason = "it is only held")] OwnedSemaphorePermit,
+);
+
+impl AsRef<[u8]> for Part {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+/// Fails once this broker should no longer copy the partition. While it leads, nothing is truncated.
+fn check_duty(partition: &Partition, epoch: LeaderEpoch) -> Result<Tiering, Fault> {
+    partition.check_leader(epoch.0)?;
+    let tiering = partition.reader().config().tiering;
+    tiering.filter(|it| !it.is_read_only).ok_or(Fault::Obsolete)
+}
+
+impl TieredStorage {
+    pub(crate) async fn upload_segments(
+        &self,
+        partition: &Arc<Partition>,
+        freshness: Freshness,
+    ) -> Result<(), Fault> {
+        let epoch = partition.check_leader(-1)?.leader_epoch;
+        self.give_up_own_copies(partition, freshness).await?;
+        if partition.reader().segment_count() == 1 || self.due(partition, epoch).await?.is_empty() {
+            return Ok(());
+        }
+        let result = self.upload_due_segments(partition, epoch).await;
+        if result.as_ref().is_err_and(|it| !it.is_expected()) {
+            self.count(&partition.name.topic, Counter::CopyErrors, 1);
+        }
+        // The metrics compare the log with the last cover.
+        self.cover(partition, Freshness::Loaded).await?;
+        result
+    }
+
+    /// This is the only job that copies the partition, so what it finds unfinished has failed.
+    async fn give_up_own_copies(
+        &self,
+        partition: &Partition,
+        freshness: Freshness,
+    ) -> Result<(), Fault> {
+        let listed = self.list.read_for(partition.key(), freshness).await?;
+        let records = listed.with_partition(partition.key(), |it| {
+            let own = it
+                .copying
+                .values()
+                .filter(|it| it.broker == self.links.node && it.is_in(None));
+            own.map(|segment| self.give_up(&it.partition, segment.id))
+                .collect()
+        })?;
+        self.record(partition.key(), records).await
+    }
+
+    async fn due(&self, partition: &Partition, epoch: LeaderEpoch) -> Result<Vec<i64>, Fault> {
+        let tiering = check_duty(partition, epoch)?;
+        let (local, cover) = (
+            partition.local_segments().await?,
+            self.cover(partition, Freshness::Loaded).await?,
+        );
+        let (offsets, synced) = (partition.offsets(), partition.reader().durable_offset());
+        if local
+            .last()
+            .is_some_and(|active| synced < active.stats.base_offset)
+        {
+            partition.flush_in_background();
+        }
+        let bounds = (
+            offsets.log_start_offset,
+            offsets.last_stable_offset.min(synced),
+        );
+        Ok(plan::uploads(
+            &local,
+            &cover,
+            tiering,
+            bounds,
+            clock::wall_ms(),
+        ))
+    }
+
+    async fn upload_due_segments(
+        &self,
+        partition: &Arc<Partition>,
+        epoch: LeaderEpoch,
+    ) -> Result<(), Fault> {
+        let store = self.verify_owner().await?;
+        self.create_list().await?;
+        for base_offset in self.due(partition, epoch).await? {
+            let limit = self
+                .options()
+                .config
+                .remote_log_manager_copier_thread_pool_size;
+            let _slot = self.uploads.take(limit).await;
+            check_duty(partition, epoch)?;
+            let buffer = self.upload_buffers.take(BUFFERS).await;
+            let closed = partition
+                .closed_segment(base_offset, CHUNK_BYTES, epoch)
+                .await?;
+            drop(buffer);
+            // Retention may have deleted the segment meanwhile.
+            if let Some(closed) = closed {
+                self.upload(partition, epoch, store, Arc::new(closed))
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn create_list(&self) -> Result<(), Fault> {
+        if self.list.topic().is_some() {
+            return Ok(());
+        }
+        (self.links.create_list)().await.map_err(Fault::List)?;
+        let mut metadata = self.links.metadata.clone();
+        let appears =
+            async { while self.list.topic().is_none() && metadata.changed().await.is_ok() {} };
+        let late = |_| Fault::List("it is being created".to_owned());
+        clock::timeout(CREATION_TIMEOUT, appears)
+            .await
+            .map_err(late)
+    }
+
+    async fn upload(
+        &self,
+        partition: &Arc<Partition>,
+        epoch: LeaderEpoch,
+        store: Uuid,
+        closed: Arc<ClosedSegment>,
+    ) -> Result<(), Fault> {
+        let (name, key, metadata) = (name_of(partition), partition.key(), self.metadata());
+        if !is_tiered_in(&metadata.image, key) {
+            return Err(Fault::Obsolete);
+        }
+        let segment = RemoteSegment {
+            id: random::random_uuid(),
+            offsets: closed.offsets.clone(),
+            size: closed.size,
+            max_timestamp_ms: closed.largest_timestamp_ms,
+            epochs: epochs_in(&closed),
+            has_aborted: !closed.aborted.is_empty(),
+            broker: self.links.node,
+            started_ms: clock::wall_ms(),
+            origin: Some(Origin {
+                store,
+                metadata_offset: metadata.end_offset,
+            }),
+        };
+        self.count(&name.name, Counter::CopyRequests, 1);
+        let started = ListRecord::Segment(segment.to_record(&name, record::COPY_STARTED));
+        self.list.append(key, &[started]).await?;
+        let written = self
+            .write_objects(partition, epoch, &segment, &closed)
+            .await;
+        let outcome = match written {
+            Ok(()) => self.update(&name, segment.id, record::COPY_FINISHED),
+            Err(_) => self.give_up(&name, segment.id),
+        };
+        let listed = self.list.append(key, &[outcome]).await;
+        let is_finished = listed
+            .and_then(|it| it.with_partition(key, |it| it.finished.contains_key(&segment.id)));
+        if written.is_err() || matches!(is_finished, Ok(false)) {
+            // Another broker may have removed the first objects, and forgotten the segment.
+            let _ = self
+                .objects
+                .delete(objects::keys(&name, &segment).into())
+                .await;
+            return written.and(Err(Fault::Obsolete));
+        }
+        is_finished?;
+        self.count(&name.name, Counter::CopyBytes, segment.size);
+        let (start, last) = (segment.offsets.start, segment.offsets.end - 1);
+        info!(partition = %partition.name, start, last, bytes = segment.size, "copied a segment to remote storage");
+        Ok(())
+    }
+
+    async fn write_objects(
+        &self,
+        partition: &Arc<Partition>,
+        epoch: LeaderEpoch,
+        segment: &RemoteSegment,
+        closed: &Arc<ClosedSegment>,
+    ) -> Result<(), Fault> {
+        let name = name_of(partition);
+        let key = |suffix| objects::key(&name, segment, suffix);
+        let read = |position| self.read_part(partition, epoch, closed.clone(), position);
+        if closed.size <= PART_BYTES as u64 {
+            self.objects.put(&key(LOG), read(0).await?).await?;
+        } else {
+            let parts = stream::iter((0..closed.size).step_by(PART_BYTES)).then(read);
+            self.objects.put_parts(&key(LOG), parts.boxed()).await?;
+        }
+        let indexes = indexes::encode(segment.id, closed);
+        self.objects.put(&key(INDEXES), indexes.into()).await?;
+        check_duty(partition, epoch)?;
+        let manifest = objects::manifest(&self.links.cluster_id, &name, segment);
+        self.objects.put(&key(MANIFEST), manifest).await
+    }
+
+    async fn read_part(
+        &self,
+        partition: &Partition,
+        epoch: LeaderEpoch,
+        closed: Arc<ClosedSegment>,
+        position: u64,
+    ) -> Result<Bytes, Fault> {
+        let len =
+            usize::try_from(closed.size - position).map_or(PART_BYTES, |it| it.min(PART_BYTES));
+        let rate = || {
+            self.options()
+                .config
+                .remote_log_manager_copy_max_bytes_per_second
+        };
+        self.copy_rate.take(len as u64, rate).await;
+        let buffer = self.upload_buffers.take(BUFFERS).await;
+        check_duty(partition, epoch)?;
+        let bytes = partition
+            .read_closed_segment(closed, position, len, epoch)
+            .await?;
+        Ok(Bytes::from_owner(Part(bytes, buffer)))
+    }
+}
+
+/// The leader epochs of the records in a segment, each with its first offset there.
+fn epochs_in(closed: &ClosedSegment) -> Vec<(i32, i64)> {
+    let (all, start) = (&closed.history.epochs, closed.offsets.start);
+    let first = all.partition_point(|it| it.1 <= start).saturating_sub(1);
+    all[first..]
+        .iter()
+        .map(|it| (it.0, it.1.max(start)))
+        .collect()
+}
