@@ -324,6 +324,17 @@ impl ControllerState {
             let result = if refs.len() > 1 {
                 let message = "The provided topic name maps to an ID that was already supplied.";
                 Err(Refusal::new(ErrorCode::InvalidRequest, message))
+            } else if name.as_deref() == Some(names::REMOTE_LOG_METADATA_TOPIC)
+                && self
+                    .image
+                    .topics
+                    .iter()
+                    .any(|it| self.image.is_tiered(&it.name))
+            {
+                // Kafka allows this, after which no remote record can be read.
+                let message = "This topic lists the remote segments of tiered topics. Delete those \
+                    topics first.";
+                Err(Refusal::new(ErrorCode::InvalidRequest, message))
             } else {
                 let partitions = topic.map_or(0, |topic| topic.partitions.len());
                 request.quota.take(now.instant, partitions)
@@ -393,6 +404,10 @@ impl ControllerState {
     ) -> Result<(), Refusal> {
         let topic = self.image.topics.topic_by_name(&request.name);
         let topic = topic.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        if request.name == names::REMOTE_LOG_METADATA_TOPIC {
+            let message = "Remote segments are found by the number of partitions of this topic.";
+            return Err(Refusal::new(ErrorCode::InvalidRequest, message));
+        }
         let first = topic.partitions.values().next();
         let first = first.ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let current_count = topic.partitions.len();

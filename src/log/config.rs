@@ -35,6 +35,8 @@ pub struct LogConfig {
     pub retention_bytes: i64,
     /// Set if the topic has `remote.storage.enable`, and this node has a remote store.
     pub tiering: Option<Tiering>,
+    /// `remote.log.delete.on.disable`.
+    pub deletes_remote_part: bool,
     pub file_delete_delay_ms: i64,
     /// `delete.retention.ms`: how long a compacted log keeps tombstones and transaction markers.
     pub delete_retention_ms: i64,
@@ -84,6 +86,7 @@ impl Default for LogConfig {
             retention_ms: 7 * 24 * 3_600_000,
             retention_bytes: -1,
             tiering: None,
+            deletes_remote_part: false,
             file_delete_delay_ms: 60_000,
             delete_retention_ms: 86_400_000,
             min_cleanable_ratio: 0.5,

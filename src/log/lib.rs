@@ -92,5 +92,7 @@ mod deleted_files_test;
 mod epoch_file_test;
 #[cfg(test)]
 mod log_test;
+#[cfg(test)]
+mod remote_part_test;
 #[cfg(any(test, feature = "sim"))]
 pub mod testkit;

@@ -468,13 +468,7 @@ impl Log {
         }
         self.is_modified = true;
         self.shared.set_log_start(offset);
-        if let Some(mark) = self.mark {
-            match self.store_mark(mark.local_start) {
-                // Remote segments are deleted only after a later attempt has succeeded.
-                Err(fault) if fault.is_transient() => {}
-                stored => stored?,
-            }
-        }
+        self.mark_new_start(offset)?;
         let mut epochs = self.epochs.clone();
         if epochs.truncate_from_start(offset) {
             match self.store_epochs(epochs.clone()) {

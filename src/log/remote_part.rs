@@ -98,10 +98,32 @@ impl Log {
     }
 
     pub(super) fn store_mark(&mut self, local_start: LocalStart) -> Result<(), Fault> {
-        let new = Mark {
+        self.replace_mark(Mark {
             log_start: self.log_start_offset(),
             local_start,
-        };
+        })
+    }
+
+    /// Stores a start that is about to rise above the first leader epoch. Without a mark, a crash
+    /// would leave a log that looks as if Apache Kafka had tiered it.
+    pub(super) fn mark_new_start(&mut self, log_start: i64) -> Result<(), Fault> {
+        if self.mark.is_none()
+            && (self.config().tiering.is_none() || self.pending_creation.is_some())
+        {
+            return Ok(());
+        }
+        let local_start = self.mark.map_or(LocalStart(0), |it| it.local_start);
+        match self.replace_mark(Mark {
+            log_start,
+            local_start,
+        }) {
+            // Remote segments are deleted only after a later attempt has succeeded.
+            Err(fault) if fault.is_transient() => Ok(()),
+            stored => stored,
+        }
+    }
+
+    fn replace_mark(&mut self, new: Mark) -> Result<(), Fault> {
         let (disk, path) = (self.cache.disk(), new.path(&self.dir));
         match self.mark {
             Some(old) if old == new => {}
@@ -145,9 +167,25 @@ impl Log {
         self.mark_deleted(segments)
     }
 
-    /// Gives up the remote part of a topic that is no longer tiered.
+    /// Puts the leader epochs of the remote part back, after the file with them was damaged.
+    pub fn restore_epochs(&mut self, remote: &[(i32, i64)]) -> Result<(), Fault> {
+        let local_start = self.segments[0].base_offset;
+        if self.epochs.epoch_at(local_start - 1).is_some() {
+            return Ok(());
+        }
+        let remote = remote.iter().copied().filter(|it| it.1 < local_start);
+        let mut epochs = LeaderEpochs::load(remote.chain(self.epochs.entries()));
+        epochs.truncate_from_start(self.log_start_offset());
+        self.is_modified = true;
+        self.store_epochs(epochs)
+    }
+
+    /// Gives up the remote part of a topic that was switched off. A topic may also lack its option
+    /// because the metadata was rebuilt, and then keeps that part.
     pub fn end_tiering(&mut self) -> Result<(), Fault> {
-        if self.mark.is_some() && self.config().tiering.is_none() {
+        let config = self.config();
+        let may_end = config.deletes_remote_part || !self.reader().has_remote_part();
+        if self.mark.is_some() && config.tiering.is_none() && may_end {
             self.advance_log_start_offset(self.segments[0].base_offset)?;
             self.remove_mark()?;
         }
@@ -161,11 +199,23 @@ impl Log {
         history: &History,
         now_ms: i64,
     ) -> Result<DeletedFiles, Fault> {
-        let (log_start, end) = (history.log_start, history.end_offset);
-        let deleted_files = self.truncate_fully_and_start_at(log_start, now_ms)?;
-        if end <= log_start {
-            return Ok(deleted_files);
+        // The old segments may be what fills the disk.
+        self.truncate_fully_and_start_at(history.log_start, now_ms)?
+            .remove()?;
+        if history.end_offset <= history.log_start {
+            return self.mark_deleted(Vec::new());
         }
+        match self.skip_history(history, now_ms) {
+            // The leader refuses the log start offset again, which leads to another attempt.
+            Err(fault) if fault.is_transient() => {
+                self.truncate_fully_and_start_at(history.log_start, now_ms)
+            }
+            skipped => skipped.and_then(|()| self.mark_deleted(Vec::new())),
+        }
+    }
+
+    fn skip_history(&mut self, history: &History, now_ms: i64) -> Result<(), Fault> {
+        let (log_start, end) = (history.log_start, history.end_offset);
         let disk = self.cache.disk();
         self.store_mark(LocalStart(end))?;
         let mut epochs = LeaderEpochs::load(history.epochs.iter().copied());
@@ -180,18 +230,20 @@ impl Log {
 
         let config = self.config();
         let segment = Segment::open(&self.cache, &self.dir, end, config.segment_index_bytes)?;
-        segment.create_files()?;
-        segment.preallocate(&config)?;
+        // After a fault, the truncation finds the new segment in the list and deletes its files.
+        self.segments.push(Arc::new(segment));
+        self.active_segment().create_files()?;
+        self.active_segment().preallocate(&config)?;
         disk.sync_dir(&self.dir).with_path(&self.dir)?;
-        let empty = std::mem::replace(&mut self.segments, vec![Arc::new(segment)]);
+        let empty = self.segments.remove(0);
         self.shared.set_segments(self.segments.clone());
         self.shared.set_log_end(end);
-        self.mark_deleted(empty)?.remove()?;
+        self.mark_deleted(vec![empty])?.remove()?;
         self.flush.record_durable(end);
         self.shared.set_durable(end);
         self.producers = rebuild_producers::rebuild_producers(self, now_ms)?;
         (self.shared).set_first_open_txn_offset(self.producers.first_open_txn_offset());
-        Ok(deleted_files)
+        Ok(())
     }
 }
 

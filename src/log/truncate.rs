@@ -94,6 +94,9 @@ impl Log {
         self.create_if_pending()?;
         self.is_modified = true;
         self.undo_unfinished_roll()?;
+        if offset > self.log_start_offset() {
+            self.mark_new_start(offset)?;
+        }
         self.flush.truncate_to(offset);
         self.shared.set_durable(self.flush.recovery_point());
         let deleted_files = self.mark_deleted(self.segments.clone())?;
@@ -114,8 +117,8 @@ impl Log {
             self.dir_durability = DirDurability::Durable;
         }
         self.forget_gap_from(0);
-        self.remove_mark()?;
         self.store_truncated_epochs(LeaderEpochs::default())?;
+        self.remove_mark()?;
         self.update_after_truncation(offset, now_ms)?;
         Ok(deleted_files)
     }

@@ -64,6 +64,12 @@ impl MetadataImage {
         broker_address(broker, listener).filter(|node| !node.fenced)
     }
 
+    /// Whether a topic has `remote.storage.enable`.
+    pub fn is_tiered(&self, topic: &str) -> bool {
+        let option = (self.configs).option_value(&Resource::topic(topic), "remote.storage.enable");
+        option.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
+    }
+
     pub fn partition(&self, topic: &str, partition: i32) -> Option<&Arc<Partition>> {
         self.topics.topic_by_name(topic)?.partitions.get(&partition)
     }

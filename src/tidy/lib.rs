@@ -66,6 +66,9 @@ const PURE_MODULES: &[&str] = &[
     "replica/partition/withdrawal.rs",
     "share/partition",
     "planner",
+    "tiered/cover.rs",
+    "tiered/list/state.rs",
+    "tiered/plan.rs",
 ];
 const IMPURE_WORDS: &[&str] = &["tokio::", ".await"];
 

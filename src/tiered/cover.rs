@@ -108,6 +108,7 @@ fn agreed_end(segment: &RemoteSegment, own: &LeaderEpochs) -> Option<i64> {
         end = end.min(start);
     }
     // Records from before Kafka 0.11 have no epoch.
+    let end = own.entries().first().map_or(end, |first| end.min(first.1));
     (end > segment.offsets.start && own.epoch_at(end - 1).is_none()).then_some(end)
 }
 

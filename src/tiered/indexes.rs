@@ -165,3 +165,42 @@ pub(crate) fn open_checked<T: Field>(bytes: &[u8]) -> Option<T> {
     (crc32c(message) == u32::from_be_bytes(*checksum))
         .then(|| codec::decode(message, 0, true).ok())?
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use barnabas_os::random::TestRng;
+
+    /// The object has a valid checksum, so only the checks of its content protect a reader.
+    #[test]
+    fn indexes_that_are_accepted_have_chunks_inside_their_segment() {
+        let no_producers = [&[0, 1][..], &crc32c(&[0; 4]).to_be_bytes(), &[0; 4]].concat();
+        let mut accepted = 0;
+        for seed in 0..5000 {
+            let mut rng = TestRng(seed);
+            let mut number = || [i64::MIN, -1, 0, 3, 4, 5, i64::MAX][rng.next_below(7)];
+            let chunk = |_| StoredChunk {
+                end_offset: number(),
+                end_position: number(),
+                ..StoredChunk::default()
+            };
+            let stored = seal(&StoredIndexes {
+                end_offset: 5,
+                chunks: (0..seed % 3).map(chunk).collect(),
+                producer_snapshot: no_producers.clone().into(),
+                ..StoredIndexes::default()
+            });
+            assert!(decode(&stored, (Uuid::ONE, &(1..5), 4)).is_err());
+            assert!(decode(&stored[1..], (Uuid::ZERO, &(1..5), 4)).is_err());
+            let Ok((indexes, _)) = decode(&stored, (Uuid::ZERO, &(1..5), 4)) else {
+                continue;
+            };
+            accepted += 1;
+            for (offsets, bytes) in (0..indexes.chunks.len()).map(|at| indexes.bounds(at, 1)) {
+                assert!(1 <= offsets.start && offsets.start < offsets.end && offsets.end <= 5);
+                assert!(bytes.start < bytes.end && bytes.end <= 4);
+            }
+        }
+        assert!(accepted > 50, "{accepted}");
+    }
+}

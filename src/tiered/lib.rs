@@ -60,4 +60,11 @@ mod storage;
 pub mod store;
 mod upload;
 
+#[cfg(test)]
+mod cover_test;
+#[cfg(test)]
+mod plan_test;
+#[cfg(test)]
+mod testkit;
+
 pub use self::storage::{BrokerLinks, TieredStorage};

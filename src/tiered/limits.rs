@@ -75,3 +75,29 @@ impl Pacer {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn slots_follow_their_limit_up_and_down() {
+        let slots = Slots::new();
+        let take = |limit| slots.take(limit).now_or_never();
+        let taken = [take(2), take(2), take(3)];
+        assert!(taken.iter().all(Option::is_some) && take(3).is_none());
+        drop(taken);
+        let taken = [take(1), take(1)];
+        assert!(taken[0].is_some() && taken[1].is_none());
+    }
+
+    #[tokio::test]
+    async fn a_transfer_waits_for_the_earlier_ones_at_the_current_rate() {
+        let pacer = Pacer::default();
+        let is_granted = |rate| pacer.take(1 << 30, move || rate).now_or_never().is_some();
+        assert!(is_granted(1) && !is_granted(1000));
+        assert!(is_granted(i64::MAX) && is_granted(1));
+    }
+}

@@ -7,6 +7,7 @@ use futures_util::{StreamExt, stream};
 use crate::cover::{Cover, Piece};
 use crate::fault::Fault;
 use crate::list::follower::Freshness;
+use crate::list::record::COPY_FINISHED;
 use crate::plan;
 use crate::storage::{TieredStorage, name_of};
 use barnabas_log::retention::LogStatus;
@@ -35,6 +36,8 @@ impl TieredStorage {
         let Some(tiering) = log.config().tiering.filter(|_| log.size() > 0) else {
             return Ok(());
         };
+        // The sooner the options are seen, the fewer copies count as older than they.
+        self.options_unchanged_since(partition);
         let local = partition.local_segments().await?;
         let Some(expired) = plan::local_expiry(&local, tiering, status_of(partition)) else {
             return Ok(());
@@ -79,6 +82,9 @@ impl TieredStorage {
             .remote_log_manager_expiration_thread_pool_size;
         let _slot = self.deletions.take(limit).await;
         self.verify_owner().await?;
+        let since = self.options_unchanged_since(partition);
+        self.confirm_older_copies(partition, cover.from(start), since)
+            .await?;
         // The id of the store is certain only now, and the wait for the slot may have been long.
         let cover = self
             .cover(partition, Freshness::After(clock::now()))
@@ -88,8 +94,32 @@ impl TieredStorage {
         };
         self.check_objects(partition, cover.within(&(start..end)))
             .await?;
+        if self.options_unchanged_since(partition) != since {
+            return Err(Fault::Obsolete);
+        }
         (partition.delete_copied_segments(end, cover.epochs.epoch_at(end - 1))).await?;
         Ok(ends.last() == Some(&end))
+    }
+
+    /// The topic may have been switched off and on since a copy was made, and the deletion of that
+    /// copy be on its way to the list. After this record, it has either arrived or has no effect.
+    async fn confirm_older_copies(
+        &self,
+        partition: &Partition,
+        pieces: &[Piece],
+        since: i64,
+    ) -> Result<(), Fault> {
+        let is_older = |it: &&Piece| {
+            it.segment
+                .origin
+                .is_some_and(|it| it.metadata_offset < since)
+        };
+        let name = name_of(partition);
+        let repeated = pieces
+            .iter()
+            .find(is_older)
+            .map(|it| self.update(&name, it.segment.id, COPY_FINISHED));
+        self.record(partition.key(), Vec::from_iter(repeated)).await
     }
 
     /// A segment whose object is lost is avoided from now on, so that the leader copies it again.

@@ -147,16 +147,18 @@ impl TieredStorage {
         Ok(())
     }
 
-    /// The topic may be tiered again by now, so this needs current metadata.
+    /// The topic may be tiered again by now, so this needs current metadata. If it is tiered again
+    /// before the records arrive, a replica that relies on a copy takes their effect away.
     async fn release_all(&self, segments: &PartitionSegments) -> Result<(), Fault> {
         let finished = Vec::from_iter(segments.finished.values().filter(|it| it.is_in(None)));
         let name = &segments.partition;
         if !finished.is_empty()
             && fate_of(segments, &self.current_metadata().await?) == Fate::SwitchedOff
         {
+            let condition = [record::IF_UNUSED_SINCE, &segments.used_at.to_be_bytes()].concat();
             let records = finished
                 .iter()
-                .map(|it| self.update(name, it.id, record::DELETE_STARTED));
+                .map(|it| self.delete_if(name, it.id, condition.clone().into()));
             self.record(name.key(), records.collect()).await?;
         }
         Ok(())
@@ -225,5 +227,38 @@ impl TieredStorage {
             info!(partition = %format_args!("{}-{}", name.name, name.partition), "deleted the remote segments of a deleted topic");
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use barnabas_base::{TopicId, Uuid};
+    use barnabas_metadata::image::MetadataImage;
+    use barnabas_metadata::record::{Record, TopicRecord};
+
+    #[test]
+    fn only_later_metadata_of_the_same_history_proves_that_a_topic_is_gone() {
+        let topic_id = TopicId(Uuid([7; 16]));
+        let mut segments = PartitionSegments {
+            tiered_at: Some(100),
+            ..PartitionSegments::default()
+        };
+        segments.partition.id = topic_id;
+        let fate = |image: &MetadataImage, end_offset| {
+            let image = Arc::new(image.clone());
+            fate_of(&segments, &PublishedImage { image, end_offset })
+        };
+        let mut image = MetadataImage::default();
+        let fates = [99, 100, 1_000_000_050].map(|offset| fate(&image, offset));
+        assert_eq!(fates, [Fate::Kept, Fate::Deleted, Fate::Kept]);
+        let name = "orders".into();
+        image
+            .replay(&Record::Topic(TopicRecord { name, topic_id }))
+            .unwrap();
+        assert_eq!(
+            [fate(&image, 99), fate(&image, 100)],
+            [Fate::Kept, Fate::SwitchedOff]
+        );
     }
 }

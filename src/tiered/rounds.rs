@@ -148,6 +148,7 @@ impl TieredStorage {
                 partition.check_leader(-1),
             ) {
                 (None, Ok(_)) if Some(partition.topic_id) == list => &[Kind::Removal],
+                (None, Ok(_)) if partition.reader().has_remote_part() => &[Kind::Expiry],
                 (None, _) => &[],
                 (Some(_), Ok(_)) => &[Kind::Expiry, Kind::Upload, Kind::LocalRetention],
                 (Some(_), Err(_)) => &[Kind::LocalRetention],

@@ -5,6 +5,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
@@ -13,7 +14,7 @@ use crate::cache::Cache;
 use crate::cover::Cover;
 use crate::fault::Fault;
 use crate::limits::{Pacer, Slots};
-use crate::list::follower::{APPEND_RECORDS_MAX, Freshness, PartitionKey, SegmentList};
+use crate::list::follower::{APPEND_RECORDS_MAX, Followed, Freshness, PartitionKey, SegmentList};
 use crate::list::record::{
     self, ListRecord, RemoteLogSegmentIdEntry, RemoteLogSegmentMetadataUpdateRecord,
     TopicIdPartitionEntry,
@@ -28,11 +29,10 @@ use barnabas_base::{LeaderEpoch, NodeId, Uuid};
 use barnabas_client::{ConnectionPool, ControllerChannel, NodeConnector};
 use barnabas_config::options::{EffectiveOptions, Options};
 use barnabas_config::remote_store::StoreLocation;
-use barnabas_config::share::is_true;
 use barnabas_coordinator::leaders::LeaderConnections;
 use barnabas_log::remote_part::History;
 use barnabas_metadata::image::MetadataImage;
-use barnabas_metadata::image::configs::Resource;
+use barnabas_metadata::image::configs::{DynamicOptions, Resource};
 use barnabas_os::clock;
 use barnabas_quorum::{PublishedImage, QuorumView};
 use barnabas_replica::manager::ReplicaManager;
@@ -94,6 +94,8 @@ pub struct TieredStorage {
 pub(crate) struct View {
     cover: Option<(CoverBasis, Arc<Cover>)>,
     damaged: BTreeMap<Uuid, Instant>,
+    /// The options of the topic, and the metadata offset at which they were first seen.
+    options: Option<(Arc<DynamicOptions>, i64)>,
     pub(crate) remote: Amount,
     pub(crate) delete_lag: Amount,
     pub(crate) resume: Option<(LeaderEpoch, Resume)>,
@@ -126,10 +128,7 @@ pub(crate) fn name_of(partition: &Partition) -> TopicIdPartitionEntry {
 
 /// Whether the topic of a partition exists and is tiered.
 pub(crate) fn is_tiered_in(image: &MetadataImage, (topic, _): PartitionKey) -> bool {
-    let option =
-        |name: &str| (image.configs).option_value(&Resource::topic(name), "remote.storage.enable");
-    let topic = image.topics.topic_by_id(topic);
-    topic.and_then(|it| option(&it.name)).is_some_and(is_true)
+    (image.topics.topic_by_id(topic)).is_some_and(|it| image.is_tiered(&it.name))
 }
 
 impl TieredStorage {
@@ -256,6 +255,9 @@ impl TieredStorage {
     ) -> Result<Arc<Cover>, Fault> {
         let listed = self.list.read_for(partition.key(), freshness).await?;
         let log = partition.reader();
+        if log.has_remote_part() && log.epoch_at(log.local_start().0 - 1).is_none() {
+            Box::pin(self.restore_epochs(partition.key(), &listed)).await?;
+        }
         // The epochs are cut after the start has risen, so they reach down to this start.
         let (epochs, log_start) = (log.epochs(), log.log_start_offset());
         let store = *self.store_id.lock();
@@ -282,6 +284,47 @@ impl TieredStorage {
         })?;
         self.with_view(partition, |view| view.cover = Some((basis, cover.clone())));
         Ok(cover)
+    }
+
+    /// A recovery finds only the epochs of local batches, so a log with a damaged file of epochs would
+    /// agree with no copy. It gets the newest history that fits its local records.
+    async fn restore_epochs(&self, key: PartitionKey, listed: &Followed) -> Result<(), Fault> {
+        let partition = self.links.replicas.hosted_partition(key.0, key.1)?;
+        let start = partition.reader().local_start().0;
+        let next_epoch = partition
+            .reader()
+            .epoch_at(start)
+            .map_or(i32::MAX, |it| it.0);
+        let newest = listed.with_partition(key, |it| {
+            let before = it
+                .finished
+                .values()
+                .filter(|it| it.is_in(None) && it.offsets.contains(&(start - 1)));
+            let with_epochs =
+                before.filter_map(|it| Some((it.epochs.iter().rfind(|it| it.1 < start)?.0, it)));
+            let fitting = with_epochs.filter(|(epoch, _)| *epoch <= next_epoch);
+            fitting
+                .max_by_key(|(epoch, it)| (*epoch, it.started_ms))
+                .map(|it| it.1.clone())
+        })?;
+        if let Some(segment) = newest {
+            let (_, history) = self.objects.indexes(&name_of(&partition), &segment).await?;
+            partition.restore_epochs(history.epochs).await?;
+        }
+        Ok(())
+    }
+
+    /// A metadata offset since which the options of a topic have not changed.
+    pub(crate) fn options_unchanged_since(&self, partition: &Partition) -> i64 {
+        let PublishedImage { image, end_offset } = self.metadata();
+        let options = image
+            .configs
+            .options_of(&Resource::topic(&partition.name.topic));
+        let options = options.cloned().unwrap_or_default();
+        self.with_view(partition, |view| {
+            view.options.take_if(|it| !Arc::ptr_eq(&it.0, &options));
+            view.options.get_or_insert((options, end_offset)).1
+        })
     }
 
     /// The last cover that a job has computed.
@@ -331,9 +374,18 @@ impl TieredStorage {
 
     /// The record that gives a copy up, unless it has finished before (rule 4).
     pub(crate) fn give_up(&self, partition: &TopicIdPartitionEntry, id: Uuid) -> ListRecord {
+        self.delete_if(partition, id, record::IF_UNFINISHED.into())
+    }
+
+    pub(crate) fn delete_if(
+        &self,
+        partition: &TopicIdPartitionEntry,
+        id: Uuid,
+        condition: Bytes,
+    ) -> ListRecord {
         let mut deletion = self.update(partition, id, record::DELETE_STARTED);
         if let ListRecord::Update(update) = &mut deletion {
-            update.custom_metadata = Some(record::IF_UNFINISHED.into());
+            update.custom_metadata = Some(condition);
         }
         deletion
     }

@@ -53,6 +53,11 @@ fn check_duty(partition: &Partition, epoch: LeaderEpoch) -> Result<Tiering, Faul
     tiering.filter(|it| !it.is_read_only).ok_or(Fault::Obsolete)
 }
 
+/// The end of the records that may be copied (rule 1).
+fn stable_end(partition: &Partition) -> i64 {
+    (partition.offsets().last_stable_offset).min(partition.reader().durable_offset())
+}
+
 impl TieredStorage {
     pub(crate) async fn upload_segments(
         &self,
@@ -97,17 +102,14 @@ impl TieredStorage {
             partition.local_segments().await?,
             self.cover(partition, Freshness::Loaded).await?,
         );
-        let (offsets, synced) = (partition.offsets(), partition.reader().durable_offset());
+        let synced = partition.reader().durable_offset();
         if local
             .last()
             .is_some_and(|active| synced < active.stats.base_offset)
         {
             partition.flush_in_background();
         }
-        let bounds = (
-            offsets.log_start_offset,
-            offsets.last_stable_offset.min(synced),
-        );
+        let bounds = (partition.reader().log_start_offset(), stable_end(partition));
         Ok(plan::uploads(
             &local,
             &cover,
@@ -132,12 +134,13 @@ impl TieredStorage {
             let _slot = self.uploads.take(limit).await;
             check_duty(partition, epoch)?;
             let buffer = self.upload_buffers.take(BUFFERS).await;
+            let stable_end = stable_end(partition);
             let closed = partition
                 .closed_segment(base_offset, CHUNK_BYTES, epoch)
                 .await?;
             drop(buffer);
-            // Retention may have deleted the segment meanwhile.
-            if let Some(closed) = closed {
+            // Retention may have deleted the segment, or a move have replaced it by a longer one.
+            if let Some(closed) = closed.filter(|it| it.offsets.end <= stable_end) {
                 self.upload(partition, epoch, store, Arc::new(closed))
                     .await?;
             }

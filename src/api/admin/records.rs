@@ -105,7 +105,10 @@ async fn delete_records_before(
 ) -> Result<(Arc<Partition>, i64), ErrorCode> {
     let partition = match ctx.hosted_partition(topic, index) {
         Err(ErrorCode::UnknownTopicOrPartition) => return Err(ErrorCode::UnknownTopicOrPartition),
-        _ if names::is_internal_topic(topic) => return Err(ErrorCode::InvalidTopicException),
+        // Without the first records of the list, the oldest remote segments could not be found.
+        _ if names::is_internal_topic(topic) || topic == names::REMOTE_LOG_METADATA_TOPIC => {
+            return Err(ErrorCode::InvalidTopicException);
+        }
         partition => partition?,
     };
     partition.check_leader(-1).map_err(partition_error)?;

@@ -54,6 +54,7 @@ pub(super) fn log_config(topic: &TopicConfig, broker: &BrokerConfig) -> LogConfi
         retention_ms: topic.retention_ms,
         retention_bytes: topic.retention_bytes,
         tiering: tiering(topic, broker),
+        deletes_remote_part: topic.remote_log_delete_on_disable,
         file_delete_delay_ms: topic.file_delete_delay_ms,
         delete_retention_ms: topic.delete_retention_ms,
         min_cleanable_ratio: topic.min_cleanable_dirty_ratio,

@@ -27,7 +27,7 @@ pub struct RecordSource {
     reader: LogReader,
     offset: i64,
     /// Keeps the files of `reader` in the cache.
-    _excerpt: Option<Arc<Excerpt>>,
+    excerpt: Option<Arc<Excerpt>>,
 }
 
 impl RecordSource {
@@ -59,7 +59,7 @@ impl Partition {
                     return Ok(RecordSource {
                         reader: excerpt.reader(offset..end_offset),
                         offset,
-                        _excerpt: Some(excerpt),
+                        excerpt: Some(excerpt),
                     });
                 }
                 Cached::Records { end_offset, .. } => offset = end_offset,
@@ -68,7 +68,7 @@ impl Partition {
         Ok(RecordSource {
             reader: self.reader().clone(),
             offset,
-            _excerpt: None,
+            excerpt: None,
         })
     }
 
@@ -98,15 +98,16 @@ impl Partition {
         source: RecordSource,
         read: impl Fn(&RecordSource) -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, RemoteFault> {
-        let offset = source.offset;
+        let (offset, is_cached) = (source.offset, source.excerpt.is_some());
         if let Ok(found) = disk::with_nonblocking_reads(|| read(&source)) {
             return Ok(found);
         }
         let found = tasks::spawn_blocking(move || read(&source)).await;
         found.ok().and_then(Result::ok).ok_or_else(|| {
-            if let Ok(tier) = self.tier() {
-                tier.discard(self, offset);
-            }
+            let Some(tier) = self.tier().ok().filter(|_| is_cached) else {
+                return RemoteFault::Unreadable;
+            };
+            tier.discard(self, offset);
             RemoteFault::Pending
         })
     }
@@ -117,6 +118,10 @@ impl Partition {
         range: ReadRange,
         needs_aborted: bool,
     ) -> Result<(LookupResult, Vec<AbortedTxn>), RemoteFault> {
+        if range.max_bytes == 0 && !range.min_one_batch {
+            // The response is full. With many partitions, a download might be evicted unread.
+            return Ok((LookupResult::Empty, Vec::new()));
+        }
         let source = self.record_source(range.offset)?;
         let locate = move |RecordSource { reader, offset, .. }: &RecordSource| {
             let mut found = reader.locate(&ReadRange {

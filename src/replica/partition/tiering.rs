@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::partition::Partition;
 use crate::fault::PartitionFault;
 use barnabas_base::LeaderEpoch;
-use barnabas_base::logging::info;
+use barnabas_base::logging::{info, warn};
 use barnabas_log::closed_segment::{ClosedSegment, LocalSegment};
 use barnabas_log::fault::Fault;
 use barnabas_log::log::Log;
@@ -130,10 +130,24 @@ impl Partition {
         Ok(self.leadership().log_start_of_isr(stored, epoch))
     }
 
+    /// See [`Log::restore_epochs`].
+    pub async fn restore_epochs(
+        self: &Arc<Self>,
+        remote: Vec<(i32, i64)>,
+    ) -> Result<(), PartitionFault> {
+        self.change_log(move |log| log.restore_epochs(&remote))
+            .await?;
+        warn!(partition = %self.name, "restored the leader epochs of the remote records from the store");
+        Ok(())
+    }
+
     /// Lets the log begin with its local segments if its topic is no longer tiered. Blocks on disk I/O.
     pub(crate) fn end_tiering(&self) {
         if !self.reader().has_remote_part() || self.reader().config().tiering.is_some() {
             return;
+        }
+        if !self.reader().config().deletes_remote_part {
+            return warn!(partition = %self.name, "the topic is not tiered, but has remote records; set remote.storage.enable=true to keep them, or remote.log.delete.on.disable=true to give them up");
         }
         if let Err(fault) = self.with_log(Log::end_tiering) {
             self.report_fault(&fault);

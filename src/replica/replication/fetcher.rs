@@ -559,10 +559,11 @@ impl Fetcher {
     async fn skip_remote_part(&mut self, key: PartitionKey) {
         let followed = &self.partitions[&key];
         let (partition, epoch) = (&followed.partition, followed.position.leader_epoch);
+        let config = partition.reader().config();
         let history = match self.manager.background.tier.get() {
             None => Err(FollowerFault::NoRemoteStore),
             // The option of the topic has not reached this node yet.
-            Some(_) if partition.reader().config().tiering.is_none() => {
+            Some(_) if config.tiering.is_none() && config.deletes_remote_part => {
                 Err(FollowerFault::Outdated)
             }
             Some(tier) => {

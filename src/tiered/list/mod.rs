@@ -11,3 +11,6 @@ pub mod record;
 mod snapshot;
 pub mod state;
 pub(crate) mod transport;
+
+#[cfg(test)]
+mod state_test;

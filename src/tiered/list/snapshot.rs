@@ -14,6 +14,7 @@ message! {
         tiered_at: i64,
         is_marked: bool,
         changed_at: i64,
+        used_at: i64,
         segments: Vec<RemoteLogSegmentMetadataRecord>,
     }
 
@@ -45,6 +46,7 @@ pub(super) fn encode(state: &ListState, list_topic: TopicId) -> Vec<u8> {
             tiered_at: it.tiered_at.unwrap_or(-1),
             is_marked: it.is_marked,
             changed_at: it.changed_at,
+            used_at: it.used_at,
             segments,
         }
     };
@@ -71,6 +73,7 @@ pub(super) fn decode(bytes: &[u8], list_topic: TopicId) -> Option<ListState> {
             tiered_at: Some(stored.tiered_at).filter(|it| *it >= 0),
             is_marked: stored.is_marked,
             changed_at: stored.changed_at,
+            used_at: stored.used_at,
             ..PartitionSegments::default()
         };
         state

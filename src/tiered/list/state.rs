@@ -107,6 +107,8 @@ pub struct PartitionSegments {
     pub is_marked: bool,
     /// The offset in the list of the last change of `finished`.
     pub changed_at: i64,
+    /// The offset in the list at which a broker has last declared a copy finished.
+    pub used_at: i64,
 }
 
 impl PartitionSegments {
@@ -118,15 +120,20 @@ impl PartitionSegments {
 
     fn update(&mut self, update: &RemoteLogSegmentMetadataUpdateRecord, offset: i64) {
         let id = update.remote_log_segment_id.id;
-        let is_conditional = update.custom_metadata.as_deref() == Some(record::IF_UNFINISHED);
+        let condition = update.custom_metadata.as_deref().unwrap_or_default();
+        let since = condition
+            .strip_prefix(record::IF_UNUSED_SINCE)
+            .and_then(|it| it.first_chunk());
+        let spares_finished = condition == record::IF_UNFINISHED
+            || since.is_some_and(|it| self.used_at > i64::from_be_bytes(*it));
         match update.remote_log_segment_state {
             record::COPY_FINISHED => {
                 self.finished.extend(self.copying.remove_entry(&id));
-                self.changed_at = offset;
+                (self.changed_at, self.used_at) = (offset, offset);
             }
             record::DELETE_STARTED => {
                 self.deleting.extend(self.copying.remove_entry(&id));
-                if !is_conditional && let Some(segment) = self.finished.remove(&id) {
+                if !spares_finished && let Some(segment) = self.finished.remove(&id) {
                     self.deleted_below = self.deleted_below.max(segment.offsets.end);
                     self.deleting.insert(id, segment);
                     self.changed_at = offset;
