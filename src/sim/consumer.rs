@@ -122,7 +122,7 @@ pub(super) async fn fetch(
     Some(response)
 }
 
-async fn fetch_from(
+pub(super) async fn fetch_from(
     client: &mut Client,
     (broker, leader_epoch): (i32, i32),
     partition: i32,

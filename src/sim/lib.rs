@@ -26,6 +26,9 @@
 //! - `share_session`: their fetches and acknowledgements
 //! - `share_history`: their deliveries and locks, checked as they arrive
 //! - `share_checks`: the options of that group, and its state at the end
+//! - `store`: the object store of tiered storage
+//! - `tiered_topic`: the clients and the final checks of a tiered topic
+//! - `tiered_history`: its records and log starts, checked as they arrive
 //! - `metadata_history`: checks of every metadata batch when a node applies it
 //! - `availability`: checks of the fencings and elections in these batches
 //! - `checks`: the state at the end
@@ -57,8 +60,11 @@ mod share_checks;
 mod share_consumer;
 mod share_history;
 mod share_session;
+mod store;
 mod stored;
 mod themes;
+mod tiered_history;
+mod tiered_topic;
 mod topics;
 mod transaction_history;
 mod transactional_producer;
@@ -219,6 +225,10 @@ fn summary(world: &World, workload: Workload) -> String {
         Workload::Groups => parts.push(history.groups.to_string()),
         Workload::Shares => parts.push(history.shares.to_string()),
         Workload::Light => {}
+    }
+    let objects = world.store.content().written.len();
+    if objects > 0 {
+        parts.push(format!("{objects} objects"));
     }
     if history.follower_reads > 0 {
         parts.push(format!("{} reads from followers", history.follower_reads));

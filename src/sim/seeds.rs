@@ -17,6 +17,7 @@ const SEED: &str = "BARNABAS_CLUSTER_SEED";
 const ACKS: &str = "BARNABAS_CLUSTER_ACKS";
 const THEME: &str = "BARNABAS_CLUSTER_THEME";
 const DEFAULT_SEEDS: usize = 100;
+const TIERED_SEEDS: usize = 8;
 
 /// The real time after which a run counts as blocked.
 const RUN_TIMEOUT: Duration = Duration::from_secs(300);
@@ -57,6 +58,15 @@ fn clusters_lose_nothing() {
         failures.len(),
         failures.join("\n")
     );
+}
+
+/// The default seeds have no tiered topic.
+#[test]
+fn tiered_topics_lose_nothing() {
+    for seed in seeds_of(Some("tiered".to_owned()), 0).take(TIERED_SEEDS) {
+        let result = run_in_new_process(seed, &[]);
+        result.unwrap_or_else(|failure| panic!("seed {seed}: {failure}"));
+    }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -9,6 +10,7 @@ use tokio::sync::Notify;
 use super::cluster::Cluster;
 use super::history::History;
 use super::metadata_history::MetadataHistory;
+use super::store::SimStore;
 use super::write_history::{self, InherentLoss, Writes};
 use barnabas_base::NodeId;
 use barnabas_base::logging::info;
@@ -17,6 +19,7 @@ use barnabas_metadata::image::topics::Partition;
 use barnabas_os::sim::process::Process;
 use barnabas_os::{clock, sim};
 use barnabas_quorum::inspection;
+use barnabas_tiered::store::stand_in;
 
 const LOGGER: &str = "barnabas::sim::world";
 
@@ -30,6 +33,7 @@ pub(super) struct World {
     pub(super) history: RefCell<History>,
     pub(super) metadata: RefCell<MetadataHistory>,
     pub(super) writes: RefCell<Writes>,
+    pub(super) store: SimStore,
     /// Wakes the clients, so that requests are under way when a fault begins.
     pub(super) fault_is_near: Notify,
     pub(super) is_repaired: Cell<bool>,
@@ -45,10 +49,12 @@ impl World {
             history: RefCell::default(),
             metadata: RefCell::default(),
             writes: RefCell::default(),
+            store: SimStore::default(),
             fault_is_near: Notify::new(),
             is_repaired: Cell::new(false),
             metadata_applied: Notify::new(),
         });
+        stand_in::install(Arc::new(world.store.clone()));
         let weak = Rc::downgrade(&world);
         inspection::inspect(move |applied| {
             let process = Process::current().filter(|process| process.is_alive());

@@ -17,6 +17,7 @@ mod shortages;
 mod snapshots;
 mod steps;
 mod throttles;
+mod tiered;
 mod unclean;
 mod voter_disks;
 mod voters;
@@ -77,6 +78,14 @@ const SHARES: Theme = Theme {
     name: "shares",
     workload: Workload::Shares,
     faults: |client| Box::pin(shares::run(client)),
+    ..MIXED
+};
+const TIERED: Theme = Theme {
+    name: "tiered",
+    layouts: &[THREE, ONE_CONTROLLER, ONE_CONTROLLER, ALL_ROLES],
+    options: tiered::OPTIONS,
+    workload: Workload::Light,
+    faults: |client| Box::pin(tiered::run(client)),
     ..MIXED
 };
 
@@ -172,12 +181,20 @@ const THEMES: [&Theme; 24] = [
     &SHARES,
 ];
 
+/// From this seed on, every seventh has the theme `tiered`. Seven shares no factor with the length of
+/// [`THEMES`], so all other themes give up the same part of their seeds.
+const FIRST_TIERED_SEED: u64 = 1_000_000;
+
 pub(super) fn of_seed(seed: u64) -> &'static Theme {
+    if seed >= FIRST_TIERED_SEED && (seed - FIRST_TIERED_SEED).is_multiple_of(7) {
+        return &TIERED;
+    }
     THEMES[usize::try_from(seed % THEMES.len() as u64).unwrap()]
 }
 
 pub(super) fn names() -> Vec<&'static str> {
     let mut names = THEMES.map(|theme| theme.name).to_vec();
+    names.push(TIERED.name);
     names.sort_unstable();
     names.dedup();
     names

@@ -6,6 +6,7 @@
 //! - `s3`: the address of a bucket.
 //! - `credentials`: its keys.
 //! - `http`: the connections to it.
+//! - `stand_in`: the store of a simulation.
 
 mod adapter;
 mod credentials;
@@ -13,6 +14,8 @@ mod errors;
 mod http;
 mod interface;
 mod s3;
+#[cfg(any(test, feature = "sim"))]
+pub mod stand_in;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -28,6 +31,10 @@ use barnabas_os::disk::Disk;
 
 /// Creates the client of a store, without a request to it. Blocks on disk I/O.
 pub fn open(location: &StoreLocation, config: &BrokerConfig) -> Result<Arc<dyn Store>, String> {
+    #[cfg(any(test, feature = "sim"))]
+    if let Some(store) = stand_in::installed() {
+        return Ok(store);
+    }
     let opened = match location {
         StoreLocation::Directory(path) => open_directory(path.as_ref(), config),
         StoreLocation::Bucket { name, prefix } => {
