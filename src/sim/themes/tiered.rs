@@ -166,6 +166,17 @@ fn keep_followers_from(world: &World, leader: i32, are_kept: bool) {
     refuse(world, &brokers, (&[leader], BROKER_PORT), are_kept);
 }
 
+fn list_leader(world: &World) -> i32 {
+    let image = world.image();
+    let list = image.partition(REMOTE_LOG_METADATA_TOPIC, 0).unwrap();
+    list.leader.0
+}
+
+async fn await_successor(topic: &TieredTopic, leader: i32) {
+    let has_successor = || ![leader, -1].contains(&topic.partition().leader.0);
+    topic.world.until("a new leader", has_successor).await;
+}
+
 fn followers(topic: &TieredTopic) -> Vec<i32> {
     let partition = topic.partition();
     let replicas = partition.replicas.iter().map(|it| it.0);
@@ -174,9 +185,7 @@ fn followers(topic: &TieredTopic) -> Vec<i32> {
 
 /// The leader of the list learns of a topic only after its first copies (rule 5).
 async fn create_unknown_topic(world: &Rc<World>) -> TieredTopic {
-    let image = world.image();
-    let list = image.partition(REMOTE_LOG_METADATA_TOPIC, 0).unwrap();
-    let (late, mut replicas) = (list.leader.0, sim::shuffled(world.cluster.brokers()));
+    let (late, mut replicas) = (list_leader(world), sim::shuffled(world.cluster.brokers()));
     replicas.sort_by_key(|id| *id == late);
     withhold_metadata(world, late, sim::one_in(2));
     let topic = TieredTopic::create(world, DOOMED_TOPIC, &replicas[..2]).await;
@@ -211,8 +220,7 @@ async fn depose_leader(topic: &TieredTopic) {
         leader.freeze();
     }
     topic.raise_retention().await;
-    let has_successor = || ![id, -1].contains(&topic.partition().leader.0);
-    world.until("a new leader", has_successor).await;
+    await_successor(topic, id).await;
     topic.await_log_start().await;
     leader.resume();
     sleep_ms(0..=2500).await;
@@ -224,7 +232,14 @@ async fn depose_leader(topic: &TieredTopic) {
 
 /// A leader closes segments that no follower gets, and is replaced (rule 1).
 async fn strand_records(topic: &TieredTopic) {
-    let (world, id) = (&topic.world, topic.partition().leader.0);
+    let world = &topic.world;
+    // The leader of the list could record no copy, and the active controller would keep its session.
+    let unfit = [list_leader(world), world.controller()];
+    let mut replicas = Vec::from_iter(topic.partition().replicas.iter().map(|it| it.0));
+    replicas.sort_by_key(|id| unfit.contains(id));
+    topic.placed().elect(&replicas).await;
+    world.settle().await;
+    let id = replicas[0];
     keep_followers_from(world, id, true);
     withhold_metadata(world, id, true);
     let write = |_| {
@@ -232,7 +247,8 @@ async fn strand_records(topic: &TieredTopic) {
         process::spawn(async move { topic.write(1).await })
     };
     let writes = Vec::from_iter((0..10).map(write));
-    sleep_ms(1000..=3500).await;
+    await_successor(topic, id).await;
+    sleep_ms(0..=1000).await;
     keep_followers_from(world, id, false);
     withhold_metadata(world, id, false);
     try_join_all(writes).await.unwrap();
