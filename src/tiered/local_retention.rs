@@ -128,7 +128,7 @@ impl TieredStorage {
         let checks = pieces.iter().map(|Piece { segment, .. }| async {
             let checked = self.objects.check(&name, segment).await;
             if checked.as_ref().is_err_and(Fault::is_loss) {
-                self.avoid(partition, segment.id);
+                self.avoid(partition, segment);
             }
             checked
         });

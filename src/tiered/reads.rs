@@ -254,7 +254,7 @@ impl TieredStorage {
         read: Result<T, Fault>,
     ) -> Result<T, Fault> {
         if read.as_ref().is_err_and(Fault::is_loss) {
-            self.avoid(partition, piece.segment.id);
+            self.avoid(partition, &piece.segment);
         }
         read
     }

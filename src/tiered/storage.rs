@@ -19,6 +19,7 @@ use crate::list::record::{
     self, ListRecord, RemoteLogSegmentIdEntry, RemoteLogSegmentMetadataUpdateRecord,
     TopicIdPartitionEntry,
 };
+use crate::list::state::RemoteSegment;
 use crate::list::transport::{REQUEST_TIMEOUT, Transport};
 use crate::objects::Objects;
 use crate::owner::{OWNER_KEY, Owner};
@@ -209,8 +210,9 @@ impl TieredStorage {
     pub(crate) fn accept_owner(&self, owner: &Owner) -> Result<Uuid, Fault> {
         if owner.cluster_id != self.links.cluster_id {
             return Err(Fault::Owner(format!(
-                "it belongs to the cluster {}, and this is the cluster {}; give each cluster a \
-                 prefix or a directory of its own, or empty the store if the other cluster is gone",
+                "it belongs to the cluster {}, and this is the cluster {}. If this node should be in that \
+                 cluster, check log.dirs, since the store may have the only copy of its records. \
+                 Otherwise give each cluster a prefix or a directory of its own",
                 owner.cluster_id.escape_debug(),
                 self.links.cluster_id
             )));
@@ -349,8 +351,14 @@ impl TieredStorage {
     }
 
     /// Lets other copies replace a segment whose object is missing or damaged.
-    pub(crate) fn avoid(&self, partition: &Partition, segment: Uuid) {
-        self.with_view(partition, |view| view.damaged.insert(segment, clock::now()));
+    pub(crate) fn avoid(&self, partition: &Partition, segment: &RemoteSegment) {
+        let known = self.with_view(partition, |view| {
+            view.damaged.insert(segment.id, clock::now())
+        });
+        if known.is_none() {
+            let (start, end) = (segment.offsets.start, segment.offsets.end);
+            warn!(partition = %partition.name, start, end, "a remote segment cannot be read; see docs/operate/tiered-storage.md#when-the-store-fails");
+        }
     }
 
     /// The record that moves a segment to another state.

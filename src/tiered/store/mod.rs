@@ -74,7 +74,11 @@ fn open_directory(path: &Path, config: &BrokerConfig) -> Result<Adapter, String>
         let synced = created.and_then(|()| Disk.sync_dir(path.parent().unwrap_or(path)));
         match synced {
             // Another node may have been quicker.
-            Err(why) if !Disk.exists(path) => return Err(format!("it cannot be created: {why}")),
+            Err(why) if !Disk.exists(path) => {
+                return Err(format!(
+                    "it cannot be created; create or mount its parent directory: {why}"
+                ));
+            }
             Ok(()) | Err(_) => {}
         }
     }
