@@ -49,12 +49,10 @@ pub struct OptionSpec {
     pub support: Support,
 }
 
-/// Whether a tool has an option of Kafka's tool.
+/// Whether an option has a meaning of its own.
 pub enum Support {
     /// The option works as described here.
     Works(&'static str),
-    /// Kafka's tool has the option, this one does not.
-    Missing,
     /// Kafka 4 has removed this name of another option, but public scripts still use it.
     FormerNameOf(&'static str),
 }
@@ -88,14 +86,6 @@ impl OptionSpec {
         Self {
             is_value_optional: true,
             ..Self::with_value(name, value, text)
-        }
-    }
-
-    /// An option that only Kafka's tool has. Using it ends the tool with a message that names it.
-    pub const fn missing(name: &'static str) -> Self {
-        Self {
-            support: Support::Missing,
-            ..Self::flag(name, "")
         }
     }
 
@@ -182,10 +172,6 @@ impl Syntax {
         match spec.support {
             Support::Works(_) => Ok(spec),
             Support::FormerNameOf(current) => self.find(current),
-            Support::Missing => Err(format!(
-                "--{name} is not supported by this tool; Apache Kafka's own tool has it and works \
-                 with this broker"
-            )),
         }
     }
 
@@ -194,7 +180,7 @@ impl Syntax {
         let all = self.options.iter().chain([&HELP, &VERSION]);
         all.filter_map(|option| match option.support {
             Support::Works(text) => Some((option, text)),
-            Support::Missing | Support::FormerNameOf(_) => None,
+            Support::FormerNameOf(_) => None,
         })
     }
 
@@ -437,7 +423,6 @@ mod tests {
             OptionSpec::with_value("topic", "String: topic", "The topic.").repeatable(),
             OptionSpec::with_value("group", "String: id", "The group."),
             OptionSpec::former_name("team", "group"),
-            OptionSpec::missing("old"),
         ],
     };
 
@@ -450,7 +435,7 @@ mod tests {
     fn values_follow_their_option_or_an_equals_sign() {
         let options = parse("--topic a --topic=b=c --list").ok().unwrap();
         assert_eq!(options.values("topic").collect::<Vec<_>>(), ["a", "b=c"]);
-        assert!(options.has("list") && !options.has("old"));
+        assert!(options.has("list") && !options.has("group"));
         assert!(options.require(&["list", "topic"]).is_ok());
         assert!(options.forbid("list", &["topic"]).is_err());
     }
@@ -468,7 +453,6 @@ mod tests {
             "--topics a",
             "-top a",
             "--group a --team b",
-            "--old",
             "--topic",
             "-help",
             "--version",
@@ -484,6 +468,6 @@ mod tests {
             help.contains("--topic <String: topic>  The topic."),
             "{help}"
         );
-        assert!(!help.contains("old"), "{help}");
+        assert!(!help.contains("team"), "{help}");
     }
 }

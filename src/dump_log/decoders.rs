@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::batches::StoredRecord;
 use super::failure::Failure;
 use super::json::Json;
+use super::remote_segments;
 use barnabas_coordinator::entry::StoredRecord as _;
 use barnabas_coordinator::group::records::{GroupRecord, split_version};
 use barnabas_coordinator::share_state::records::StateRecord;
@@ -26,6 +27,7 @@ pub(super) enum Decoder {
     Offsets,
     Transactions,
     ShareState,
+    RemoteSegments,
 }
 
 /// Kafka's decoder classes.
@@ -68,6 +70,14 @@ impl Decoder {
                 Ok(Decoded {
                     key: None,
                     value: Some(text.into()),
+                })
+            }
+            Self::RemoteSegments => {
+                let text = remote_segments::describe(record.value.unwrap_or_default());
+                let skipped = |why| format!("Error at offset {}, skipping. {why}", record.offset);
+                Ok(Decoded {
+                    key: None,
+                    value: Some(text.unwrap_or_else(skipped).into()),
                 })
             }
             Self::Offsets => {

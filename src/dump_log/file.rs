@@ -94,7 +94,12 @@ fn stem(path: &Path) -> &str {
 
 /// The offset at which the segment of a file begins.
 pub(super) fn base_offset(path: &Path) -> Result<i64, Failure> {
-    stem(path).parse().map_err(|_| {
+    let digits = match stem(path).split_once('-') {
+        // An object of tiered storage also has the id of its copy in its name.
+        Some((offset, id)) if (offset.len(), id.len()) == (20, 22) => offset,
+        Some(_) | None => stem(path),
+    };
+    digits.parse().map_err(|_| {
         let message = format!("For input string: \"{}\"", stem(path));
         Failure::exception("java.lang.NumberFormatException", message)
     })

@@ -12,6 +12,7 @@
 //! - `findings`: the inconsistencies that are printed at the end.
 //! - `decoders`: the text of keys, values and control records.
 //! - `formatters`: the same for the console consumer.
+//! - `remote_segments`: the text of the records of `__remote_log_metadata`.
 //! - `json`: messages in the JSON of Kafka's schemas.
 
 mod batches;
@@ -25,6 +26,7 @@ mod formatters;
 mod indexes;
 mod json;
 mod producers;
+mod remote_segments;
 mod segment;
 mod settings;
 

@@ -59,6 +59,10 @@ pub(super) const SYNTAX: Syntax = Syntax {
             "Print the records of __transaction_state as JSON.",
         ),
         OptionSpec::flag(
+            "remote-log-metadata-decoder",
+            "Print the records of __remote_log_metadata.",
+        ),
+        OptionSpec::flag(
             "share-group-state-decoder",
             "Print the records of __share_group_state as JSON.",
         ),
@@ -73,7 +77,6 @@ pub(super) const SYNTAX: Syntax = Syntax {
             "String",
             "The same classes as for keys.",
         ),
-        OptionSpec::missing("remote-log-metadata-decoder"),
     ],
 };
 
@@ -131,6 +134,8 @@ fn decoder(options: &Options) -> Result<Option<Decoder>, ExitCode> {
         Some(Decoder::Transactions)
     } else if options.has("cluster-metadata-decoder") {
         Some(Decoder::Metadata)
+    } else if options.has("remote-log-metadata-decoder") {
+        Some(Decoder::RemoteSegments)
     } else if options.has("share-group-state-decoder") {
         Some(Decoder::ShareState)
     } else if plain.iter().any(|name| options.has(name)) {

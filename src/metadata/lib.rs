@@ -9,6 +9,7 @@
 //! - `releases`: the releases of Kafka by their metadata.version
 //! - `support`: the levels that this release supports, and why it refuses others
 //! - `bootstrap`: the first records of a new cluster
+//! - `remote_segments`: the records of `__remote_log_metadata`, for tiered storage and `dump-log`
 
 pub mod bootstrap;
 pub mod image;
@@ -16,6 +17,7 @@ pub mod names;
 pub mod placement;
 pub mod record;
 pub mod releases;
+pub mod remote_segments;
 pub mod support;
 #[cfg(any(test, feature = "sim"))]
 pub mod testkit;

@@ -7,7 +7,8 @@
 //! - `follower`: keeps the states up to date, when they are needed.
 
 pub(crate) mod follower;
-pub mod record;
 mod snapshot;
 pub mod state;
 pub(crate) mod transport;
+
+pub use barnabas_metadata::remote_segments as record;

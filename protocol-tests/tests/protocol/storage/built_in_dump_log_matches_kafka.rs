@@ -287,7 +287,6 @@ fn a_large_file_takes_little_memory_and_a_closed_pipe_ends_the_tool() {
 fn options_without_support_are_named() {
     skip_unless_barnabas!();
     for option in [
-        "--remote-log-metadata-decoder",
         "--value-decoder-class=com.example.Decoder",
         "--max-bytes=-1",
     ] {

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use barnabas_base::murmur2::murmur2;
 use barnabas_base::{NodeId, TopicId, Uuid};
 use barnabas_protocol::codec::{self, Malformed, message};
-use barnabas_protocol::inspect::Inspect;
 
 const FRAME_VERSION: u8 = 1;
 
@@ -24,7 +23,7 @@ pub const PARTITION_STARTED: i8 = 1;
 pub const PARTITION_FINISHED: i8 = 2;
 
 /// The custom metadata of a deletion that applies only to a copy that has not finished.
-pub(crate) const IF_UNFINISHED: &[u8] = b"barnabas: if unfinished";
+pub const IF_UNFINISHED: &[u8] = b"barnabas: if unfinished";
 const ORIGIN_PREFIX: &[u8] = b"barnabas";
 
 message! {
@@ -105,15 +104,6 @@ impl ListRecord {
             Self::Segment(body) => framed(0, body),
             Self::Update(body) => framed(1, body),
             Self::PartitionDelete(body) => framed(2, body),
-        }
-    }
-
-    /// The fields of the record.
-    pub fn body(&self) -> &dyn Inspect {
-        match self {
-            Self::Segment(body) => body,
-            Self::Update(body) => body,
-            Self::PartitionDelete(body) => body,
         }
     }
 }
