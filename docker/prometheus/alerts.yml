@@ -132,6 +132,18 @@ groups:
         annotations:
           summary: 'Logs in {{ $labels.logDirectory }} of {{ $labels.instance }} that are no longer compacted: {{ $value }}.'
 
+      - alert: BarnabasUploadsFallingBehind
+        # A busy broker always has some segments that wait for the next round, so the lowest recent value must reach the
+        # highest earlier one. The metric omits the segments that a topic holds back with remote.copy.lag.ms or .bytes.
+        expr: |
+          (min_over_time(barnabas_remote_copy_overdue_bytes{job=~"barnabas.*", topic=""}[5m]) > 0)
+          >= max_over_time(barnabas_remote_copy_overdue_bytes[5m] offset 10m)
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'On {{ $labels.instance }}, {{ $value | humanize }}B wait for their copy to remote storage.'
+
   - name: barnabas-clients
     rules:
       # The rules on rates wait for twice their range, so that one burst is no alert. They therefore do not

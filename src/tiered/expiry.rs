@@ -46,6 +46,11 @@ impl TieredStorage {
             return Ok(());
         }
         let local = partition.local_segments().await?;
+        // The metrics get this from a job that goes on while an upload hangs.
+        if let Some(tiering) = log.config().tiering {
+            let waited_below = plan::waited_below(&local, tiering, clock::wall_ms());
+            self.with_view(partition, |view| view.waited_below = waited_below);
+        }
         // A log that is all on the disk expires also while the list is not available.
         let mut cover = Arc::<Cover>::default();
         if log.has_remote_part() {

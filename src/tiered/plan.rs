@@ -22,9 +22,7 @@ pub(crate) fn uploads(
     let mut due = Vec::new();
     for LocalSegment { stats, written_ms } in &local[..local.len().saturating_sub(1)] {
         bytes_behind -= stats.size;
-        let age_ms = now_ms.saturating_sub(*written_ms).max(0);
-        let has_waited = (0..=age_ms).contains(&tiering.copy_lag_ms)
-            || u64::try_from(tiering.copy_lag_bytes).is_ok_and(|lag| bytes_behind >= lag);
+        let has_waited = has_waited(tiering, now_ms.saturating_sub(*written_ms), bytes_behind);
         if cover.has_copies_of(stats.base_offset.max(log_start)..stats.next_offset) {
             continue;
         }
@@ -34,6 +32,22 @@ pub(crate) fn uploads(
         due.push(stats.base_offset);
     }
     due
+}
+
+/// The end of the oldest segments that the copy lag of their topic no longer holds back.
+pub(crate) fn waited_below(local: &[LocalSegment], tiering: Tiering, now_ms: i64) -> i64 {
+    let mut bytes_behind: u64 = local.iter().map(|it| it.stats.size).sum();
+    let closed = local[..local.len().saturating_sub(1)].iter();
+    let waited = closed.take_while(|it| {
+        bytes_behind -= it.stats.size;
+        has_waited(tiering, now_ms.saturating_sub(it.written_ms), bytes_behind)
+    });
+    waited.last().map_or(0, |it| it.stats.next_offset)
+}
+
+fn has_waited(tiering: Tiering, age_ms: i64, bytes_behind: u64) -> bool {
+    (0..=age_ms.max(0)).contains(&tiering.copy_lag_ms)
+        || u64::try_from(tiering.copy_lag_bytes).is_ok_and(|lag| bytes_behind >= lag)
 }
 
 /// The end of the segments that are past the local retention, whether they are copied or not.

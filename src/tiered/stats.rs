@@ -1,6 +1,7 @@
 //! The counts of tiered storage, for the metrics with Kafka's names (RemoteStorageMetrics).
 
 use std::collections::BTreeMap;
+use std::ops::AddAssign;
 use std::sync::Arc;
 
 /// What is counted for each topic.
@@ -66,6 +67,24 @@ pub struct PartitionStats {
     /// The closed local segments without a copy. This is read from the log, so it also grows while
     /// an upload hangs.
     pub copy_lag: Amount,
+    /// The part of the copy lag that `remote.copy.lag.ms` and `remote.copy.lag.bytes` do not explain.
+    pub overdue_bytes: u64,
     /// The copies below the log start offset whose objects are not deleted yet.
     pub delete_lag: Amount,
+}
+
+impl AddAssign for Amount {
+    fn add_assign(&mut self, other: Self) {
+        self.segments += other.segments;
+        self.bytes += other.bytes;
+    }
+}
+
+impl AddAssign for PartitionStats {
+    fn add_assign(&mut self, other: Self) {
+        self.remote += other.remote;
+        self.copy_lag += other.copy_lag;
+        self.overdue_bytes += other.overdue_bytes;
+        self.delete_lag += other.delete_lag;
+    }
 }

@@ -96,6 +96,8 @@ pub(crate) struct View {
     damaged: BTreeMap<Uuid, Instant>,
     pub(crate) remote: Amount,
     pub(crate) delete_lag: Amount,
+    /// The end of the local segments that have waited as long as their topic demands before a copy.
+    pub(crate) waited_below: i64,
     pub(crate) resume: Option<(LeaderEpoch, Resume)>,
 }
 
@@ -402,7 +404,10 @@ impl TieredStorage {
         });
         let views = self.views.lock();
         let view = views.get(&partition.key());
+        let waited_below = view.map_or(0, |it| it.waited_below);
+        let overdue = closed.iter().filter(|(it, _)| it.end <= waited_below);
         Some(PartitionStats {
+            overdue_bytes: overdue.map(|(_, size)| size).sum(),
             remote: view.map(|it| it.remote).unwrap_or_default(),
             copy_lag: closed.into_iter().map(|(_, size)| size).collect(),
             delete_lag: view.map(|it| it.delete_lag).unwrap_or_default(),

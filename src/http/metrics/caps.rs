@@ -4,13 +4,14 @@
 //! |---|---|---|
 //! | topics | topics | most recent bytes of producers and consumers, then size |
 //! | topics | pairs of group and topic | largest lag |
+//! | topics | tiered topics | most recent bytes to and from the store, then remote size |
 //! | partitions | replicas | as for topics, but leaders before followers |
 //! | partitions | committed offsets | largest lag; a second counts as 100 records |
 //! | groups | groups | groups with members, then largest lag |
 //! | clients | pairs of user and client id | most recent bytes |
 //!
-//! Up to half of the places go first to under-replicated partitions, late transactions and
-//! throttled clients. `busiest` keeps the choice stable between scrapes.
+//! Up to half of the places go first to under-replicated partitions, late transactions, overdue
+//! copies and throttled clients. `busiest` keeps the choice stable between scrapes.
 
 use barnabas_config::BrokerConfig;
 

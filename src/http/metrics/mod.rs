@@ -19,6 +19,7 @@
 //! - `share_partitions`: share sessions, and the records in flight.
 //! - `share_groups`: the offsets of share groups.
 //! - `storage`: directories and compaction.
+//! - `tiered`: the remote segments, and the traffic with their store.
 //! - `quorum`: the quorum and the controller.
 //! - `features`: the levels of features.
 //! - `process`: the program and its process.
@@ -49,6 +50,7 @@ mod share_partitions;
 mod share_state;
 mod storage;
 mod table;
+mod tiered;
 
 pub use self::markdown::metrics_as_markdown;
 pub(super) use self::scraper::Scraper;

@@ -14,6 +14,7 @@ use super::groups::GroupMetrics;
 use super::recent::Readings;
 use super::replicas::{self, ReplicaMetrics};
 use super::table::Metric;
+use super::tiered::TieredMetrics;
 use super::{features, process, quorum, requests, share_partitions, share_state, storage};
 use crate::view::NodeView;
 use barnabas_client::HostAndPort;
@@ -30,6 +31,7 @@ struct History {
     started_ms: i64,
     groups: GroupMetrics,
     replicas: ReplicaMetrics,
+    tiered: TieredMetrics,
     clients: Ranking<ClientName>,
     instances: InstanceRanking,
     busy_times: Readings<Duration>,
@@ -43,6 +45,7 @@ impl Scraper {
             started_ms: clock::wall_ms(),
             groups: GroupMetrics::default(),
             replicas: ReplicaMetrics::default(),
+            tiered: TieredMetrics::default(),
             clients: Ranking::default(),
             instances: Ranking::default(),
             busy_times: Readings::new(now),
@@ -104,6 +107,9 @@ impl History {
             storage::collect_compaction(out, &replicas.cleaner_stats());
             self.replicas
                 .collect(out, (node.id, &image), replicas, (now, caps));
+            if let Some(tiered) = node.tiered.get() {
+                self.tiered.collect(out, tiered, replicas, (now, caps));
+            }
         }
 
         for listener in node.listeners.lock().iter() {

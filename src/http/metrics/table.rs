@@ -314,6 +314,42 @@ metrics! {
         /// Log directories that get no new replicas.
         CordonedDirectories: Gauge "kafka_log_logmanager_cordonedlogdirectorycount";
     }
+    "Tiered storage" {
+        /// Bytes of the segments that were copied to the store.
+        RemoteCopyBytes: Counter "kafka_server_brokertopicmetrics_remotecopybytes_total" [topic];
+        /// Copies of segments that have begun.
+        RemoteCopies: Counter "kafka_server_brokertopicmetrics_remotecopyrequests_total" [topic];
+        /// Attempts to copy the segments of a partition that have failed.
+        RemoteCopyErrors: Counter "kafka_server_brokertopicmetrics_remotecopyerrors_total" [topic];
+        /// Bytes of records that were downloaded from the store, without hits of the cache.
+        RemoteFetchBytes: Counter "kafka_server_brokertopicmetrics_remotefetchbytes_total" [topic];
+        /// Downloads of records.
+        RemoteFetches: Counter "kafka_server_brokertopicmetrics_remotefetchrequests_total" [topic];
+        /// Reads of remote records that have failed.
+        RemoteFetchErrors: Counter "kafka_server_brokertopicmetrics_remotefetcherrors_total" [topic];
+        /// Deletions that have begun: one for each segment, or for a partition of a deleted topic.
+        RemoteDeletions: Counter "kafka_server_brokertopicmetrics_remotedeleterequests_total" [topic];
+        /// Attempts to delete objects of a partition that have failed.
+        RemoteDeleteErrors: Counter "kafka_server_brokertopicmetrics_remotedeleteerrors_total" [topic];
+        /// Attempts of followers to load the state at the end of the remote part from the store.
+        RemoteResumes: Counter "kafka_server_brokertopicmetrics_buildremotelogauxstaterequests_total" [topic];
+        /// Those of them that have failed.
+        RemoteResumeErrors: Counter "kafka_server_brokertopicmetrics_buildremotelogauxstateerrors_total" [topic];
+        /// Bytes in the closed segments of led partitions that have no copy yet.
+        RemoteCopyLagBytes: Gauge "kafka_server_brokertopicmetrics_remotecopylagbytes" [topic];
+        /// Closed segments of led partitions that have no copy yet.
+        RemoteCopyLagSegments: Gauge "kafka_server_brokertopicmetrics_remotecopylagsegments" [topic];
+        /// The copy lag without the segments that remote.copy.lag.ms and remote.copy.lag.bytes hold back.
+        RemoteOverdueBytes: Gauge "barnabas_remote_copy_overdue_bytes" [topic];
+        /// Bytes in the remote segments of led partitions that wait for their deletion.
+        RemoteDeleteLagBytes: Gauge "kafka_server_brokertopicmetrics_remotedeletelagbytes" [topic];
+        /// Remote segments of led partitions that wait for their deletion.
+        RemoteDeleteLagSegments: Gauge "kafka_server_brokertopicmetrics_remotedeletelagsegments" [topic];
+        /// Bytes in the remote segments of led partitions.
+        RemoteSize: Gauge "kafka_server_brokertopicmetrics_remotelogsizebytes" [topic];
+        /// Remote segments of led partitions.
+        RemoteSegments: Gauge "kafka_server_brokertopicmetrics_remotelogmetadatacount" [topic];
+    }
     "Compaction" {
         /// Uncompacted part of the least compacted log in the last round, in percent.
         DirtyPercent: Gauge "kafka_log_logcleanermanager_max_dirty_percent";
@@ -421,7 +457,7 @@ metrics! {
         /// Bytes written to disks. The value only grows.
         DiskWriteBytes: Gauge "kafka_server_kafkaserver_linux_disk_write_bytes";
         /// Topics, partitions, groups, group_topics, group_partitions, share_topics,
-        /// share_partitions, clients or client_instances that have no series because of a cap.
+        /// share_partitions, remote_topics, clients or client_instances that have no series because of a cap.
         Omitted: Gauge "barnabas_metrics_omitted" [kind];
     }
 }

@@ -58,8 +58,8 @@ fn a_used_node_has_the_names_of_strimzi_and_of_the_manual() {
 
     let served = samples.iter().filter_map(|it| it.split(' ').nth(1));
     let served: BTreeSet<_> = served.map(|it| it.trim_end_matches("_bucket")).collect();
-    // These need a client that is connected, an issuer, or the share group of the next test.
-    let elsewhere = ["barnabas_client_", "barnabas_oauth_", "share"];
+    // These need a client that is connected, an issuer, a store, or the share group of the next test.
+    let elsewhere = ["barnabas_client_", "barnabas_oauth_", "remote", "share"];
     let is_expected = |name: &&str| !elsewhere.iter().any(|it| name.contains(it));
     let listed = names_in_manual().filter(is_expected);
     let missing: Vec<_> = listed.filter(|name| !served.contains(name)).collect();
