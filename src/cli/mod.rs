@@ -14,6 +14,7 @@
 //! - `server_stop`: sends a signal to the nodes of this machine
 //! - `storage`: formats and describes log directories
 //! - `quorum`: compares copies of the metadata, and rebuilds a quorum
+//! - `tiered`: compares the list of remote segments with their store
 
 mod catalog;
 mod check;
@@ -29,6 +30,7 @@ mod setup;
 mod signals;
 mod start;
 mod storage;
+mod tiered;
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -90,6 +92,9 @@ enum Command {
     /// Compare copies of the metadata, and rebuild a quorum that has lost its majority or was divided.
     #[command(subcommand)]
     Quorum(quorum::QuorumCommand),
+    /// Compare the segments of tiered topics with the objects in their store.
+    #[command(subcommand)]
+    Tiered(tiered::TieredCommand),
     /// Show the busiest partitions and topics, the lag of groups, and what is out of sync.
     Top(barnabas_tools::top::TopArgs),
     /// Compute traffic and storage from a load, or from what a running cluster receives.
@@ -128,7 +133,7 @@ pub(crate) fn run() -> ExitCode {
     // The warnings of a failed connection would disturb the screen of `top`, which shows them itself.
     if matches!(
         cli.command,
-        Some(Command::Balance(_) | Command::Apply(_) | Command::Capacity(_))
+        Some(Command::Balance(_) | Command::Apply(_) | Command::Capacity(_) | Command::Tiered(_))
     ) {
         logging::initialize_for_tools();
     }
@@ -138,6 +143,7 @@ pub(crate) fn run() -> ExitCode {
         Some(Command::Health(args)) => return check_health(&args),
         Some(Command::Check(args)) => return check::run(args),
         Some(Command::Quorum(command)) => return repair_quorum(command),
+        Some(Command::Tiered(command)) => return tiered::run(command),
         Some(Command::Top(args)) => return barnabas_tools::top::run(&args),
         Some(Command::Capacity(args)) => return barnabas_tools::capacity::run(&args),
         Some(Command::Balance(args)) => return barnabas_tools::balance::run(&args),

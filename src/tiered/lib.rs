@@ -22,6 +22,7 @@
 //! What is in it:
 //! - `list`: the topic with the remote segments.
 //! - `cover`: which segment has each offset of a log.
+//! - `comparison`: finds the differences between the list and the store.
 //! - `plan`: decides what is copied and deleted.
 //!
 //! The work of a broker:
@@ -40,6 +41,7 @@
 //! - `fault`: why a job has failed.
 
 mod cache;
+pub mod comparison;
 mod cover;
 mod expiry;
 pub mod fault;

@@ -18,7 +18,9 @@ use crate::indexes::{self, Indexes};
 use crate::list::record::TopicIdPartitionEntry;
 use crate::list::state::RemoteSegment;
 use crate::store::{Store, StoreError, StoreResult};
+use barnabas_base::{TopicId, Uuid};
 use barnabas_log::remote_part::History;
+use barnabas_metadata::names;
 use barnabas_os::clock;
 
 /// The segment file as it is.
@@ -28,6 +30,12 @@ pub const INDEXES: &str = "indexes";
 pub const MANIFEST: &str = "manifest";
 pub const SUFFIXES: [&str; 3] = [LOG, INDEXES, MANIFEST];
 
+/// The most bytes of the name of a topic in a key. A file name has at most 255 bytes, and the id
+/// alone makes it unique.
+pub const NAME_BYTES_MAX: usize = 200;
+/// The length of an id as text.
+const ID_BYTES: usize = 22;
+
 /// Longer than a request to S3 takes with all its repetitions.
 const DEADLINE: Duration = Duration::from_secs(120);
 const INDEXES_BYTES_MAX: u64 = 1 << 30;
@@ -36,20 +44,43 @@ const PARTS_AT_ONCE: usize = 4;
 
 /// The folder with all objects of a partition.
 pub fn folder(partition: &TopicIdPartitionEntry) -> String {
-    // A file name has at most 255 bytes, and the id alone makes it unique.
     format!(
-        "{:.200}-{}/{}",
+        "{:.NAME_BYTES_MAX$}-{}/{}",
         partition.name, partition.id, partition.partition
     )
 }
 
 pub fn key(partition: &TopicIdPartitionEntry, segment: &RemoteSegment, suffix: &str) -> String {
-    let (folder, start) = (folder(partition), segment.offsets.start);
-    format!("{folder}/{start:020}-{}.{suffix}", segment.id)
+    key_at(partition, segment.offsets.start, segment.id, suffix)
+}
+
+fn key_at(partition: &TopicIdPartitionEntry, start: i64, id: Uuid, suffix: &str) -> String {
+    format!("{}/{start:020}-{id}.{suffix}", folder(partition))
 }
 
 pub fn keys(partition: &TopicIdPartitionEntry, segment: &RemoteSegment) -> [String; 3] {
     SUFFIXES.map(|suffix| key(partition, segment, suffix))
+}
+
+/// The partition and the segment id in a key; `None` unless [`key`] could have written it. A long
+/// name of a topic is cut.
+pub(crate) fn parse_key(key: &str) -> Option<(TopicIdPartitionEntry, Uuid)> {
+    let (topic, rest) = key.split_once('/')?;
+    let (index, file) = rest.split_once('/')?;
+    // Both a name and an id may contain a hyphen.
+    let (name, topic_id) = topic.split_at_checked(topic.len().checked_sub(ID_BYTES)?)?;
+    let (start, rest) = file.split_once('-')?;
+    let (id, suffix) = rest.split_once('.')?;
+    let partition = TopicIdPartitionEntry {
+        name: name.strip_suffix('-')?.to_owned(),
+        id: TopicId(topic_id.parse().ok()?),
+        partition: index.parse().ok().filter(|it| *it >= 0)?,
+    };
+    let (start, id): (i64, Uuid) = (start.parse().ok()?, id.parse().ok()?);
+    let is_ours = SUFFIXES.contains(&suffix)
+        && names::validate_topic_name(&partition.name).is_ok()
+        && key == key_at(&partition, start, id, suffix);
+    is_ours.then_some((partition, id))
 }
 
 pub(crate) fn manifest(

@@ -151,6 +151,15 @@ impl ListState {
     /// Applies the whole batches in `bytes` from `next_offset` on. Returns the number of records
     /// that are not records of the list, or the offset of a damaged batch.
     pub fn apply_batches(&mut self, bytes: &[u8]) -> Result<usize, i64> {
+        self.apply_and_inspect(bytes, &mut |_| {})
+    }
+
+    /// The same, and passes each record to `inspect`.
+    pub(crate) fn apply_and_inspect(
+        &mut self,
+        bytes: &[u8],
+        inspect: &mut dyn FnMut(&ListRecord),
+    ) -> Result<usize, i64> {
         let mut unknown = 0;
         // The last batch of a response may be cut.
         for batch in AnyBatches::new(bytes).map_while(Result::ok) {
@@ -166,7 +175,10 @@ impl ListState {
                 unknown += usize::from(records.is_err());
                 for record in records.iter().flat_map(Records::iter).map_while(Result::ok) {
                     match ListRecord::decode(record.value.unwrap_or_default()) {
-                        Ok(record) => self.apply(&record, header.base_offset),
+                        Ok(record) => {
+                            inspect(&record);
+                            self.apply(&record, header.base_offset);
+                        }
                         Err(_) => unknown += 1,
                     }
                 }

@@ -44,6 +44,19 @@ pub fn open(location: &StoreLocation, config: &BrokerConfig) -> Result<Arc<dyn S
     }
 }
 
+/// The same for a tool, which must not take a directory that it has just created for an empty store.
+pub fn open_existing(
+    location: &StoreLocation,
+    config: &BrokerConfig,
+) -> Result<Arc<dyn Store>, String> {
+    match location {
+        StoreLocation::Directory(path) if !Disk.exists(path.as_ref()) => Err(format!(
+            "{URL_OPTION}={location} cannot be used: the directory does not exist"
+        )),
+        StoreLocation::Directory(_) | StoreLocation::Bucket { .. } => open(location, config),
+    }
+}
+
 /// Only the last part of the path is created: a missing parent is likely a disk that is not mounted.
 fn open_directory(path: &Path, config: &BrokerConfig) -> Result<Adapter, String> {
     let real = |path: &Path| {
