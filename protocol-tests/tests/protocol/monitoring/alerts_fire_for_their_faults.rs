@@ -24,6 +24,7 @@ use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 
 use super::clients::{HOUR_MS, run_client, start_client, start_member};
 use super::dashboard::Dashboard;
+use crate::remote_operations::{create_blocked_topic, prepare_with_store, write_segments};
 
 const FIRST_SEGMENT: &str = "00000000000000000000.log";
 
@@ -112,6 +113,18 @@ fn an_unclean_election_before_the_first_scrape_fires() {
     cluster.restart(1);
     let prometheus = Prometheus::start(&[(JOB, &targets)]);
     prometheus.expect_alerts(&[("BarnabasUncleanElection", "")]);
+}
+
+#[test]
+fn a_store_that_takes_no_copies_fires_and_its_return_resolves() {
+    skip_unless_barnabas!();
+    let mut broker = prepare_with_store(&[]);
+    let prometheus = start_monitored(&mut broker);
+    let obstacle = create_blocked_topic(&broker, "orders");
+    write_segments(&broker, "orders", 2);
+    prometheus.expect_alerts(&[("BarnabasUploadsFallingBehind", "wait for their copy")]);
+    fs::remove_file(obstacle).unwrap();
+    prometheus.expect_alerts(&[]);
 }
 
 #[test]

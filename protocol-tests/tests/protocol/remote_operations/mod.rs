@@ -1,0 +1,106 @@
+//! What an operator sees of tiered storage, on one node whose store is a directory.
+
+mod compare_finds_differences;
+mod dump_log_reads_the_list_and_objects;
+mod metrics_show_the_store;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use protocol_tests::Broker;
+use protocol_tests::built_in_tools::run_built_in_tool;
+use protocol_tests::log_dirs::{paths_in, with_suffix};
+use protocol_tests::topics::create_topic;
+use protocol_tests::wire::{Connection, list_offsets};
+
+const LIST: &str = "__remote_log_metadata";
+/// The timestamp with which ListOffsets finds the first local record.
+const EARLIEST_LOCAL: i64 = -4;
+/// Each record of [`write_segments`] fills a segment, which leaves the disk when it is copied.
+const TIERED: [(&str, &str); 3] = [
+    ("remote.storage.enable", "true"),
+    ("internal.segment.bytes", "1000"),
+    ("local.retention.bytes", "1"),
+];
+
+pub(crate) fn prepare_with_store(options: &[(&str, &str)]) -> Broker {
+    let quick = [
+        ("remote.log.manager.task.interval.ms", "50"),
+        ("log.retention.check.interval.ms", "50"),
+        ("log.initial.task.delay.ms", "0"),
+        ("rlmm.config.remote.log.metadata.topic.num.partitions", "2"),
+        (
+            "rlmm.config.remote.log.metadata.topic.replication.factor",
+            "1",
+        ),
+        ("rlmm.config.remote.log.metadata.topic.min.isr", "1"),
+    ];
+    let mut broker = Broker::prepare(&[&quick, options].concat());
+    let url = format!("file://{}", store(&broker).display());
+    broker.set_option("remote.log.storage.url", &url);
+    broker
+}
+
+fn start_with_store(options: &[(&str, &str)]) -> Broker {
+    let mut broker = prepare_with_store(options);
+    broker.restart();
+    broker
+}
+
+fn store(broker: &Broker) -> PathBuf {
+    broker.directory().join("store")
+}
+
+/// Creates a tiered topic, and returns its folder in the store.
+fn create_tiered_topic(broker: &Broker, topic: &str, options: &[(&str, &str)]) -> PathBuf {
+    let mut client = Connection::open(broker);
+    let mut all = TIERED.to_vec();
+    all.retain(|(name, _)| options.iter().all(|it| it.0 != *name));
+    create_topic(&mut client, topic, &[&all[..], options].concat());
+    let describe = [
+        "--bootstrap-server",
+        &broker.bootstrap(),
+        "--describe",
+        "--topic",
+        topic,
+    ];
+    let described = run_built_in_tool("topics", &describe, b"").stdout;
+    let (_, id) = described.split_once("TopicId: ").unwrap();
+    store(broker).join(format!("{topic}-{id:.22}"))
+}
+
+/// Creates a tiered topic whose copies fail until the returned file is removed.
+pub(crate) fn create_blocked_topic(broker: &Broker, topic: &str) -> PathBuf {
+    let folder = create_tiered_topic(broker, topic, &[]);
+    fs::write(&folder, "no folder").unwrap();
+    folder
+}
+
+/// Writes this many segments of one record each, and one that stays active.
+pub(crate) fn write_segments(broker: &Broker, topic: &str, count: i64) {
+    let mut client = Connection::open(broker);
+    for _ in 0..=count {
+        client.produce(topic, -1, &[&[b'x'; 600]]);
+    }
+}
+
+/// Creates a topic with this many segments that are only in the store. Returns their `.log` objects.
+fn create_copied_topic(broker: &Broker, topic: &str, count: i64) -> Vec<PathBuf> {
+    let folder = create_tiered_topic(broker, topic, &[]);
+    write_segments(broker, topic, count);
+    let (mut client, request) = (
+        Connection::open(broker),
+        list_offsets(topic, 0, EARLIEST_LOCAL),
+    );
+    broker.wait_until("the segments leave the disk", || {
+        client.call(8, &request).topics[0].partitions[0].offset == count
+    });
+    let mut logs = with_suffix(paths_in(&folder.join("0")), ".log");
+    logs.sort();
+    assert_eq!(logs.len() as i64, count);
+    logs
+}
+
+fn size_of(file: &Path) -> u64 {
+    file.metadata().unwrap().len()
+}
