@@ -8,7 +8,6 @@ use bytes::Bytes;
 use barnabas_base::murmur2::murmur2;
 use barnabas_base::{NodeId, TopicId, Uuid};
 use barnabas_protocol::codec::{self, Malformed, message};
-use barnabas_protocol::inspect::Inspect;
 
 const FRAME_VERSION: u8 = 1;
 
@@ -24,10 +23,10 @@ pub const PARTITION_STARTED: i8 = 1;
 pub const PARTITION_FINISHED: i8 = 2;
 
 /// The custom metadata of a deletion that applies only to a copy that has not finished.
-pub(crate) const IF_UNFINISHED: &[u8] = b"barnabas: if unfinished";
+pub const IF_UNFINISHED: &[u8] = b"barnabas: if unfinished";
 /// The same for a deletion that applies only if no copy of the partition was declared finished after
 /// the offset that follows.
-pub(crate) const IF_UNUSED_SINCE: &[u8] = b"barnabas: if unused since ";
+pub const IF_UNUSED_SINCE: &[u8] = b"barnabas: if unused since ";
 const ORIGIN_PREFIX: &[u8] = b"barnabas";
 
 message! {
@@ -108,15 +107,6 @@ impl ListRecord {
             Self::Segment(body) => framed(0, body),
             Self::Update(body) => framed(1, body),
             Self::PartitionDelete(body) => framed(2, body),
-        }
-    }
-
-    /// The fields of the record.
-    pub fn body(&self) -> &dyn Inspect {
-        match self {
-            Self::Segment(body) => body,
-            Self::Update(body) => body,
-            Self::PartitionDelete(body) => body,
         }
     }
 }
