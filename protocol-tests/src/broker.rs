@@ -581,10 +581,12 @@ pub(crate) fn listener_properties(port: u16, controller_port: u16) -> String {
     )
 }
 
-/// Removes `KAFKA_*` variables from the environment of a broker, which would read them as settings.
+/// Removes `KAFKA_*` variables from the environment of a broker, which would read them as settings,
+/// and `AWS_*` variables, which could lead it to a real bucket.
 pub fn without_kafka_variables(command: &mut Command) -> &mut Command {
     for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("KAFKA_") {
+        let text = name.to_string_lossy();
+        if text.starts_with("KAFKA_") || text.starts_with("AWS_") {
             command.env_remove(name);
         }
     }
