@@ -15,6 +15,7 @@ mod newer;
 mod operations;
 mod procedures;
 mod queues;
+mod remote_s3;
 mod requests;
 mod security;
 mod storage;

@@ -1,0 +1,123 @@
+//! A MinIO server on the loopback address with one bucket, and the options of a broker that uses it.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::process::Command;
+
+use protocol_tests::Broker;
+use protocol_tests::ports::free_port;
+use protocol_tests::process::{Output, RunningProgram, run};
+use protocol_tests::tools::tools_dir;
+use protocol_tests::wait::{LIMIT, wait_until};
+use tempfile::TempDir;
+
+pub(super) const URL: &str = "remote.log.storage.url";
+pub(super) const KEY_OPTION: &str = "remote.log.storage.s3.access.key.id";
+pub(super) const SECRET_OPTION: &str = "remote.log.storage.s3.secret.access.key";
+
+pub(super) const KEY: &str = "key-of-the-tests";
+pub(super) const SECRET: &str = "secret/of+the-tests";
+/// The only object of a cluster without remote segments.
+pub(super) const OWNER: &str = "one/cluster/barnabas/owner";
+
+pub(super) struct Minio {
+    port: u16,
+    /// It is dropped before its directory.
+    server: RunningProgram,
+    _directory: TempDir,
+}
+
+impl Minio {
+    /// Returns nothing if MinIO is not installed.
+    pub(super) fn start() -> Option<Self> {
+        let binary = Some(tools_dir().join("minio/bin/minio")).filter(|it| it.exists())?;
+        let (directory, port) = (tempfile::tempdir().unwrap(), free_port());
+        let data = directory.path().join("data");
+        fs::create_dir_all(data.join("tier")).unwrap();
+        let mut command = Command::new(binary);
+        command.arg("server").arg(data);
+        command.args(["--address", &format!("127.0.0.1:{port}")]);
+        command.env_clear().env("HOME", directory.path()).envs([
+            ("MINIO_ROOT_USER", KEY),
+            ("MINIO_ROOT_PASSWORD", SECRET),
+            ("MINIO_UPDATE", "off"),
+            ("MINIO_BROWSER", "off"),
+            ("MINIO_CALLHOME_ENABLE", "off"),
+        ]);
+        let minio = Self {
+            port,
+            server: RunningProgram::start("MinIO", &mut command),
+            _directory: directory,
+        };
+        wait_until("MinIO serves its bucket", || {
+            assert_eq!(minio.server.exit(), None, "{}", minio.server.output());
+            minio.get("?list-type=2").status.success()
+        });
+        Some(minio)
+    }
+
+    pub(super) fn address(&self) -> String {
+        format!("127.0.0.1:{}", self.port)
+    }
+
+    /// The keys of the first thousand objects.
+    pub(super) fn objects(&self) -> BTreeSet<String> {
+        self.keys("?list-type=2")
+    }
+
+    /// The keys of the multipart uploads that are neither completed nor aborted.
+    pub(super) fn unfinished_uploads(&self) -> BTreeSet<String> {
+        self.keys("?uploads=")
+    }
+
+    fn keys(&self, query: &str) -> BTreeSet<String> {
+        let xml = self.get(query).expect_success().text();
+        let keys = xml.split("<Key>").skip(1);
+        keys.map(|it| it.split_once('<').unwrap().0.to_owned())
+            .collect()
+    }
+
+    fn get(&self, path: &str) -> Output {
+        let arguments = curl_arguments(&self.address(), path);
+        run("curl", Command::new("curl").args(arguments), b"", LIMIT)
+    }
+}
+
+/// The arguments of curl for a signed request. `path` is relative to the bucket.
+pub(super) fn curl_arguments(address: &str, path: &str) -> Vec<String> {
+    let line = format!(
+        "--silent --show-error --fail --noproxy * --aws-sigv4 aws:amz:us-east-1:s3 \
+         --user {KEY}:{SECRET} --header x-amz-content-sha256:UNSIGNED-PAYLOAD \
+         http://{address}/tier/{path}"
+    );
+    line.split(' ').map(str::to_owned).collect()
+}
+
+/// Gives a node the bucket at this address, but no keys.
+pub(super) fn set_bucket(node: &mut Broker, address: &str) {
+    assert!(address.starts_with("127.0.0.1:"), "{address}");
+    let endpoint = format!("http://{address}");
+    node.set_option(URL, "s3://tier/one/cluster");
+    node.set_option("remote.log.storage.s3.endpoint", &endpoint);
+    node.set_option("remote.log.manager.task.interval.ms", "100");
+    node.set_option("rlmm.config.remote.log.metadata.topic.num.partitions", "1");
+}
+
+pub(super) fn set_bucket_and_keys(node: &mut Broker, address: &str) {
+    set_bucket(node, address);
+    node.set_option(KEY_OPTION, KEY);
+    node.set_option(SECRET_OPTION, SECRET);
+}
+
+/// Returns a stopped broker with the bucket at this address.
+pub(super) fn prepare_broker(address: &str) -> Broker {
+    let mut broker = Broker::prepare(&[]);
+    set_bucket_and_keys(&mut broker, address);
+    broker
+}
+
+pub(super) fn start_broker(address: &str) -> Broker {
+    let mut broker = prepare_broker(address);
+    broker.restart();
+    broker
+}

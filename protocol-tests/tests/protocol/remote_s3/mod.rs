@@ -1,0 +1,21 @@
+//! Tiered storage in a bucket of MinIO, and its comparison with Apache Kafka 4.4.
+
+/// Starts MinIO, or skips the calling test.
+macro_rules! start_minio {
+    () => {{
+        protocol_tests::skip_unless_barnabas!();
+        let Some(minio) = super::minio::Minio::start() else {
+            return protocol_tests::skip("MinIO is not installed");
+        };
+        minio
+    }};
+}
+
+mod minio;
+mod proxy;
+mod topic;
+
+mod a_failing_bucket_costs_no_record;
+mod killed_nodes_lose_no_remote_record;
+mod remote_storage_is_cheap;
+mod wrong_options_are_named;

@@ -1,0 +1,160 @@
+//! An HTTP proxy in front of MinIO that delays, refuses or damages chosen requests.
+
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::{Arc, Condvar, Mutex};
+use std::thread;
+use std::time::Duration;
+
+use protocol_tests::ports::free_port;
+use protocol_tests::wait::{pause, wait_until};
+
+use super::minio::Minio;
+
+#[derive(Clone, Copy)]
+pub(super) enum Trouble {
+    Delay(Duration),
+    /// Responds with this status and this error code of S3.
+    Refuse(u16, &'static str),
+    /// Closes the connection in the middle of the body of the response.
+    BreakOff,
+    /// Changes the byte in the middle of the body of the response.
+    FlipByte,
+    /// Lets the request take effect, and closes the connection without a response.
+    LoseResponse,
+    /// Holds the request for as long as the trouble lasts, and then closes the connection.
+    Hang,
+}
+
+/// Chooses requests by their first line.
+pub(super) type Filter = fn(&str) -> bool;
+
+pub(super) const ALL: Filter = |_| true;
+pub(super) const READS_OF_RECORDS: Filter = |it| it.starts_with("GET ") && it.contains(".log ");
+pub(super) const SECOND_PARTS: Filter = |it| it.contains("partNumber=2");
+
+#[derive(Default)]
+struct State {
+    trouble: Option<(Filter, Trouble)>,
+    /// The number of requests that the current trouble has hit.
+    hits: usize,
+    requests: Vec<String>,
+}
+
+/// Its threads end with the process of the test.
+#[derive(Clone)]
+pub(super) struct Proxy {
+    pub(super) address: String,
+    shared: Arc<(Mutex<State>, Condvar)>,
+}
+
+impl Proxy {
+    pub(super) fn to(minio: &Minio) -> Self {
+        let proxy = Self {
+            address: format!("127.0.0.1:{}", free_port()),
+            shared: Arc::default(),
+        };
+        let listener = TcpListener::bind(&proxy.address).unwrap();
+        let (this, target) = (proxy.clone(), minio.address());
+        thread::spawn(move || {
+            for client in listener.incoming().flatten() {
+                let (this, target) = (this.clone(), target.clone());
+                // A killed broker leaves broken connections.
+                thread::spawn(move || this.serve(&client, &target).ok());
+            }
+        });
+        proxy
+    }
+
+    pub(super) fn begin(&self, filter: Filter, trouble: Trouble) {
+        let mut state = self.shared.0.lock().unwrap();
+        (state.trouble, state.hits) = (Some((filter, trouble)), 0);
+    }
+
+    pub(super) fn mend(&self) {
+        self.shared.0.lock().unwrap().trouble = None;
+        self.shared.1.notify_all();
+    }
+
+    pub(super) fn wait_for_hit(&self) {
+        wait_until("the trouble hits a request", || {
+            self.shared.0.lock().unwrap().hits > 0
+        });
+    }
+
+    /// The first lines of the requests since the last call.
+    pub(super) fn take_requests(&self) -> Vec<String> {
+        std::mem::take(&mut self.shared.0.lock().unwrap().requests)
+    }
+
+    fn trouble_for(&self, line: &str) -> Option<Trouble> {
+        let mut state = self.shared.0.lock().unwrap();
+        state.requests.push(line.to_owned());
+        let (_, trouble) = state.trouble.filter(|(filter, _)| filter(line))?;
+        state.hits += 1;
+        Some(trouble)
+    }
+
+    /// Serves one request for each connection, so that a response ends where its stream does.
+    fn serve(&self, mut client: &TcpStream, target: &str) -> io::Result<()> {
+        client.set_nodelay(true)?;
+        let mut request = BufReader::new(client);
+        let (head, length) = read_head(&mut request)?;
+        let mut body = vec![0; length];
+        request.read_exact(&mut body)?;
+        let trouble = self.trouble_for(head.lines().next().unwrap_or_default());
+        match trouble {
+            Some(Trouble::Delay(delay)) => pause(delay),
+            Some(Trouble::Refuse(status, code)) => {
+                let xml = format!("<Error><Code>{code}</Code></Error>");
+                let head = format!("HTTP/1.1 {status} No\r\nContent-Length: {}", xml.len());
+                return write!(client, "{head}\r\nConnection: close\r\n\r\n{xml}");
+            }
+            Some(Trouble::Hang) => {
+                let (state, mended) = &*self.shared;
+                drop(mended.wait_while(state.lock().unwrap(), |it| it.trouble.is_some()));
+                return Ok(());
+            }
+            _ => {}
+        }
+        let mut server = TcpStream::connect(target)?;
+        server.set_nodelay(true)?;
+        server.write_all(format!("{head}Connection: close\r\n\r\n").as_bytes())?;
+        server.write_all(&body)?;
+        let Some(damage @ (Trouble::BreakOff | Trouble::FlipByte | Trouble::LoseResponse)) =
+            trouble
+        else {
+            let mut response = BufReader::with_capacity(1 << 18, server);
+            return io::copy(&mut response, &mut client).map(drop);
+        };
+        let mut response = BufReader::new(server);
+        let (head, _) = read_head(&mut response)?;
+        let mut body = Vec::new();
+        response.read_to_end(&mut body)?;
+        let middle = body.len() / 2;
+        match damage {
+            Trouble::BreakOff => body.truncate(middle),
+            Trouble::FlipByte => body[middle] ^= 1,
+            _ => return Ok(()),
+        }
+        client.write_all(format!("{head}\r\n").as_bytes())?;
+        client.write_all(&body)
+    }
+}
+
+/// Returns the lines before the empty one, and the value of `Content-Length`.
+fn read_head(stream: &mut impl BufRead) -> io::Result<(String, usize)> {
+    let (mut head, mut length) = (String::new(), 0);
+    for line in stream.lines() {
+        let line = line?;
+        if line.is_empty() {
+            return Ok((head, length));
+        }
+        if let Some(value) = line.to_ascii_lowercase().strip_prefix("content-length:") {
+            length = value.trim().parse().unwrap();
+        }
+        head += &line;
+        head += "\r\n";
+    }
+    Err(io::ErrorKind::UnexpectedEof.into())
+}
