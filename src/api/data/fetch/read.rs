@@ -80,6 +80,15 @@ impl PartitionResult {
         outcome
     }
 
+    /// The result for a follower that asks for remote records. As in Kafka, this error has the
+    /// high watermark and the log start.
+    fn moved_to_tier(index: i32, offsets: &LogOffsetSnapshot) -> Self {
+        let mut outcome = Self::error(index, ErrorCode::OffsetMovedToTieredStorage);
+        outcome.data.high_watermark = offsets.high_watermark;
+        outcome.data.log_start_offset = offsets.log_start_offset;
+        outcome
+    }
+
     /// The leader's result for a consumer that should read from `replica`.
     fn redirection(index: i32, offsets: &LogOffsetSnapshot, replica: NodeId) -> Self {
         let mut outcome = Self::success(index, offsets);
@@ -220,7 +229,8 @@ async fn read_log(
             return Err(ErrorCode::OffsetOutOfRange);
         }
         if partition.is_remote(position.fetch_offset) {
-            return Err(ErrorCode::OffsetMovedToTieredStorage);
+            let (index, offsets) = (requested.key.index, partition.offsets());
+            return Ok(PartitionResult::moved_to_tier(index, &offsets));
         }
         partition
             .record_follower_fetch(&fetch, epoch)
@@ -259,7 +269,10 @@ async fn read_log(
     let (located, aborted) = found.map_err(partition_error)?;
     match located {
         LookupResult::OutOfRange => Err(ErrorCode::OffsetOutOfRange),
-        LookupResult::Remote => Err(ErrorCode::OffsetMovedToTieredStorage),
+        LookupResult::Remote => Ok(PartitionResult::moved_to_tier(
+            requested.key.index,
+            &offsets,
+        )),
         LookupResult::Empty => {
             outcome.data.aborted_transactions = reads_committed.then(Vec::new);
             Ok(outcome)
