@@ -251,7 +251,8 @@ impl TopicConfig {
         }
         if self.cleanup().compact {
             return Err(ConfigError::invalid_config(
-                "Remote log storage only supports topics with cleanup.policy=delete",
+                "Remote log storage only supports topics with cleanup.policy=delete or \
+                 cleanup.policy being an empty list.",
             ));
         }
         check_local_retention(
