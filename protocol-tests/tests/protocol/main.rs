@@ -16,6 +16,7 @@ mod operations;
 mod procedures;
 mod queues;
 mod remote_operations;
+mod remote_s3;
 mod requests;
 mod security;
 mod storage;
