@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::gaps::Subject;
 use super::link::{Address, Client, Query};
-use super::sample::{BrokerState, Partition, Sample, Topic, TopicConfig};
+use super::sample::{BrokerState, LocalRetention, Partition, Sample, Topic, TopicConfig};
 use barnabas_admin::configs::{Entry, Keys, Resource};
 use barnabas_admin::reassignments::Reassignments;
 use barnabas_admin::topics::PartitionState;
@@ -20,11 +20,14 @@ use barnabas_protocol::error::ErrorCode;
 /// Options seldom change, and Apache Kafka computes all options of a topic to report a few.
 const OPTIONS_LIFETIME: Duration = Duration::from_secs(30);
 
-const OPTIONS: [&str; 4] = [
+const OPTIONS: [&str; 7] = [
     "min.insync.replicas",
     "retention.ms",
     "retention.bytes",
     "cleanup.policy",
+    "remote.storage.enable",
+    "local.retention.ms",
+    "local.retention.bytes",
 ];
 
 /// Reads the brokers and the topics, and remembers the options of the topics.
@@ -139,21 +142,23 @@ fn partition(described: PartitionState) -> Partition {
 }
 
 fn topic_config(entries: &[Entry]) -> TopicConfig {
-    let [minimum, ms, bytes, policy] = OPTIONS.map(|name| {
+    let [minimum, ms, bytes, policy, tiered, local_ms, local_bytes] = OPTIONS.map(|name| {
         let option = entries.iter().find(|it| it.name == name);
         option
             .and_then(|it| it.value.as_deref())
             .unwrap_or_default()
     });
-    let limit = |text: &str| {
-        let limit = text.parse::<u64>().ok().map(|limit| limit as f64);
-        limit.filter(|_| policy.contains("delete"))
-    };
+    let unsigned = |text: &str| text.parse::<u64>().ok().map(|limit| limit as f64);
+    let limit = |text: &str| unsigned(text).filter(|_| policy.contains("delete"));
     TopicConfig {
         min_insync_replicas: minimum.parse().unwrap_or(1),
         retention_seconds: limit(ms).map(|ms| ms / 1000.0),
         retention_bytes: limit(bytes),
         is_compacted: policy.contains("compact"),
+        local_retention: tiered.eq_ignore_ascii_case("true").then(|| LocalRetention {
+            seconds: unsigned(local_ms).map(|ms| ms / 1000.0),
+            bytes: unsigned(local_bytes),
+        }),
     }
 }
 

@@ -56,6 +56,16 @@ pub struct TopicConfig {
     /// The limit of each partition; `None` if no records are deleted for their size.
     pub retention_bytes: Option<f64>,
     pub is_compacted: bool,
+    /// `None` if the topic is not tiered.
+    pub local_retention: Option<LocalRetention>,
+}
+
+/// The limits of a tiered topic on the disks; `None` where only the limit of the whole log applies.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct LocalRetention {
+    pub seconds: Option<f64>,
+    /// The limit of each partition.
+    pub bytes: Option<f64>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -68,7 +78,7 @@ pub struct Partition {
     pub adding: Vec<i32>,
     pub removing: Vec<i32>,
     pub offsets: Option<Offsets>,
-    /// The bytes in the log of the leader.
+    /// The bytes in the log of the leader, without those that are only in remote storage.
     pub size: Option<f64>,
 }
 

@@ -46,7 +46,8 @@ pub fn between(earlier: &Sample, later: &Sample, before: &Traffic) -> Traffic {
     let topics = later.topics.iter().map(|(name, topic)| {
         // A topic with another id was deleted and created again.
         let old = earlier.topics.get(name).filter(|old| old.id == topic.id);
-        let is_compacted = topic.config.is_some_and(|it| it.is_compacted);
+        let shrinks =
+            (topic.config).is_some_and(|it| it.is_compacted || it.local_retention.is_some());
         let before = before.get(name);
         let partitions = topic.partitions.iter().map(|(index, new)| {
             let last = before
@@ -54,7 +55,7 @@ pub fn between(earlier: &Sample, later: &Sample, before: &Traffic) -> Traffic {
                 .copied()
                 .unwrap_or_default();
             let old = old.and_then(|it| it.partitions.get(index));
-            let traffic = old.and_then(|old| written(old, new, last, is_compacted));
+            let traffic = old.and_then(|old| written(old, new, last, shrinks));
             (*index, traffic.unwrap_or_default())
         });
         (name.clone(), TopicTraffic(partitions.collect_tree()))
@@ -62,20 +63,21 @@ pub fn between(earlier: &Sample, later: &Sample, before: &Traffic) -> Traffic {
     topics.collect_tree()
 }
 
+/// `shrinks` is whether the log can lose bytes while its start offset stays.
 fn written(
     old: &Partition,
     new: &Partition,
     last: PartitionTraffic,
-    is_compacted: bool,
+    shrinks: bool,
 ) -> Option<PartitionTraffic> {
     let (from, to) = (old.offsets?, new.offsets?);
     // The end falls after an unclean election.
     let records = Some((to.end - from.end) as f64).filter(|it| *it >= 0.0)?;
     let seconds = Figure::exact(to.read_at.duration_since(from.read_at).as_secs_f64());
-    // Compaction moves no offset, and may remove less than was written. A second low growth in a
-    // row is taken as true, since records can become smaller.
+    // Compaction and local retention may remove less than was written. A second low growth in a row
+    // is taken as true, since records can become smaller.
     let least_growth = match last.record_bytes {
-        Some(bytes) if is_compacted && !last.is_estimate => records * bytes / 2.0,
+        Some(bytes) if shrinks && !last.is_estimate => records * bytes / 2.0,
         Some(_) | None => 0.0,
     };
     let growth = old.size.zip(new.size).map(|(old, new)| new - old);
@@ -89,8 +91,8 @@ fn written(
         (Some(growth), _) => Figure::exact(growth),
         (None, None) => Figure::UNKNOWN,
         (None, Some(size)) => {
-            // The offsets of a compacted log have gaps.
-            let has_average = !is_compacted && to.end > to.start;
+            // The size lacks the records that are compacted away, or only in remote storage.
+            let has_average = !shrinks && to.end > to.start;
             let average = has_average.then(|| size / (to.end - to.start) as f64);
             Figure::exact(records) * Figure::from(record_bytes.or(average)).estimated()
         }

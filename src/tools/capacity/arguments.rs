@@ -30,6 +30,9 @@ pub struct CapacityArgs {
     /// How long records are kept: 7d, 36h or 90min. [default: 7d]
     #[arg(long, value_name = "TIME", value_parser = values::retention, allow_hyphen_values = true)]
     pub(super) retention: Option<f64>,
+    /// How long records stay on the disks with tiered storage: 6h. Gives the size of the store.
+    #[arg(long, value_name = "TIME", value_parser = values::retention, allow_hyphen_values = true)]
+    pub(super) local_retention: Option<f64>,
     /// The replication factor. [default: 3]
     #[arg(long, value_name = "COUNT", value_parser = values::replicas, allow_hyphen_values = true)]
     pub(super) replicas: Option<f64>,

@@ -8,7 +8,7 @@ use super::measure::Observation;
 use super::plan::Plan;
 use super::{json, text};
 use barnabas_sampling::batches::BatchSample;
-use barnabas_sampling::sample::Position;
+use barnabas_sampling::sample::{LocalRetention, Position};
 use barnabas_sampling::testkit::Story;
 
 const EXAMPLE: &str = "--records-per-second 20,000 --record-size 1KB --compression-ratio 2:1 \
@@ -223,6 +223,43 @@ fn storage_follows_the_cleanup_of_the_topic() {
     assert_eq!(unlimited, json!({ "at_least": 500_000 }));
     let unknown = one_copy(|it| it.cluster.topics.get_mut("orders").unwrap().config = None);
     assert_eq!(unknown, Value::Null);
+}
+
+#[test]
+fn only_the_local_part_of_a_tiered_topic_needs_disks() {
+    let storage = |flags, change: fn(&mut Story)| {
+        let bytes = measured(&observe(change), flags)["storage_bytes"].clone();
+        json!([bytes["all_copies"], bytes["store"]])
+    };
+    let (week, hour) = (30_240_000_000_u64, 180_000_000_u64);
+    assert_eq!(
+        storage("--local-retention 1h", |_| {}),
+        json!([3 * hour, week])
+    );
+    assert_eq!(
+        storage("--local-retention 8d", |_| {}),
+        json!([3 * week, week])
+    );
+    let by_size = storage("", |it| {
+        it.config("orders").local_retention = Some(LocalRetention {
+            seconds: None,
+            bytes: Some(1000.0),
+        });
+    });
+    assert_eq!(by_size, json!([6000, week]));
+    let with_list = observe(|it| {
+        it.create("__remote_log_metadata", 1);
+        let list = it.cluster.topics.get_mut("__remote_log_metadata");
+        list.unwrap().is_internal = false;
+    });
+    assert_eq!(
+        measured(&with_list, "")["cluster"]["topics"][1],
+        Value::Null
+    );
+    let compacted = storage("--local-retention 1h", |it| {
+        it.config("orders").is_compacted = true
+    });
+    assert_eq!(compacted, json!([3 * week, 0]));
 }
 
 #[test]

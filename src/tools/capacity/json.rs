@@ -8,7 +8,7 @@ use crate::json_figures::{figure, number};
 
 pub(super) fn format(plan: &Plan) -> String {
     let inputs: Map<String, Value> = plan.inputs.iter().map(input).collect();
-    let mut out = needs(&plan.needs);
+    let mut out = needs(&plan.needs, plan.is_tiered);
     out["inputs"] = inputs.into();
     out["storage_bytes"]["disks"] = figure(plan.disk_bytes());
     if let Some(partitions) = plan.partitions {
@@ -22,7 +22,7 @@ pub(super) fn format(plan: &Plan) -> String {
     if let Some(measured) = &plan.measurement {
         out["cluster"] = measurement(measured);
     }
-    out["left_out"] = json!(plan::LEFT_OUT);
+    out["left_out"] = json!(plan.left_out());
     format!("{out:#}\n")
 }
 
@@ -37,8 +37,8 @@ fn input(input: &Input) -> (String, Value) {
     (input.quantity.key.to_owned(), value)
 }
 
-fn needs(needs: &Needs) -> Value {
-    json!({
+fn needs(needs: &Needs, is_tiered: bool) -> Value {
+    let mut out = json!({
         "bytes_per_second": {
             "raw": figure(needs.raw),
             "compressed": figure(needs.compressed),
@@ -49,7 +49,12 @@ fn needs(needs: &Needs) -> Value {
             "one_copy": figure(needs.one_copy),
             "all_copies": figure(needs.all_copies),
         },
-    })
+    });
+    if is_tiered {
+        out["storage_bytes"]["one_local_copy"] = figure(needs.one_local_copy);
+        out["storage_bytes"]["store"] = figure(needs.store);
+    }
+    out
 }
 
 fn measurement(measurement: &Measurement) -> Value {
@@ -71,7 +76,7 @@ fn measurement(measurement: &Measurement) -> Value {
 }
 
 fn topic(topic: &TopicPlan) -> Value {
-    let mut out = needs(&topic.needs);
+    let mut out = needs(&topic.needs, topic.local_retention.is_some());
     out["name"] = topic.name.as_str().into();
     out["partitions"] = topic.partitions.into();
     out[plan::RATE.key] = figure(topic.load.records_per_second);
@@ -88,6 +93,10 @@ fn topic(topic: &TopicPlan) -> Value {
         Retention::Unlimited => "unlimited".into(),
         Retention::Unknown => Value::Null,
     };
+    if let Some(local) = topic.local_retention {
+        out["local_retention"] =
+            json!({ "seconds": local.seconds.map(number), "bytes": local.bytes.map(number) });
+    }
     if let Some(needed) = topic.partitions_needed {
         out["min_partitions"] = figure(needed);
     }

@@ -10,12 +10,12 @@ use super::plan::{self, Input, Measurement, Plan, Retention, SkewedPartition, So
 use barnabas_base::order::{CollectTree, OrderBy};
 use barnabas_command::output::print_error;
 use barnabas_command::units;
-use barnabas_metadata::names::is_internal_topic;
+use barnabas_metadata::names::{REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
 use barnabas_os::clock;
 use barnabas_sampling::batches::BatchSample;
 use barnabas_sampling::figure::Figure;
 use barnabas_sampling::gaps::Gaps;
-use barnabas_sampling::sample::{BrokerState, Sample, Topic};
+use barnabas_sampling::sample::{BrokerState, LocalRetention, Sample, Topic};
 use barnabas_sampling::sampler::{Access, Sampler};
 use barnabas_sampling::traffic::{self, TopicTraffic, Traffic};
 
@@ -63,6 +63,8 @@ pub(super) async fn plan(args: &CapacityArgs, bootstrap_servers: &str) -> Result
 
 fn is_selected(args: &CapacityArgs, name: &str, is_internal: bool) -> bool {
     let filter = args.topic.as_ref();
+    // Brokers describe the list of remote segments as an ordinary topic.
+    let is_internal = is_internal || name == REMOTE_LOG_METADATA_TOPIC;
     filter.map_or(!is_internal, |it| it.is_match(name))
 }
 
@@ -291,24 +293,33 @@ fn plan_topic(
     load: Load,
 ) -> TopicPlan {
     let retention = retention(args, topic);
+    let size_within = |seconds: Option<f64>, bytes: Option<f64>| -> Figure {
+        let seconds = Figure::exact(seconds.unwrap_or(f64::INFINITY));
+        let stored = average(load.compressed(), traffic.records_per_second());
+        // A hot partition reaches the limit of bytes before the others.
+        let sizes = traffic
+            .0
+            .values()
+            .map(|it| it.records_per_second * stored * seconds);
+        sizes
+            .map(|size| size.map(|it| it.min(bytes.unwrap_or(it))))
+            .sum()
+    };
+    // The size of such a topic lacks its remote part.
+    let is_tiered_now = topic.config.is_some_and(|it| it.local_retention.is_some());
+    let is_idle = load.records_per_second.complete() == Some(0.0);
     let one_copy = match retention {
-        Retention::Limited { seconds, bytes } => {
-            let seconds = Figure::exact(seconds.unwrap_or(f64::INFINITY));
-            let stored = average(load.compressed(), traffic.records_per_second());
-            // A hot partition reaches the limit of bytes before the others.
-            let sizes = traffic
-                .0
-                .values()
-                .map(|it| it.records_per_second * stored * seconds);
-            sizes
-                .map(|size| size.map(|it| it.min(bytes.unwrap_or(it))))
-                .sum()
-        }
+        Retention::Limited { seconds, bytes } => size_within(seconds, bytes),
         Retention::Compacted => topic.size().estimated(),
-        Retention::Unlimited if load.records_per_second.complete() == Some(0.0) => topic.size(),
+        Retention::Unlimited if is_idle && !is_tiered_now => topic.size(),
         Retention::Unlimited => topic.size().or_more(),
         Retention::Unknown => Figure::UNKNOWN,
     };
+    let local_retention = local_retention(args, topic, retention);
+    let local = local_retention.map(|it| match it.seconds.or(it.bytes) {
+        Some(_) => size_within(it.seconds, it.bytes),
+        None => one_copy,
+    });
     let hot_partition = traffic.hot_partition().and_then(|hot| {
         let records_per_second = load.records_per_second.value()? * hot.share;
         Some(SkewedPartition {
@@ -323,7 +334,8 @@ fn plan_topic(
         partitions: topic.partitions.len(),
         load,
         retention,
-        needs: load.needs(one_copy),
+        local_retention,
+        needs: load.needs(one_copy, local),
         present_bytes: topic.size(),
         partitions_needed: args.consumer_capacity.map(needed),
         hot_partition,
@@ -342,6 +354,21 @@ fn retention(args: &CapacityArgs, topic: &Topic) -> Retention {
         Some(_) => Retention::Unlimited,
         None => Retention::Unknown,
     }
+}
+
+/// The limits on the disks of a topic that is tiered, or that the flag tiers. A compacted topic
+/// cannot be tiered.
+fn local_retention(args: &CapacityArgs, topic: &Topic, whole: Retention) -> Option<LocalRetention> {
+    let config = topic.config.filter(|it| !it.is_compacted)?;
+    let by_flag = args.local_retention.map(|_| LocalRetention::default());
+    let mut local = config.local_retention.or(by_flag)?;
+    local.seconds = args.local_retention.or(local.seconds);
+    if let Retention::Limited { seconds, bytes } = whole {
+        let lower = |limits: [Option<f64>; 2]| limits.into_iter().flatten().reduce(f64::min);
+        local.seconds = lower([local.seconds, seconds]);
+        local.bytes = lower([local.bytes, bytes]);
+    }
+    Some(local)
 }
 
 /// The inputs for the cluster as a whole.
@@ -369,7 +396,7 @@ fn inputs(args: &CapacityArgs, topics: &[TopicPlan], rate: Figure, needs: &Needs
     };
     let read_rate = read().map(|it| it.load.records_per_second).sum();
     let read_compressed = read().map(|it| it.needs.compressed).sum();
-    vec![
+    let mut inputs = vec![
         measured(plan::RATE, args.records_per_second, rate),
         measured(
             plan::RECORD_SIZE,
@@ -382,7 +409,20 @@ fn inputs(args: &CapacityArgs, topics: &[TopicPlan], rate: Figure, needs: &Needs
             average(needs.raw, read_compressed),
         ),
         common(plan::RETENTION, args.retention, retention),
+    ];
+    if args.local_retention.is_some() || topics.iter().any(|it| it.local_retention.is_some()) {
+        inputs.push(common(
+            plan::LOCAL_RETENTION,
+            args.local_retention,
+            |topic| {
+                let local = topic.local_retention.filter(|it| it.bytes.is_none())?;
+                local.seconds.map(Figure::exact)
+            },
+        ));
+    }
+    inputs.extend([
         common(plan::REPLICAS, args.replicas, |it| Some(it.load.replicas)),
         common(plan::GROUPS, args.groups, |it| Some(it.load.groups)),
-    ]
+    ]);
+    inputs
 }

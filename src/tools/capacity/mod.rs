@@ -24,6 +24,9 @@ use barnabas_command::tool::run_to_end;
 
 /// Runs the command and returns its exit code.
 pub fn run(args: &CapacityArgs) -> ExitCode {
+    if let Err(why) = plan::check_local_retention(args) {
+        return print_result(Err(why));
+    }
     let format = |plan: Plan| match args.json {
         true => json::format(&plan),
         false => text::format(&plan),

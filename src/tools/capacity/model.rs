@@ -21,7 +21,11 @@ pub(super) struct Needs {
     pub(super) replication: Figure,
     pub(super) to_consumers: Figure,
     pub(super) one_copy: Figure,
+    /// The part of one copy that is on the disks, and this part of all replicas.
+    pub(super) one_local_copy: Figure,
     pub(super) all_copies: Figure,
+    /// The store has one copy of each tiered topic, including the closed segments on the disks.
+    pub(super) store: Figure,
 }
 
 impl Load {
@@ -34,16 +38,19 @@ impl Load {
         self.record_bytes / self.stored_record_bytes
     }
 
-    /// The needs if the leaders keep `one_copy` bytes. Batches stay compressed on their whole way.
-    pub(super) fn needs(&self, one_copy: Figure) -> Needs {
-        let compressed = self.compressed();
+    /// The needs if the logs have `one_copy` bytes, of which tiered logs keep `local` on the disks.
+    /// Batches stay compressed on their whole way.
+    pub(super) fn needs(&self, one_copy: Figure, local: Option<Figure>) -> Needs {
+        let (compressed, one_local_copy) = (self.compressed(), local.unwrap_or(one_copy));
         Needs {
             raw: self.records_per_second * self.record_bytes,
             compressed,
             replication: compressed * self.replicas.map(|replicas| replicas - 1.0),
             to_consumers: compressed * self.groups,
             one_copy,
-            all_copies: one_copy * self.replicas,
+            one_local_copy,
+            all_copies: one_local_copy * self.replicas,
+            store: local.map_or_else(|| Figure::exact(0.0), |_| one_copy),
         }
     }
 }
@@ -56,7 +63,9 @@ impl Needs {
         replication: Figure::UNKNOWN,
         to_consumers: Figure::UNKNOWN,
         one_copy: Figure::UNKNOWN,
+        one_local_copy: Figure::UNKNOWN,
         all_copies: Figure::UNKNOWN,
+        store: Figure::UNKNOWN,
     };
 
     pub(super) fn total(parts: &[Self]) -> Self {
@@ -67,7 +76,9 @@ impl Needs {
             replication: sum(|it| it.replication),
             to_consumers: sum(|it| it.to_consumers),
             one_copy: sum(|it| it.one_copy),
+            one_local_copy: sum(|it| it.one_local_copy),
             all_copies: sum(|it| it.all_copies),
+            store: sum(|it| it.store),
         }
     }
 }

@@ -4,24 +4,28 @@ use super::arguments::CapacityArgs;
 use super::model::{self, Backlog, Load, Needs};
 use barnabas_command::units;
 use barnabas_sampling::figure::Figure;
-use barnabas_sampling::sample::Disk;
+use barnabas_sampling::sample::{Disk, LocalRetention};
 
 const DEFAULT_RETENTION_SECONDS: f64 = 7.0 * 86_400.0;
 const DEFAULT_REPLICAS: f64 = 3.0;
 const DEFAULT_DISK_OCCUPANCY: f64 = 0.7;
 
 /// What the formulas do not cover.
-pub(super) const LEFT_OUT: [&str; 4] = [
+const LEFT_OUT: [&str; 4] = [
     "peaks and growth: all figures are for a constant rate",
     "indexes, and up to a segment in each partition beyond the retention",
     "the overhead of requests, TCP and TLS",
     "room and traffic to replace a broker, and consumers that read again",
 ];
+const LEFT_OUT_IF_TIERED: &str =
+    "the cache of remote records, and segments that wait on the disks while the store is away";
 
 /// The inputs and the results.
 pub(super) struct Plan {
     pub(super) inputs: Vec<Input>,
     pub(super) needs: Needs,
+    /// Whether any records go to a store.
+    pub(super) is_tiered: bool,
     pub(super) disk_occupancy: f64,
     pub(super) consumer_capacity: Option<f64>,
     /// The fewest partitions, if the capacity of a consumer is given.
@@ -65,6 +69,8 @@ pub(super) const RATIO: Quantity = quantity("compression ratio", "compression_ra
     format!("{}:1", units::grouped(it, 2))
 });
 pub(super) const RETENTION: Quantity = quantity("retention", "retention_seconds", units::time);
+pub(super) const LOCAL_RETENTION: Quantity =
+    quantity("local retention", "local_retention_seconds", units::time);
 pub(super) const REPLICAS: Quantity = quantity("replicas", "replicas", units::rounded);
 pub(super) const GROUPS: Quantity = quantity("consumer groups", "groups", units::rounded);
 const OCCUPANCY: Quantity = quantity("disk occupancy", "disk_occupancy", units::percent);
@@ -96,8 +102,10 @@ pub(super) struct TopicPlan {
     pub(super) partitions: usize,
     pub(super) load: Load,
     pub(super) retention: Retention,
+    /// `None` if the topic is not tiered.
+    pub(super) local_retention: Option<LocalRetention>,
     pub(super) needs: Needs,
-    /// The bytes of one copy today.
+    /// The bytes of one copy on the disks today.
     pub(super) present_bytes: Figure,
     pub(super) partitions_needed: Option<Figure>,
     pub(super) hot_partition: Option<SkewedPartition>,
@@ -148,6 +156,21 @@ impl Input {
     }
 }
 
+/// Refuses a local retention that no topic could have. Measured topics keep a shorter retention.
+pub(super) fn check_local_retention(args: &CapacityArgs) -> Result<(), String> {
+    let default = args
+        .bootstrap_server
+        .is_none()
+        .then_some(DEFAULT_RETENTION_SECONDS);
+    match args.local_retention.zip(args.retention.or(default)) {
+        Some((local, whole)) if local > whole => Err(format!(
+            "--local-retention is longer than the retention of {}; raise --retention",
+            units::time(whole)
+        )),
+        Some(_) | None => Ok(()),
+    }
+}
+
 impl Plan {
     pub(super) fn from_flags(args: &CapacityArgs) -> Self {
         let inputs = [
@@ -166,8 +189,16 @@ impl Plan {
             replicas,
             groups,
         };
-        let needs = load.needs(load.compressed() * retention);
-        let mut plan = Self::new(args, inputs.into(), needs, args.backlog.into(), rate);
+        let local = args.local_retention.map(Figure::exact);
+        let needs = load.needs(
+            load.compressed() * retention,
+            local.map(|it| load.compressed() * it),
+        );
+        let mut inputs = Vec::from(inputs);
+        if local.is_some() {
+            inputs.insert(4, Input::given(LOCAL_RETENTION, args.local_retention));
+        }
+        let mut plan = Self::new(args, inputs, needs, args.backlog.into(), rate);
         plan.partitions = args.consumer_capacity.map(|it| model::partitions(rate, it));
         plan
     }
@@ -200,6 +231,9 @@ impl Plan {
             group_capacity,
         });
         Self {
+            is_tiered: inputs
+                .iter()
+                .any(|it| it.quantity.key == LOCAL_RETENTION.key),
             inputs,
             needs,
             disk_occupancy: occupancy.unwrap_or(DEFAULT_DISK_OCCUPANCY),
@@ -208,6 +242,15 @@ impl Plan {
             backlog,
             measurement: None,
         }
+    }
+
+    pub(super) fn left_out(&self) -> Vec<String> {
+        let of_tiering = self.is_tiered.then_some(LEFT_OUT_IF_TIERED);
+        LEFT_OUT
+            .into_iter()
+            .chain(of_tiering)
+            .map(str::to_owned)
+            .collect()
     }
 
     /// The bytes of all disks together.

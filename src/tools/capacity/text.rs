@@ -37,7 +37,7 @@ pub(super) fn format(plan: &Plan) -> String {
         section("Skewed topics", skewed(&measurement.topics));
         section("Notes", measurement.notes.clone());
     }
-    section("Left out", plan::LEFT_OUT.map(str::to_owned).into());
+    section("Left out", plan.left_out());
     out
 }
 
@@ -79,11 +79,15 @@ fn traffic(plan: &Plan) -> Vec<String> {
 fn storage(plan: &Plan) -> Vec<String> {
     let size = |label: &str, figure: Figure| row(label, &figure.show(bytes_format(plan)));
     let disks = format!("disks at {}", units::percent(plan.disk_occupancy));
-    let mut lines = vec![
-        size("one copy", plan.needs.one_copy),
-        size("all copies", plan.needs.all_copies),
-        size(&disks, plan.disk_bytes()),
-    ];
+    let mut lines = vec![size("one copy", plan.needs.one_copy)];
+    if plan.is_tiered {
+        lines.push(size("in the store", plan.needs.store));
+        lines.push(size("one local copy", plan.needs.one_local_copy));
+        lines.push(size("all local copies", plan.needs.all_copies));
+    } else {
+        lines.push(size("all copies", plan.needs.all_copies));
+    }
+    lines.push(size(&disks, plan.disk_bytes()));
     if let Some(measurement) = &plan.measurement {
         let present = measurement.topics.iter().map(|it| it.present_bytes).sum();
         lines.push(size("one copy now", present));
