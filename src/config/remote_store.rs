@@ -82,6 +82,21 @@ impl BrokerConfig {
         location.filter(|_| self.remote_log_storage_system_enable)
     }
 
+    /// Names an option that has no effect, because its counterpart is missing or switched off.
+    pub fn remote_store_warning(&self) -> Option<&'static str> {
+        let has_url = !self.remote_log_storage_url.is_empty();
+        match (has_url, self.remote_log_storage_system_enable) {
+            (true, false) => Some(
+                "remote.log.storage.url is not applied, because remote.log.storage.system.enable is false",
+            ),
+            (false, true) => Some(
+                "remote.log.storage.system.enable is not applied without remote.log.storage.url: all \
+                 segments stay on local disks",
+            ),
+            (true, true) | (false, false) => None,
+        }
+    }
+
     pub(crate) fn check_remote_store(&self) -> Result<(), ConfigError> {
         let invalid = |option: &'static str| {
             move |why| ConfigError::invalid_config(format!("{option} is invalid: {why}"))

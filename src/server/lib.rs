@@ -67,4 +67,4 @@ mod tiered;
 mod unsupported;
 
 pub use self::authentication::load_login;
-pub use self::tiered::is_tiered;
+pub use self::tiered::{is_tiered, tiered_topics};

@@ -13,6 +13,7 @@ use barnabas_log::layout::META_PROPERTIES;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_os::disk::Disk;
 use barnabas_quorum::MetadataCopy;
+use barnabas_tiered::store;
 
 /// A step that can refuse a start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,6 +23,7 @@ pub enum Step {
     Directories,
     Tls,
     Sasl,
+    Store,
 }
 
 /// What a start would find. Its warnings go to the log.
@@ -53,6 +55,9 @@ impl Rehearsal {
         rehearsal.note(Step::Tls, tls);
         let sasl = NodeSasl::load(config, membership.is_only_voter());
         rehearsal.note(Step::Sasl, sasl);
+        if let Some(location) = config.remote_store().filter(|_| config.roles.broker) {
+            rehearsal.note(Step::Store, store::check(&location, config));
+        }
         rehearsal
     }
 

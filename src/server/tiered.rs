@@ -75,15 +75,8 @@ pub(super) fn warn_of_missing_store(config: &BrokerConfig, image: &MetadataImage
     if config.remote_store().is_some() {
         return;
     }
-    if !config.remote_log_storage_url.is_empty() {
-        warn!(
-            "remote.log.storage.url is not applied, because remote.log.storage.system.enable is false"
-        );
-    } else if config.remote_log_storage_system_enable {
-        warn!(
-            "remote.log.storage.system.enable is not applied without remote.log.storage.url: all \
-             segments stay on local disks"
-        );
+    if let Some(warning) = config.remote_store_warning() {
+        warn!("{warning}");
     }
     let topics = tiered_topics(image);
     if !topics.is_empty() {
@@ -130,7 +123,7 @@ pub(super) fn check_remote_records(
     }
 }
 
-fn tiered_topics(image: &MetadataImage) -> Vec<&Arc<Topic>> {
+pub fn tiered_topics(image: &MetadataImage) -> Vec<&Arc<Topic>> {
     let resources = image.configs.sorted().into_iter();
     let tiered = resources.filter(|(resource, options)| is_tiered(resource, options));
     tiered

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::metadata;
 use super::options::{self, CORRECT, LEAVE_ZOOKEEPER, NodeOptions};
 use super::report::{Report, Severity};
+use super::tiered::Obstacle;
 use barnabas_admin::acls::AclFilter;
 use barnabas_admin::configs::{Entry, Keys, Resource, ResourceType, own_values};
 use barnabas_admin::features::Versions;
@@ -17,6 +18,7 @@ use barnabas_config::{BrokerConfig, OptionValues};
 use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::Acl;
+use barnabas_server::is_tiered;
 use barnabas_server::rehearsal::check_option_names;
 use barnabas_tools::Access;
 
@@ -57,13 +59,14 @@ pub(super) async fn check(
         EndpointType::Controller => "controller",
     };
     let (mut checked, mut lists_resources) = (Vec::new(), true);
-    let mut may_lose_acls = false;
+    let (mut may_lose_acls, mut obstacle) = (false, None);
     // A node that is down is a finding, and needs no patience.
     let attempts = admin.set_attempts(Attempts::Single);
     for id in admin.node_ids() {
         let place = format!("{role} {id}");
         match check_node(&mut admin, id, &place, report).await {
-            Ok(versions) => {
+            Ok((versions, own_obstacle)) => {
+                obstacle = obstacle.max(own_obstacle);
                 lists_resources &= can_list_resources(&versions);
                 may_lose_acls |= applies_ranges_below_their_level(&versions);
                 checked.push(id.to_string());
@@ -83,7 +86,7 @@ pub(super) async fn check(
         "Run `barnabas check --config FILE` on each node before it is replaced.",
     );
     if kind == EndpointType::Broker
-        && let Err(why) = check_resources(&mut admin, lists_resources, report).await
+        && let Err(why) = check_resources(&mut admin, lists_resources, obstacle, report).await
     {
         report_unread("topics and groups", why, report);
     }
@@ -183,19 +186,27 @@ fn with_code(refusal: &Refusal) -> ClientError {
     refused(Refusal::new(refusal.code, refusal.to_string()))
 }
 
+/// Returns the versions of the node, and what it puts in the way of tiered topics.
 async fn check_node(
     admin: &mut Admin,
     id: i32,
     place: &str,
     report: &mut Report,
-) -> Result<Versions, ClientError> {
+) -> Result<(Versions, Option<Obstacle>), ClientError> {
     let versions = separate(admin.identify(Target::Broker(id)).await)?;
     let versions = versions.map_err(|it| with_code(&it))?;
     check_release(&versions, place, report);
     let node = [Resource::new(ResourceType::Broker, id.to_string())];
     let entries = admin.describe_configs(&node, Keys::All).await?.remove(0);
-    check_options(entries.map_err(|it| with_code(&it))?, place, report);
-    Ok(versions)
+    let config = check_options(entries.map_err(|it| with_code(&it))?, place, report);
+    // Barnabas does not start with a log that a plug-in has tiered.
+    let obstacle = match versions.is_barnabas {
+        true => config
+            .filter(|it| it.remote_store().is_none())
+            .map(|_| Obstacle::NoStore),
+        false => Some(Obstacle::Plugin),
+    };
+    Ok((versions, obstacle))
 }
 
 /// The newest level of `metadata.version` that a node supports.
@@ -236,7 +247,8 @@ fn check_release(versions: &Versions, place: &str, report: &mut Report) {
     }
 }
 
-fn check_options(entries: Vec<Entry>, place: &str, report: &mut Report) {
+/// Returns the options of the node if they are valid.
+fn check_options(entries: Vec<Entry>, place: &str, report: &mut Report) -> Option<BrokerConfig> {
     let mut options = NodeOptions {
         node: place.to_owned(),
         ..NodeOptions::default()
@@ -266,7 +278,7 @@ fn check_options(entries: Vec<Entry>, place: &str, report: &mut Report) {
     }
     options.check_providers(report);
     if !options.check_each(report) {
-        return;
+        return None;
     }
     // The name of an unknown option can refuse a start, whatever its value.
     let unknown = options.unknown();
@@ -276,13 +288,14 @@ fn check_options(entries: Vec<Entry>, place: &str, report: &mut Report) {
         let parsed = BrokerConfig::from_properties(&pairs);
         parsed.map(|(config, _)| config).map_err(|it| it.message)
     };
-    if let Some(config) = options.check_together(parse, report) {
-        options.check_quorum(&config, report);
-        options.check_listeners(&config, report);
-        if let Err(why) = check_option_names(&config) {
-            report.add(Severity::Blocker, place, why, CORRECT);
-        }
+    let config = options.check_together(parse, report)?;
+    options.check_quorum(&config, report);
+    options.check_store(&config, report);
+    options.check_listeners(&config, report);
+    if let Err(why) = check_option_names(&config) {
+        report.add(Severity::Blocker, place, why, CORRECT);
     }
+    Some(config)
 }
 
 /// Whether a broker has version 1 of ListConfigResources, as from Kafka 4.1 on.
@@ -310,6 +323,7 @@ fn check_acls(acls: &[Acl], report: &mut Report) {
 async fn check_resources(
     admin: &mut Admin,
     lists_resources: bool,
+    obstacle: Option<Obstacle>,
     report: &mut Report,
 ) -> Result<(), ClientError> {
     let metadata = admin.metadata(None).await?;
@@ -334,7 +348,7 @@ async fn check_resources(
     for part in resources.chunks(RESOURCES_PER_REQUEST) {
         let described = admin.describe_configs(part, Keys::All).await?;
         for (resource, entries) in part.iter().zip(described) {
-            let is_read = check_resource(resource, entries, report);
+            let is_read = check_resource(resource, entries, obstacle, report);
             topics += usize::from(is_read && resource.kind == ResourceType::Topic);
         }
     }
@@ -362,10 +376,19 @@ async fn list_resources(admin: &mut Admin) -> Result<Vec<Resource>, ClientError>
 }
 
 /// Returns whether the options of the resource could be read.
-fn check_resource(resource: &Resource, entries: Outcome<Vec<Entry>>, report: &mut Report) -> bool {
+fn check_resource(
+    resource: &Resource,
+    entries: Outcome<Vec<Entry>>,
+    obstacle: Option<Obstacle>,
+    report: &mut Report,
+) -> bool {
     match entries.map_err(|refusal| refusal.code) {
         Ok(entries) => {
-            metadata::check_resource(resource, &own_values(resource, entries), report);
+            let own = own_values(resource, entries);
+            metadata::check_resource(resource, &own, report);
+            if let Some(obstacle) = obstacle.filter(|_| is_tiered(resource, &own)) {
+                obstacle.report(&resource.name, report);
+            }
             return true;
         }
         // A topic may be deleted during the check.

@@ -8,6 +8,7 @@ use super::access::first_protected_path;
 use super::metadata;
 use super::options::{self, CORRECT, NodeOptions};
 use super::report::{Report, Severity};
+use super::tiered;
 use crate::cli::logging::collect_warnings;
 use crate::cli::settings::{self, StartArgs};
 use barnabas_base::NodeId;
@@ -80,6 +81,7 @@ fn check_settings(start: &StartArgs, file: &str, mut settings: Vec<Setting>, rep
         return report.add(Severity::Unchecked, file, problem, remedy);
     };
     options.check_quorum(&config, report);
+    options.check_store(&config, report);
     let has_sasl_passed = options.check_listeners(&config, report);
     let rehearsal = Rehearsal::run(&config);
     for (step, why) in &rehearsal.refusals {
@@ -91,6 +93,10 @@ fn check_settings(start: &StartArgs, file: &str, mut settings: Vec<Setting>, rep
             Step::Directories => {
                 "Compare the file with the one that the node runs with, and delete no data. Apache \
                  Kafka can go on with these directories."
+            }
+            Step::Store => {
+                "Correct the options or files that the message names. The check needs the user, the \
+                 mounts and the AWS_* variables of the node."
             }
             Step::Tls | Step::Sasl => {
                 "Correct the options or files that the message names. The check needs the user and \
@@ -203,6 +209,7 @@ fn check_directories(config: &BrokerConfig, rehearsal: &Rehearsal, report: &mut 
         }
         check_registered_directories(image, config, report);
         check_stored_options(image, config, report);
+        tiered::check_stored(image, config, report);
         if !config.authorizer_class_name.trim().is_empty() {
             check_stored_acls(image, report);
         }

@@ -12,7 +12,6 @@ use barnabas_metadata::image::configs::{Resource, ResourceType};
 use barnabas_metadata::support;
 use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
 use barnabas_security::acl::Network;
-use barnabas_server::is_tiered;
 
 /// Reports the finalized levels that this release does not support.
 pub(super) fn check_levels(levels: &[(&str, i16)], place: &str, report: &mut Report) {
@@ -64,17 +63,6 @@ pub(super) fn check_resource(resource: &Resource, own: &OptionValues, report: &m
         ResourceType::Broker | ResourceType::BrokerLogger => return,
     };
     let place = format!("{kind} {}", resource.name);
-    if is_tiered(resource, own) {
-        return report.add(
-            Severity::Blocker,
-            &place,
-            "tiered storage is not supported: records that are only in remote storage could not \
-             be read",
-            "Copy the records that are still needed to a topic without tiered storage. Then \
-             delete the tiered topic, or set remote.storage.enable=false and \
-             remote.log.delete.on.disable=true for it, which deletes its remote records.",
-        );
-    }
     let remove = "Make sure that it is not needed, and remove it with kafka-configs.";
     for (name, value) in own {
         let Some(key) = key::find(table, name) else {
@@ -134,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tiered_topic_is_a_blocker_and_a_lost_option_is_a_warning() {
+    fn an_invalid_option_is_a_blocker_and_a_lost_option_is_a_warning() {
         use ResourceType::{Group, Topic};
         for (kind, options, code, expected) in [
             (
@@ -146,14 +134,8 @@ mod tests {
             (
                 Topic,
                 "remote.storage.enable=TRUE\nlocal.retention.ms=5",
-                1,
-                "warnings: 0.",
-            ),
-            (
-                Topic,
-                "local.retention.ms=5",
                 0,
-                "WARNING: the topic option local.retention.ms",
+                "warnings: 0.",
             ),
             (Topic, "compression.type=brotli", 1, "Where: topic x"),
             (

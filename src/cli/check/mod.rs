@@ -8,6 +8,7 @@
 //! - `cluster`: checks the running brokers or controllers
 //! - `options`: judges the options of one node
 //! - `metadata`: judges feature levels, ACLs, and the options of topics and groups
+//! - `tiered`: judges tiered topics
 //! - `advice`: what to do about an option
 //! - `report`: the findings, their text, their JSON and the exit code
 
@@ -20,6 +21,7 @@ mod options;
 #[cfg(test)]
 mod options_test;
 mod report;
+mod tiered;
 
 use std::io::Write;
 use std::path::PathBuf;

@@ -244,6 +244,16 @@ impl NodeOptions {
         }
     }
 
+    /// Warns of tiered storage that is only half switched on.
+    pub(super) fn check_store(&self, config: &BrokerConfig, report: &mut Report) {
+        if let Some(warning) = config.remote_store_warning() {
+            let remedy = "To tier topics, set only remote.log.storage.url. Otherwise size the local \
+                          disks for the whole retention of all topics.";
+            let place = self.place("remote.log.storage.system.enable");
+            report.add(Severity::Warning, place, warning, remedy);
+        }
+    }
+
     /// Checks the mechanisms and classes of SASL, and the replica selector. Returns whether SASL
     /// has passed.
     pub(super) fn check_listeners(&self, config: &BrokerConfig, report: &mut Report) -> bool {

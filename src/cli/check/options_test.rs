@@ -27,6 +27,7 @@ fn check(text: &str) -> Report {
         && let Some(config) = options.check_together(parse, &mut report)
     {
         options.check_quorum(&config, &mut report);
+        options.check_store(&config, &mut report);
         options.check_listeners(&config, &mut report);
     }
     report
@@ -125,7 +126,7 @@ fn ignored_options_do_not_prevent_a_takeover() {
         &[
             "NOTE: without effect, because the implementation does not need it: \
              background.threads, num.io.threads",
-            "WARNING: without effect, because this release does not support tiered storage",
+            "WARNING: remote.log.storage.system.enable is not applied without",
             "WARNING: without effect, because this release does not request tokens",
             "WARNING: log.retention.hour (did you mean log.retention.hours?) is ignored",
         ],
@@ -134,6 +135,20 @@ fn ignored_options_do_not_prevent_a_takeover() {
     assert!(
         report.exit_code() == 0 && !report.to_string().contains("s3"),
         "{report}"
+    );
+}
+
+#[test]
+fn a_store_replaces_the_plug_in_of_tiered_storage() {
+    let url = "remote.log.storage.url=s3://bucket/prefix";
+    assert_findings(&format!("{url}\nlog.local.retention.ms=5"), &[]);
+    assert_findings(
+        &format!("{url}\nremote.log.storage.manager.class.name=a.Store"),
+        &["WARNING: without effect, because remote.log.storage.url replaces the plug-ins"],
+    );
+    assert_findings(
+        "remote.log.storage.url=bucket",
+        &["BLOCKER: remote.log.storage.url is invalid"],
     );
 }
 

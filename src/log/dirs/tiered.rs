@@ -4,13 +4,13 @@
 //! A log that Apache Kafka has tiered has no mark. Opening it would raise its log start offset to the
 //! first local segment and cut its leader epochs. Kafka would then delete the remote segments.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::manager::LogDirs;
-use crate::checkpoint::{self, LEADER_EPOCHS};
+use crate::checkpoint::{self, LEADER_EPOCHS, LOG_STARTS};
 use crate::excerpt::ExcerptDir;
 use crate::{layout, remote_part};
-use barnabas_base::{TopicId, TopicPartition};
+use barnabas_base::{FastMap, TopicId, TopicPartition};
 use barnabas_os::disk::Disk;
 
 /// The only name in a log directory that Apache Kafka does not take for that of a partition.
@@ -24,6 +24,36 @@ pub struct LogWithRemotePart {
     pub is_foreign: bool,
 }
 
+impl LogWithRemotePart {
+    fn at(path: PathBuf, topic_id: TopicId, checkpointed_start: i64) -> Option<Self> {
+        let local_start = *layout::segment_offsets(Disk, &path).ok()?.first()?;
+        let mark = remote_part::read_mark(Disk, &path);
+        // Kafka writes the epochs at once, and the checkpoint of log start offsets later.
+        let first_epoch = || checkpoint::read_epochs(Disk, &path.join(LEADER_EPOCHS)).ok();
+        let start = match mark {
+            Some(mark) => mark.log_start,
+            None => first_epoch()?.first()?.1,
+        };
+        let start = start.max(checkpointed_start);
+        let is_of_topic = layout::read_topic_id(Disk, &path)
+            .ok()?
+            .is_none_or(|id| id == topic_id);
+        let is_foreign = mark.is_none();
+        (is_of_topic && start < local_start).then_some(Self { path, is_foreign })
+    }
+
+    /// Searches a log directory that another process may use, and only reads.
+    pub fn find_all(dir: &Path, partitions: &[(TopicPartition, TopicId)]) -> Vec<(TopicId, Self)> {
+        let starts = checkpoint::read_offsets(Disk, &dir.join(LOG_STARTS));
+        let starts = FastMap::from_iter(starts.unwrap_or_default());
+        let find = |(partition, id): &(TopicPartition, TopicId)| {
+            let start = starts.get(partition).copied().unwrap_or(0);
+            Some((*id, Self::at(dir.join(partition.to_string()), *id, start)?))
+        };
+        partitions.iter().filter_map(find).collect()
+    }
+}
+
 impl LogDirs {
     /// The logs must not be loaded yet. Files that cannot be read are left to their loading.
     pub fn find_log_with_remote_part(
@@ -32,21 +62,8 @@ impl LogDirs {
         topic_id: TopicId,
     ) -> Option<LogWithRemotePart> {
         self.dirs().into_iter().find_map(|dir| {
-            let path = dir.path().join(partition.to_string());
-            let local_start = *layout::segment_offsets(Disk, &path).ok()?.first()?;
-            let mark = remote_part::read_mark(Disk, &path);
-            // Kafka writes the epochs at once, and the checkpoint of log start offsets later.
-            let first_epoch = || checkpoint::read_epochs(Disk, &path.join(LEADER_EPOCHS)).ok();
-            let start = match mark {
-                Some(mark) => mark.log_start,
-                None => first_epoch()?.first()?.1,
-            };
-            let start = start.max(dir.previous_offsets(partition).log_start);
-            let is_of_topic = layout::read_topic_id(Disk, &path)
-                .ok()?
-                .is_none_or(|id| id == topic_id);
-            let is_foreign = mark.is_none();
-            (is_of_topic && start < local_start).then_some(LogWithRemotePart { path, is_foreign })
+            let log_start = dir.previous_offsets(partition).log_start;
+            LogWithRemotePart::at(dir.path().join(partition.to_string()), topic_id, log_start)
         })
     }
 

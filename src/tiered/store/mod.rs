@@ -44,8 +44,21 @@ pub fn open(location: &StoreLocation, config: &BrokerConfig) -> Result<Arc<dyn S
     }
 }
 
-/// Only the last part of the path is created: a missing parent is likely a disk that is not mounted.
-fn open_directory(path: &Path, config: &BrokerConfig) -> Result<Adapter, String> {
+/// The refusals of [`open`] that show without a write. Blocks on disk I/O.
+pub fn check(location: &StoreLocation, config: &BrokerConfig) -> Result<(), String> {
+    let StoreLocation::Directory(path) = location else {
+        return open(location, config).map(drop);
+    };
+    let path = Path::new(path);
+    let checked = match path.parent().is_none_or(|it| Disk.exists(it)) {
+        true if Disk.exists(path) => return open(location, config).map(drop),
+        true => check_outside_logs(path, config),
+        false => Err("its parent directory does not exist".to_owned()),
+    };
+    checked.map_err(|why| format!("{URL_OPTION}={location} cannot be used: {why}"))
+}
+
+fn check_outside_logs(path: &Path, config: &BrokerConfig) -> Result<(), String> {
     let real = |path: &Path| {
         let absolute = Disk.absolute(path);
         let in_parent = || {
@@ -62,6 +75,12 @@ fn open_directory(path: &Path, config: &BrokerConfig) -> Result<Adapter, String>
     if real(path).is_some_and(|store| data_dirs.any(|it| store.starts_with(it))) {
         return Err("it is inside a log directory".to_owned());
     }
+    Ok(())
+}
+
+/// Only the last part of the path is created: a missing parent is likely a disk that is not mounted.
+fn open_directory(path: &Path, config: &BrokerConfig) -> Result<Adapter, String> {
+    check_outside_logs(path, config)?;
     if !Disk.exists(path) {
         let created = Disk.create_dir(path);
         let synced = created.and_then(|()| Disk.sync_dir(path.parent().unwrap_or(path)));
