@@ -3,6 +3,7 @@
 //! A read never waits for the store. It finds its records in the cache, or starts their download and
 //! fails with `Pending`; the end of the download wakes the waiters of the partition.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -27,7 +28,7 @@ pub struct RecordSource {
     reader: LogReader,
     offset: i64,
     /// Keeps the files of `reader` in the cache.
-    _excerpt: Option<Arc<Excerpt>>,
+    excerpt: Option<Arc<Excerpt>>,
 }
 
 impl RecordSource {
@@ -59,7 +60,7 @@ impl Partition {
                     return Ok(RecordSource {
                         reader: excerpt.reader(offset..end_offset),
                         offset,
-                        _excerpt: Some(excerpt),
+                        excerpt: Some(excerpt),
                     });
                 }
                 Cached::Records { end_offset, .. } => offset = end_offset,
@@ -68,7 +69,7 @@ impl Partition {
         Ok(RecordSource {
             reader: self.reader().clone(),
             offset,
-            _excerpt: None,
+            excerpt: None,
         })
     }
 
@@ -138,6 +139,36 @@ impl Partition {
             Ok((found, aborted))
         };
         self.read_source(source, locate).await
+    }
+
+    /// [`LogReader::count_records`] for the whole log. Fails if a download takes longer than `patience`.
+    pub async fn count_records(
+        self: &Arc<Self>,
+        offsets: Range<i64>,
+        enough: u64,
+        patience: Duration,
+    ) -> Result<u64, PartitionFault> {
+        let (mut from, mut count) = (offsets.start, 0);
+        while from < offsets.end && count < enough {
+            from = from.max(self.reader().log_start_offset());
+            let source = (self.wait_for_record_source(from, clock::now() + patience)).await?;
+            let is_local = source.excerpt.is_none();
+            let (start, missing) = (source.offset, enough - count);
+            let end = match is_local {
+                true => offsets.end,
+                false => offsets.end.min(source.reader.log_end_offset()),
+            };
+            let count_in = move |it: &RecordSource| it.reader.count_records(start..end, missing);
+            let found = match is_local {
+                true => self.run_blocking_read(move || count_in(&source)).await?,
+                false => self.read_source(source, count_in).await?,
+            };
+            // A segment may have left the disk meanwhile.
+            if !(is_local && self.is_remote(start.max(self.reader().log_start_offset()))) {
+                (from, count) = (end, count + found);
+            }
+        }
+        Ok(count)
     }
 
     /// Lists the batches at a remote offset; `None` while they are on their way.
