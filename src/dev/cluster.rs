@@ -19,6 +19,7 @@ use super::data_dir::{self, DataDir, DataLocation};
 use super::node::{DevNode, NodeState, NotRunning};
 use super::options::CLIENT_LISTENER;
 use super::ports::Ports;
+use super::store;
 use barnabas_api::state::advertised::{AdvertisedAddresses, HostAndPorts};
 use barnabas_base::logging::info;
 use barnabas_base::{NodeId, ProducerId};
@@ -218,6 +219,7 @@ impl Cluster {
         self.tokens_aged_ms.store(0, Ordering::Relaxed);
         record_ages::retain_topics(|_| false);
         self.data.reset().await?;
+        self.release_store().await;
         let started = self.start().await;
         if started.is_err() {
             self.crash_all().await;
@@ -276,7 +278,18 @@ impl Cluster {
             }
         }
         self.crash_all().await;
+        if self.data.is_temporary() && self.data.check_marks().is_ok() {
+            self.release_store().await;
+        }
         self.data.close().await;
+    }
+
+    /// With a given id, the store may be that of a real cluster, so its objects stay.
+    async fn release_store(&self) {
+        let config = self.configs.values().find(|it| it.roles.broker);
+        if let Some(config) = config.filter(|_| self.data.has_random_id()) {
+            store::release(config, &self.id()).await;
+        }
     }
 
     /// Waits until all running brokers have applied what the controller has committed so far.

@@ -81,6 +81,9 @@ pub(super) struct DataDir {
 #[derive(Clone, Deserialize, Serialize)]
 struct Stored {
     cluster_id: String,
+    /// Whether the id was drawn here. A given id may be that of a real cluster too.
+    #[serde(default)]
+    has_random_id: bool,
     brokers: usize,
     resets: u32,
     /// The name of a temporary directory. `--data-dir` may have any name, and a copy has another.
@@ -150,6 +153,7 @@ impl DataDir {
         let root = location.root.clone();
         let mut stored = read_state(&root)?.unwrap_or_else(|| Stored {
             cluster_id: cluster_id.map_or_else(|| random::random_uuid().to_string(), Into::into),
+            has_random_id: cluster_id.is_none(),
             brokers,
             resets: 0,
             temporary_name: None,
@@ -185,6 +189,10 @@ impl DataDir {
 
     pub(super) fn cluster_id(&self) -> String {
         self.stored.lock().cluster_id.clone()
+    }
+
+    pub(super) fn has_random_id(&self) -> bool {
+        self.stored.lock().has_random_id
     }
 
     /// The number of resets, including those of earlier processes.

@@ -4,6 +4,7 @@
 //! - `ports`: the ports of the nodes, which stay reserved while a node is down.
 //! - `options`: the options of each node.
 //! - `data_dir`: the directories of the nodes, and the proof that no normal node has used them.
+//! - `store`: deletes the remote segments of a cluster that is reset or ends.
 //! - `node`: one start of a node, on threads of its own.
 //! - `cluster`: starts, stops and resets the nodes.
 //! - `pending`: repeats a check until it succeeds.
@@ -28,6 +29,7 @@ mod progress;
 mod services;
 mod settle;
 mod share_progress;
+mod store;
 
 pub use self::cluster::Cluster;
 pub use self::control::{ControlServer, parse_host};

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -19,6 +20,9 @@ use barnabas_coordinator::group::requests::{
 };
 use barnabas_metadata::image::MetadataImage;
 use barnabas_replica::partition::Partition;
+
+/// Shorter than any check may take, so that a failed wait names the store.
+const DOWNLOAD_WAIT: Duration = Duration::from_secs(1);
 
 /// A value for each partition, which a new topic of the same name does not inherit.
 type ByPartition<T> = Mutex<BTreeMap<(TopicId, i32), T>>;
@@ -283,10 +287,5 @@ async fn count_records(
     offsets: Range<i64>,
     enough: u64,
 ) -> Result<u64, Pending> {
-    if offsets.is_empty() {
-        return Ok(0);
-    }
-    let reader = leader.reader().clone();
-    let counted = leader.run_blocking_read(move || reader.count_records(offsets, enough));
-    Ok(counted.await?)
+    Ok(leader.count_records(offsets, enough, DOWNLOAD_WAIT).await?)
 }
