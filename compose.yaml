@@ -5,6 +5,8 @@
 # docs/secure/security.md: `scripts/secrets && docker compose --profile secure up secure-1 secure-2 secure-3`.
 # The profile `monitoring` has three nodes on localhost:29292, 29293 and 29294, Prometheus on localhost:9090 and
 # Grafana on localhost:3000, as in docs/monitor/alerts.md: `docker compose --profile monitoring up grafana`.
+# The profile `tiered` has three nodes on localhost:29392, 29393 and 29394, with a shared volume as the store of
+# docs/operate/tiered-storage.md: `docker compose --profile tiered up tiered-1 tiered-2 tiered-3`.
 
 x-cluster-node: &cluster-node
   profiles: [cluster]
@@ -60,6 +62,17 @@ x-monitored-options: &monitored-options
   CLUSTER_ID: mT3kXw0bQeuYh7Zr1pLc9A
   KAFKA_CONTROLLER_QUORUM_VOTERS: 1@monitored-1:9093,2@monitored-2:9093,3@monitored-3:9093
   KAFKA_HTTP_ADDRESS: ":9404"
+
+x-tiered-node: &tiered-node
+  <<: *cluster-node
+  profiles: [tiered]
+
+x-tiered-options: &tiered-options
+  <<: *cluster-options
+  CLUSTER_ID: Xc7bJ2pYRk6uVn0aTq4eHw
+  KAFKA_CONTROLLER_QUORUM_VOTERS: 1@tiered-1:9093,2@tiered-2:9093,3@tiered-3:9093
+  KAFKA_REMOTE_LOG_STORAGE_URL: file:///var/lib/tiered
+  KAFKA_REMOTE_LOG_MANAGER_TASK_INTERVAL_MS: "1000"
 
 services:
   barnabas:
@@ -179,6 +192,42 @@ services:
     volumes:
       - monitored-3:/var/lib/barnabas
 
+  tiered-1:
+    <<: *tiered-node
+    ports:
+      - "127.0.0.1:29392:9092"
+    environment:
+      <<: *tiered-options
+      KAFKA_NODE_ID: "1"
+      KAFKA_ADVERTISED_LISTENERS: HOST://localhost:29392,NETWORK://tiered-1:19092
+    volumes:
+      - tiered-1:/var/lib/barnabas
+      - tiered-store:/var/lib/tiered
+
+  tiered-2:
+    <<: *tiered-node
+    ports:
+      - "127.0.0.1:29393:9092"
+    environment:
+      <<: *tiered-options
+      KAFKA_NODE_ID: "2"
+      KAFKA_ADVERTISED_LISTENERS: HOST://localhost:29393,NETWORK://tiered-2:19092
+    volumes:
+      - tiered-2:/var/lib/barnabas
+      - tiered-store:/var/lib/tiered
+
+  tiered-3:
+    <<: *tiered-node
+    ports:
+      - "127.0.0.1:29394:9092"
+    environment:
+      <<: *tiered-options
+      KAFKA_NODE_ID: "3"
+      KAFKA_ADVERTISED_LISTENERS: HOST://localhost:29394,NETWORK://tiered-3:19092
+    volumes:
+      - tiered-3:/var/lib/barnabas
+      - tiered-store:/var/lib/tiered
+
   prometheus:
     profiles: [monitoring]
     image: prom/prometheus:v3.5.0
@@ -225,4 +274,8 @@ volumes:
   monitored-1:
   monitored-2:
   monitored-3:
+  tiered-1:
+  tiered-2:
+  tiered-3:
+  tiered-store:
   prometheus:
