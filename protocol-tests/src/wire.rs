@@ -312,6 +312,12 @@ impl Connection {
         self.offset_at(topic, 0, -2)
     }
 
+    /// The first offset of partition 0 that is not only in remote storage.
+    #[track_caller]
+    pub fn local_start_offset(&mut self, topic: &str) -> i64 {
+        self.call(8, &list_offsets(topic, 0, -4)).topics[0].partitions[0].offset
+    }
+
     #[track_caller]
     fn offset_at(&mut self, topic: &str, partition: i32, timestamp: i64) -> i64 {
         let request = list_offsets(topic, partition, timestamp);

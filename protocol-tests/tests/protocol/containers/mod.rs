@@ -10,3 +10,4 @@ mod monitored_nodes_serve_metrics;
 mod node;
 mod project;
 mod testcontainers_modules_start_the_image;
+mod tiered_nodes_share_a_store;

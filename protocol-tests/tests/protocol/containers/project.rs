@@ -1,5 +1,6 @@
 //! Containers that belong together, as those of a compose file do.
 
+use std::collections::BTreeSet;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
@@ -22,6 +23,7 @@ pub(super) struct Project {
     image: &'static str,
     network: String,
     directory: TempDir,
+    volumes: BTreeSet<String>,
     pub(super) containers: Vec<Container>,
     /// The options of kcat for TLS and SASL.
     pub(super) client_options: Vec<String>,
@@ -33,6 +35,7 @@ impl Project {
             image: image_under_test()?,
             network: format!("barnabas-test-{}", free_port()),
             directory: tempfile::tempdir().unwrap(),
+            volumes: BTreeSet::new(),
             containers: Vec::new(),
             client_options: Vec::new(),
         };
@@ -45,6 +48,13 @@ impl Project {
 
     pub(super) fn path(&self, name: &str) -> String {
         self.directory.path().join(name).display().to_string()
+    }
+
+    /// The name of a volume that ends with the project. Docker creates it at its first mount.
+    pub(super) fn volume(&mut self, name: &str) -> String {
+        let volume = format!("{}-{name}", self.network);
+        self.volumes.insert(volume.clone());
+        volume
     }
 
     /// Creates the stores of the brokers, whose certificate is not valid for the names of containers.
@@ -138,6 +148,9 @@ impl Project {
 impl Drop for Project {
     fn drop(&mut self) {
         self.containers.clear();
+        for volume in &self.volumes {
+            docker(&["volume", "rm", volume]);
+        }
         docker(&["network", "rm", &self.network]);
     }
 }

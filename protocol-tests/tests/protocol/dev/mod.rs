@@ -11,4 +11,5 @@ mod the_clock_advances;
 mod the_command_starts_and_ends;
 mod the_console_producer_writes_once;
 mod the_manual_works;
+mod tiered_topics_are_counted_and_reset;
 mod waits_end_at_their_condition;

@@ -3,3 +3,4 @@
 mod first_mistakes_are_explained;
 mod first_steps_work_as_printed;
 mod links_resolve;
+mod tiered_storage_works_as_printed;

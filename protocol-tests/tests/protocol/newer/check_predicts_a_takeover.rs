@@ -13,7 +13,7 @@ use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use protocol_tests::acls::{self, ALLOW_EVERYONE, AUTHORIZER, acl};
 use protocol_tests::broker::{binary, free_port, without_kafka_variables};
 use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles};
-use protocol_tests::log_dirs::{files_below, prepare_with_kafka_data, utf8};
+use protocol_tests::log_dirs::{files_below, prepare_with_kafka_data, utf8, with_suffix};
 use protocol_tests::process::run;
 use protocol_tests::recording_proxy::RecordingProxy;
 use protocol_tests::topics::{BROKER, GROUP, alter_option, create_topic};
@@ -364,7 +364,7 @@ fn tiered_topics_and_dynamic_options_are_found_with_requests_that_only_describe(
         0
     );
     let expected = [
-        "BLOCKER: tiered storage",
+        "BLOCKER: tiered storage has no store",
         "Where: topic archive, topic old\n",
         "metric.reporters=a.Own",
         "Blockers: 1, unchecked: 0, warnings: 2.",
@@ -379,6 +379,93 @@ fn tiered_topics_and_dynamic_options_are_found_with_requests_that_only_describe(
         "Metadata",
     ];
     assert_eq!(Vec::from_iter(apis), describing);
+}
+
+#[test]
+fn a_tiered_topic_passes_unless_a_plug_in_has_its_records() {
+    skip_unless_barnabas!();
+    let store = tempfile::tempdir().unwrap();
+    let mut node = Broker::start_with(&[
+        (
+            "remote.log.storage.url",
+            &format!("file://{}", utf8(store.path())),
+        ),
+        ("remote.log.manager.task.interval.ms", "100"),
+        ("rlmm.config.remote.log.metadata.topic.num.partitions", "1"),
+    ]);
+    let mut client = Connection::open(&node);
+    create_topic(
+        &mut client,
+        "t",
+        &[
+            ("remote.storage.enable", "true"),
+            ("local.retention.ms", "1"),
+        ],
+    );
+    client.produce("t", -1, &[b"remote"]);
+    node.wait_until("the record has left the disk", || {
+        client.local_start_offset("t") == 1
+    });
+    let passed = ["Blockers: 0, unchecked: 0, warnings: 0."];
+    check_brokers(&node).expect(0, &passed);
+    node.stop();
+    check_file(&node).expect(0, &passed);
+
+    // A log that Apache Kafka has tiered lacks only the mark.
+    for mark in with_suffix(files_below(&node.log_dir()), "tiered") {
+        fs::remove_file(mark).unwrap();
+    }
+    check_file(&node).expect(
+        1,
+        &["BLOCKER: tiered storage with a plug-in", "Where: topic t\n"],
+    );
+    node.launch();
+    assert!(
+        node.wait_for_exit()
+            .1
+            .contains("in the format of a plug-in")
+    );
+}
+
+#[test]
+fn a_store_that_would_prevent_the_start_is_a_blocker_and_none_is_created() {
+    skip_unless_barnabas!();
+    let mut node = Broker::start();
+    node.stop();
+    let inside = |path: &str| format!("file://{}", utf8(&node.directory().join(path)));
+    let file = node.write_properties();
+    for (url, code, expected) in [
+        (inside("store"), 0, "Blockers: 0"),
+        (
+            inside("unmounted/store"),
+            1,
+            "its parent directory does not exist",
+        ),
+        (
+            format!("file://{}/store", utf8(&node.log_dir())),
+            1,
+            "inside a log directory",
+        ),
+        (
+            format!("s3://key:{SECRET}@bucket"),
+            1,
+            "BLOCKER: remote.log.storage.url is invalid",
+        ),
+        (
+            "s3://bucket".to_owned(),
+            1,
+            "there are no keys for the bucket",
+        ),
+    ] {
+        let (mut command, option) = (
+            Command::new(binary()),
+            format!("remote.log.storage.url={url}"),
+        );
+        command.env_clear();
+        check_with(command, &["--config", utf8(&file), "--override", &option])
+            .expect(code, &[expected]);
+    }
+    assert!(!node.directory().join("store").exists());
 }
 
 #[test]

@@ -1,0 +1,120 @@
+//! `barnabas dev` with a declared topic whose records are in a store.
+
+use std::fs;
+use std::path::PathBuf;
+
+use nix::sys::signal::Signal;
+use protocol_tests::dev::DevCluster;
+use protocol_tests::log_dirs::{files_below, utf8};
+use protocol_tests::skip_unless_barnabas;
+use protocol_tests::topics::set_option;
+use protocol_tests::transactions::TransactionVersion::V2;
+use protocol_tests::transactions::TransactionalProducer;
+use protocol_tests::wait::wait_until;
+use serde_json::json;
+use tempfile::TempDir;
+
+/// A directory with the store and the declaration of the topic `t`.
+struct Place(TempDir);
+
+impl Place {
+    fn new() -> Self {
+        let place = Self(tempfile::tempdir().unwrap());
+        let topics = "topics:\n  t: {config: {remote.storage.enable: true, local.retention.ms: 1}}";
+        fs::write(place.0.path().join("resources.yaml"), topics).unwrap();
+        place
+    }
+
+    fn store(&self) -> PathBuf {
+        self.0.path().join("store")
+    }
+
+    fn start(&self, variables: &[(&str, &str)]) -> DevCluster {
+        let mut command = DevCluster::command(1);
+        let url = format!("remote.log.storage.url=file://{}", utf8(&self.store()));
+        command.args(["--override", &url]);
+        command.args(["--override", "remote.log.manager.task.interval.ms=50"]);
+        command
+            .arg("--resources")
+            .arg(self.0.path().join("resources.yaml"));
+        DevCluster::start_command(command.envs(variables.iter().copied()))
+    }
+}
+
+/// Writes three records, and waits until they are only in the store.
+fn write_remote_records(dev: &DevCluster) {
+    let mut client = dev.connect(1);
+    let end = client.produce("t", -1, &[b"0", b"1", b"2"]) + 3;
+    wait_until("the records have left the disk", || {
+        client.local_start_offset("t") == end
+    });
+}
+
+#[test]
+fn waits_count_remote_and_local_records_without_aborted_ones() {
+    skip_unless_barnabas!();
+    let place = Place::new();
+    let dev = place.start(&[]);
+    let mut client = dev.connect(1);
+    let mut producer = TransactionalProducer::init(&mut client, "x", V2);
+    for commits in [true, false] {
+        producer.send(&mut client, "t", 0, "at 0 and 2");
+        producer.end(&mut client, commits);
+    }
+    wait_until("the markers are written", || client.end_offset("t", 0) == 4);
+    write_remote_records(&dev);
+    set_option(&mut client, "t", "local.retention.ms", "3600000");
+    client.produce("t", -1, &[b"local"]);
+
+    dev.post("/wait", json!({"for": "records", "topic": "t", "count": 5}));
+    dev.commit("g", "t", 5);
+    for (mut condition, key, count) in [
+        (
+            json!({"for": "records", "topic": "t", "count": 6}),
+            "records",
+            5,
+        ),
+        (
+            json!({"for": "consumed", "group": "g", "topics": ["t"]}),
+            "lag",
+            3,
+        ),
+    ] {
+        condition["timeout_ms"] = 0.into();
+        // On a busy machine, a check may run out of time.
+        wait_until(key, || {
+            dev.call("POST", "/wait", &condition).body[key] == count
+        });
+    }
+}
+
+#[test]
+fn a_reset_and_the_exit_delete_only_the_own_objects() {
+    skip_unless_barnabas!();
+    let place = Place::new();
+    let foreign = ["log", "manifest"].map(|it| place.store().join(format!("t-other/0/0.{it}")));
+    fs::create_dir_all(foreign[0].parent().unwrap()).unwrap();
+    for file in &foreign {
+        fs::write(file, r#"{"cluster_id": "other"}"#).unwrap();
+    }
+    let dev = place.start(&[]);
+    write_remote_records(&dev);
+    assert_eq!(files_below(&place.store()).len(), 2 + 1 + 3);
+    dev.post("/reset", "{}");
+    assert_eq!(files_below(&place.store()).len(), 2 + 1);
+
+    write_remote_records(&dev);
+    assert!(dev.end_with(Signal::SIGTERM).success());
+    assert!(files_below(&place.store()).len() == 2 && foreign.iter().all(|it| it.exists()));
+}
+
+#[test]
+fn the_objects_of_a_given_cluster_id_stay() {
+    skip_unless_barnabas!();
+    let place = Place::new();
+    let dev = place.start(&[("CLUSTER_ID", "q1Sh-9_ISia_zwGINzRvyQ")]);
+    write_remote_records(&dev);
+    dev.post("/reset", "{}");
+    assert!(dev.end_with(Signal::SIGTERM).success());
+    assert_eq!(files_below(&place.store()).len(), 1 + 3);
+}
