@@ -19,5 +19,6 @@ mod requests;
 mod security;
 mod storage;
 mod streams;
+mod tiered;
 mod tools;
 mod transactions;

@@ -1,0 +1,9 @@
+//! Tiered storage with a store in a directory.
+
+mod a_tiered_topic_reads_like_a_local_one;
+mod numbered;
+mod reads;
+mod replicas_skip_the_remote_part;
+mod retention_spans_disk_and_store;
+mod store;
+mod trouble_with_the_store_loses_nothing;

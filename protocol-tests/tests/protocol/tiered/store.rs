@@ -1,0 +1,102 @@
+//! A store in a temporary directory, and the nodes that use it.
+
+use std::fs;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use protocol_tests::Broker;
+use protocol_tests::log_dirs::{files_below, paths_in, utf8, with_suffix};
+use protocol_tests::wait::{pause, wait_until};
+use tempfile::TempDir;
+
+pub(super) const URL: &str = "remote.log.storage.url";
+
+const QUICK_ROUNDS: &[(&str, &str)] = &[
+    ("remote.log.manager.task.interval.ms", "50"),
+    ("rlmm.config.remote.log.metadata.topic.num.partitions", "2"),
+    ("transaction.state.log.num.partitions", "1"),
+    ("log.retention.check.interval.ms", "50"),
+    ("log.initial.task.delay.ms", "0"),
+    ("log.segment.delete.delay.ms", "0"),
+];
+
+pub(super) struct Store {
+    parent: TempDir,
+    pub(super) url: String,
+}
+
+impl Store {
+    pub(super) fn new() -> Self {
+        let parent = tempfile::tempdir().unwrap();
+        let url = format!("file://{}/store", parent.path().display());
+        Self { parent, url }
+    }
+
+    pub(super) fn path(&self) -> PathBuf {
+        self.parent.path().join("store")
+    }
+
+    /// The options of a node with this store, followed by `others`.
+    pub(super) fn options<'a>(&'a self, others: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
+        [QUICK_ROUNDS, &[(URL, &self.url)], others].concat()
+    }
+
+    #[track_caller]
+    pub(super) fn start_node(&self, others: &[(&str, &str)]) -> Broker {
+        Broker::start_with(&self.options(others))
+    }
+
+    /// All files but the one that names the owner, also while the store is away.
+    pub(super) fn objects(&self) -> Vec<PathBuf> {
+        let mut files = files_below(self.parent.path());
+        files.retain(|it| !it.ends_with("barnabas/owner"));
+        files
+    }
+
+    /// The first offsets of the complete copies, in ascending order.
+    pub(super) fn segments(&self) -> Vec<i64> {
+        let manifests = with_suffix(self.objects(), ".manifest");
+        manifests.iter().map(|it| base_offset(it)).collect()
+    }
+
+    #[track_caller]
+    pub(super) fn object(&self, offset: i64, suffix: &str) -> PathBuf {
+        let mut objects = with_suffix(self.objects(), suffix).into_iter();
+        objects.find(|it| base_offset(it) == offset).unwrap()
+    }
+
+    /// Waits until the store has one segment for each of these offsets, and no other object.
+    #[track_caller]
+    pub(super) fn wait_for_segments(&self, offsets: Range<i64>) {
+        let wanted = Vec::from_iter(offsets);
+        wait_until(&format!("the store has the segments {wanted:?}"), || {
+            self.segments() == wanted && self.objects().len() == 3 * wanted.len()
+        });
+    }
+
+    /// Renames the directory, which then looks like a disk that is not mounted.
+    pub(super) fn take_away(&self) {
+        fs::rename(self.path(), self.parent.path().join("away")).unwrap();
+    }
+
+    pub(super) fn bring_back(&self) {
+        fs::rename(self.parent.path().join("away"), self.path()).unwrap();
+    }
+}
+
+/// The base offset of the first segment file of `t-0` in a log directory.
+pub(super) fn first_local_segment(log_dir: &Path) -> Option<i64> {
+    let segments = with_suffix(paths_in(&log_dir.join("t-0")), ".log");
+    segments.first().map(|it| base_offset(it))
+}
+
+/// Gives the jobs of tiered storage the time to do what they must not do.
+pub(super) fn let_rounds_pass() {
+    pause(Duration::from_millis(250));
+}
+
+fn base_offset(file: &Path) -> i64 {
+    let name = utf8(file.file_name().unwrap().as_ref());
+    name[..20].parse().unwrap()
+}
