@@ -16,7 +16,7 @@ use super::producers::{CompletedTxn, Producers};
 use super::read;
 use super::segment::Segment;
 use super::segment::scan::{BatchScanner, HEADERS_CHUNK_BYTES, ScannedBatch};
-use barnabas_os::disk::Disk;
+use barnabas_os::disk::{Disk, OpenMode};
 use barnabas_protocol::records::batch::HEADER_LEN;
 
 /// Updates the producer state with a batch of the log. Returns the transaction that the batch
@@ -62,6 +62,20 @@ pub(super) fn snapshot_at(
     Ok(snapshot::encode_snapshot(
         &known.producers.stored_producers(),
     ))
+}
+
+/// Writes the snapshot at the base offset of a flushed segment if it is missing or damaged. The
+/// caller syncs the directory.
+pub(super) fn restore_snapshot(log: &Log, offset: i64) -> Result<(), Fault> {
+    let (disk, log_start) = (log.cache.disk(), log.log_start_offset());
+    let path = layout::segment_file_path(&log.dir, offset, SegmentFile::Snapshot);
+    if offset <= log_start || read_snapshot(disk, &path)?.is_some() {
+        return Ok(());
+    }
+    let producers = snapshot_at(&log.segments, log_start..offset)?;
+    snapshot::write_bytes(disk, &log.dir, offset, &producers)?;
+    let written = disk.open(&path, OpenMode::Write);
+    written.and_then(|it| it.sync_data()).with_path(&path)
 }
 
 /// The producer state at an offset.

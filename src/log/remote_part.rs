@@ -139,6 +139,12 @@ impl Log {
         }
         self.is_modified = true;
         self.complete_epoch_file()?;
+        // This snapshot will be the only local trace of the producers in the deleted segments.
+        match rebuild_producers::restore_snapshot(self, self.segments[count].base_offset) {
+            // A full disk needs the deletion more.
+            Err(fault) if fault.is_transient() => {}
+            restored => restored?,
+        }
         self.store_mark(LocalStart(self.segments[count].base_offset))?;
         let segments: Vec<_> = self.segments.drain(..count).collect();
         self.shared.set_segments(self.segments.clone());
