@@ -3,6 +3,7 @@
 //! A read never waits for the store. It finds its records in the cache, or starts their download and
 //! fails with `Pending`; the end of the download wakes the waiters of the partition.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -239,12 +240,32 @@ impl Partition {
         let mut found = self.run_blocking_search(search).await?;
         if self.reader().has_remote_part()
             && let Some(remote) = self.remote_summary(deadline).await?.max_timestamp
-            && found.is_none_or(|local| local.timestamp <= remote)
         {
-            let earlier = self.offset_by_time(remote, i64::MAX, deadline).await?;
+            let local = found.map_or(0, |it| it.timestamp.max(0));
+            let earlier = self.search_max_timestamp(local..=remote, deadline).await?;
             found = earlier.or(found);
         }
         Ok(found.filter(|it| it.offset < end_offset))
+    }
+
+    /// The first record with the largest of these timestamps. The last one usually has a record.
+    /// If DeleteRecords has removed that from its segment, the others are bisected.
+    async fn search_max_timestamp(
+        self: &Arc<Self>,
+        timestamps: RangeInclusive<i64>,
+        deadline: Instant,
+    ) -> Result<Option<TimestampAndOffset>, PartitionFault> {
+        let (mut low, mut high) = timestamps.into_inner();
+        let (mut wanted, mut found) = (high, None);
+        while low <= high {
+            match self.offset_by_time(wanted, i64::MAX, deadline).await? {
+                Some(record) if record.timestamp >= high => return Ok(Some(record)),
+                Some(record) => (low, found) = (record.timestamp + 1, Some(record)),
+                None => high = wanted - 1,
+            }
+            wanted = low.midpoint(high);
+        }
+        Ok(found)
     }
 
     /// What is copied of a tiered partition.
