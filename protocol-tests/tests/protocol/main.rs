@@ -21,5 +21,6 @@ mod requests;
 mod security;
 mod storage;
 mod streams;
+mod tiered;
 mod tools;
 mod transactions;
