@@ -40,7 +40,8 @@ jobs:
         run: |
           docker run --rm --init --privileged --cgroupns host --shm-size 4g --env CI \
             --volume /tmp --volume /var/lib/docker --volume "$PWD:/checkout:ro" "rust:$RUST_VERSION-bookworm" \
-            bash -c "rustup component add clippy rustfmt && cp -r /checkout /barnabas && cd /barnabas && $TEST_COMMAND"
+            bash -c "curl -fsSL https://micro.mamba.pm/api/micromamba/linux-64/latest | tar -xjC /usr/local bin/micromamba &&
+              rustup component add clippy rustfmt && cp -r /checkout /barnabas && cd /barnabas && $TEST_COMMAND"
 
   macos:
     name: A first record on macOS

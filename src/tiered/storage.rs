@@ -323,7 +323,7 @@ impl TieredStorage {
         let PublishedImage { image, end_offset } = self.metadata();
         let options = image
             .configs
-            .options_of(&Resource::topic(&partition.name.topic));
+            .options_of(&Resource::topic(&*partition.name.topic));
         let options = options.cloned().unwrap_or_default();
         self.with_view(partition, |view| {
             view.options.take_if(|it| !Arc::ptr_eq(&it.0, &options));
