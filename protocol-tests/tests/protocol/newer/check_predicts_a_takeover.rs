@@ -133,14 +133,11 @@ fn a_running_kafka_can_be_taken_over_until_its_level_is_too_high() {
         0
     );
     create_topic(&mut client, "orders", &[("local.retention.ms", "5000")]);
-    let of_topic = "local.retention.ms has no effect";
+    let of_topic = "the options of topics (1)";
     let newer = "supports levels after 4.4-IV2";
     let controller = ["--bootstrap-controller", &node.controller_address()];
-    check_file(&node).expect(
-        0,
-        &[levels, reporter, of_topic, "topic orders", "warnings: 2."],
-    );
-    check_brokers(&node).expect(0, &[levels, reporter, of_topic, newer, "warnings: 3."]);
+    check_file(&node).expect(0, &[levels, reporter, "warnings: 1."]);
+    check_brokers(&node).expect(0, &[levels, reporter, of_topic, newer, "warnings: 2."]);
     check(&controller).expect(
         0,
         &[levels, reporter, "Where: controller 1", "Blockers: 0,"],
