@@ -209,6 +209,8 @@ fn fetches_and_searches_are_the_same_also_after_a_stop_a_deletion_and_a_kill() {
     node.restart();
     let mut client = Connection::open(&node);
     assert_eq!(client.start_offset("t"), 28);
+    // A kill may bring back deleted records of a local log.
+    assert_eq!(delete_records(&mut client, "twin", 28), (0, 28));
     twins.compare(&mut client);
 }
 
