@@ -43,7 +43,7 @@ fn a_record_moves_to_the_store_is_read_and_is_deleted() {
         files.sort();
         let name = |it: &PathBuf| {
             it.extension()
-                .or(it.file_name())
+                .or_else(|| it.file_name())
                 .unwrap()
                 .display()
                 .to_string()
