@@ -17,7 +17,6 @@ use nix::sys::statfs::{TMPFS_MAGIC, fstatfs, statfs};
 use socket2::Socket;
 
 use super::{page_count, page_size};
-use crate::disk::File;
 
 /// The system call number of cachestat(2) on every architecture.
 const SYS_CACHESTAT: libc::c_long = 451;
@@ -56,7 +55,7 @@ pub(crate) fn send_flags(more_follows: bool) -> c_int {
 #[inline]
 pub(crate) fn send_file(
     socket: &Socket,
-    file: &File,
+    file: &impl AsFd,
     mut offset: i64,
     len: usize,
 ) -> io::Result<usize> {
@@ -131,7 +130,7 @@ pub(crate) fn evict(file: &impl AsFd) {
 }
 
 /// Allocates the first `bytes` of a file without writing them.
-pub(crate) fn allocate(file: &File, bytes: u64) -> io::Result<()> {
+pub(crate) fn allocate(file: &impl AsFd, bytes: u64) -> io::Result<()> {
     let len = bytes.try_into().map_err(|_| io::ErrorKind::FileTooLarge)?;
     Ok(fallocate(file, FallocateFlags::empty(), 0, len)?)
 }

@@ -4,6 +4,7 @@
 
 use std::ffi::c_int;
 use std::os::fd::{AsFd, AsRawFd};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::{fs, io, ptr};
 
@@ -11,7 +12,6 @@ use nix::sys::uio::pread;
 use socket2::Socket;
 
 use super::{page_count, page_size};
-use crate::disk::File;
 
 /// The most bytes that are read for one send. What the socket does not accept is read again.
 const SEND_BYTES_MAX: usize = 128 << 10;
@@ -26,7 +26,7 @@ pub(crate) fn send_flags(_more_follows: bool) -> c_int {
 /// Sends up to `len` bytes of a file from `offset`, through a buffer.
 pub(crate) fn send_file(
     socket: &Socket,
-    file: &File,
+    file: &impl AsFd,
     offset: i64,
     len: usize,
 ) -> io::Result<usize> {
@@ -102,8 +102,9 @@ pub(crate) fn can_read_cached() -> bool {
 pub(crate) fn evict(_file: &impl AsFd) {}
 
 /// Allocates the first `bytes` of a file without content, by writing zeros.
-pub(crate) fn allocate(file: &File, bytes: u64) -> io::Result<()> {
+pub(crate) fn allocate(file: &impl AsFd, bytes: u64) -> io::Result<()> {
     const STEP_BYTES: usize = 256 << 10;
+    let file = fs::File::from(file.as_fd().try_clone_to_owned()?);
     let zeros = vec![0; STEP_BYTES];
     for position in (0..bytes).step_by(STEP_BYTES) {
         let rest = usize::try_from(bytes - position).unwrap_or(STEP_BYTES);
