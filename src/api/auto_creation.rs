@@ -227,9 +227,13 @@ fn new_topic(
             )
         }
         names::REMOTE_LOG_METADATA_TOPIC => {
-            let factor = config.remote_log_metadata_replication_factor;
+            let factor = config.rlmm_config_remote_log_metadata_topic_replication_factor;
             let option = "rlmm.config.remote.log.metadata.topic.min.isr";
-            let min_isr = reduce_min_isr(option, config.remote_log_metadata_min_isr, factor);
+            let min_isr = reduce_min_isr(
+                option,
+                config.rlmm_config_remote_log_metadata_topic_min_isr,
+                factor,
+            );
             let configs = vec![
                 ("cleanup.policy", "delete".to_owned()),
                 ("min.insync.replicas", min_isr.to_string()),
@@ -237,7 +241,11 @@ fn new_topic(
                 ("retention.ms", "-1".to_owned()),
                 ("unclean.leader.election.enable", "false".to_owned()),
             ];
-            (config.remote_log_metadata_num_partitions, factor, configs)
+            (
+                config.rlmm_config_remote_log_metadata_topic_num_partitions,
+                factor,
+                configs,
+            )
         }
         _ => {
             // With -1 the default of the controller applies (KIP-1211).

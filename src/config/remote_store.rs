@@ -104,8 +104,9 @@ impl BrokerConfig {
         if !self.remote_log_storage_url.is_empty() {
             StoreLocation::parse(&self.remote_log_storage_url).map_err(invalid(URL_OPTION))?;
         }
-        if !self.s3_endpoint.is_empty() {
-            check_endpoint(&self.s3_endpoint).map_err(invalid(ENDPOINT_OPTION))?;
+        if !self.remote_log_storage_s3_endpoint.is_empty() {
+            check_endpoint(&self.remote_log_storage_s3_endpoint)
+                .map_err(invalid(ENDPOINT_OPTION))?;
         }
         Ok(())
     }

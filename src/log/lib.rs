@@ -22,6 +22,7 @@
 //! - [`truncate`]: removes the newest batches
 //! - [`retention`]: removes the oldest segments
 //! - [`remote_part`]: keeps its start when the oldest segments move to remote storage
+//! - [`mark`]: the file with the two starts of such a log
 //! - [`closed_segment`]: describes a segment for its copy there
 //! - [`excerpt`]: batches that have come back from there
 //! - [`record_ages`]: the age that jumps of the clock add to records
@@ -66,6 +67,7 @@ mod large_batches;
 pub mod layout;
 pub mod leader_epochs;
 pub mod log;
+pub mod mark;
 mod pipelined_batches;
 mod prepare;
 pub mod producers;

@@ -15,6 +15,7 @@ use super::file_cache::{FileCache, LazyFile};
 use super::flush_state;
 use super::layout::{self, SegmentFile};
 use super::leader_epochs::LeaderEpochs;
+use super::mark::Mark;
 use super::producers::takeover::Takeover;
 use super::producers::{
     ActiveProducer, AppendDecision, AppendOrigin, EndTxnMarker, OpenTransaction, PRODUCER_BYTES,
@@ -23,7 +24,6 @@ use super::producers::{
 use super::read::{LogReader, SharedState};
 use super::record_ages::{self, RecordAges};
 use super::rejection::{ProducerFault, Rejection, RejectionReason};
-use super::remote_part::Mark;
 use super::segment::{AppendedBatch, Segment};
 use super::validator::ValidatedBatch;
 use barnabas_base::{LeaderEpoch, TopicId, TopicPartition};

@@ -1,50 +1,20 @@
 //! A log whose oldest segments are only in remote storage (KIP-405).
 //!
 //! Such a log begins below its first segment, and keeps its leader epochs from that beginning on.
-//! An empty file, the *mark*, has both starts in its name: `START-LOCAL_START.tiered`. It is renamed
-//! before any segment is removed, so it needs no space on a full disk, and a recovery can remove
-//! the segments that a crash has brought back. Otherwise they would hide the gap behind them.
+//! `mark` has the file that records this.
 
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::fault::{Fault, WithPath};
 use super::leader_epochs::LeaderEpochs;
 use super::log::{DeletedFiles, Log};
+use super::mark::{LocalStart, Mark};
 use super::producers::snapshot;
 use super::read::LogReader;
 use super::rebuild_producers::{self, snapshot_at};
 use super::segment::Segment;
 use barnabas_base::LeaderEpoch;
-use barnabas_os::disk::{Disk, OpenMode};
-
-const SUFFIX: &str = ".tiered";
-
-/// The first offset that is in the local segments of a log, and not below its log start offset.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct LocalStart(pub i64);
-
-/// The two starts of a log, as the name of its mark has them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Mark {
-    pub(crate) local_start: LocalStart,
-    pub(crate) log_start: i64,
-}
-
-impl Mark {
-    pub(crate) fn parse(name: &str) -> Option<Self> {
-        let (log_start, local_start) = name.strip_suffix(SUFFIX)?.split_once('-')?;
-        Some(Self {
-            log_start: log_start.parse().ok()?,
-            local_start: LocalStart(local_start.parse().ok()?),
-        })
-    }
-
-    fn path(self, dir: &Path) -> PathBuf {
-        let (log_start, local_start) = (self.log_start, self.local_start.0);
-        dir.join(format!("{log_start:020}-{local_start:020}{SUFFIX}"))
-    }
-}
+use barnabas_os::disk::OpenMode;
 
 /// What a log needs to continue at an offset without the records before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -256,10 +226,4 @@ impl Log {
 /// Whether a producer snapshot from remote storage can be read.
 pub fn is_valid_snapshot(bytes: &[u8]) -> bool {
     snapshot::decode_snapshot(bytes).is_some()
-}
-
-/// The mark in the directory of a log that is not open.
-pub(crate) fn read_mark(disk: Disk, dir: &Path) -> Option<Mark> {
-    let entries = disk.list(dir).ok()?;
-    entries.iter().filter_map(|it| Mark::parse(&it.name)).max()
 }

@@ -4,8 +4,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use futures_util::future::BoxFuture;
 
-use crate::partition::Partition;
-use barnabas_base::LeaderEpoch;
+use barnabas_base::{LeaderEpoch, TopicId};
 use barnabas_log::excerpt::Excerpt;
 use barnabas_log::remote_part::History;
 
@@ -13,16 +12,16 @@ use barnabas_log::remote_part::History;
 pub trait RemoteTier: Send + Sync {
     /// The records at an offset below the first local segment. If they are not in the cache, their
     /// download begins, and the waiters of the partition are woken at its end.
-    fn cached(self: Arc<Self>, partition: &Arc<Partition>, offset: i64) -> Cached;
+    fn cached(self: Arc<Self>, partition: (TopicId, i32), offset: i64) -> Cached;
 
     /// Forgets the cached records at an offset, because their files cannot be read.
-    fn discard(&self, partition: &Partition, offset: i64);
+    fn discard(&self, partition: (TopicId, i32), offset: i64);
 
     /// An offset from `offset` on that lies shortly before the first remote record with at least
     /// this timestamp; `None` if there is no such record below `end_offset`.
     fn approach_time(
         self: Arc<Self>,
-        partition: Arc<Partition>,
+        partition: (TopicId, i32),
         offsets: (i64, i64),
         timestamp: i64,
     ) -> BoxFuture<'static, Result<Option<i64>, RemoteFault>>;
@@ -30,17 +29,17 @@ pub trait RemoteTier: Send + Sync {
     /// What the list says of the remote segments that agree with the log.
     fn summary(
         self: Arc<Self>,
-        partition: Arc<Partition>,
+        partition: (TopicId, i32),
     ) -> BoxFuture<'static, Result<RemoteSummary, RemoteFault>>;
 
     /// A rough timestamp of a remote record, from what is in memory.
-    fn timestamp_near(&self, partition: &Partition, offset: i64) -> Option<i64>;
+    fn timestamp_near(&self, partition: (TopicId, i32), offset: i64) -> Option<i64>;
 
     /// The history with which a follower continues behind the remote part of its leader. The first
     /// call begins the search, and a later one has the result.
     fn resume_point(
         self: Arc<Self>,
-        partition: &Arc<Partition>,
+        partition: (TopicId, i32),
         epoch: LeaderEpoch,
     ) -> Option<Arc<History>>;
 }

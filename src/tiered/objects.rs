@@ -170,13 +170,19 @@ impl Objects {
             Ok(_) => Ok(()),
             Err(fault) if fault.is_loss() => Err(fault),
             // A range beyond the end fails like any other request.
-            Err(fault) => match self.size(key).await {
-                Ok(size) if size < range.end => Ok(()),
-                Ok(_) | Err(_) => Err(fault),
+            Err(fault) => match self.is_shorter(key, range.end).await {
+                true => Ok(()),
+                false => Err(fault),
             },
         };
         is_short?;
         Err(damaged(key, "it is too short"))
+    }
+
+    /// Explains a failed read. If the store hangs, this must not delay the report of that much more.
+    async fn is_shorter(&self, key: &str, bytes: u64) -> bool {
+        let size = clock::timeout(Duration::from_secs(5), self.size(key)).await;
+        matches!(size, Ok(Ok(size)) if size < bytes)
     }
 
     pub(crate) async fn size(&self, key: &str) -> Result<u64, Fault> {
@@ -201,9 +207,7 @@ impl Objects {
     ) -> Result<(Indexes, History), Fault> {
         let key = key(partition, segment, INDEXES);
         let bytes = match self.get(&key, 0..INDEXES_BYTES_MAX).await {
-            Err(fault) if !fault.is_loss() && matches!(self.size(&key).await, Ok(0)) => {
-                Bytes::new()
-            }
+            Err(fault) if !fault.is_loss() && self.is_shorter(&key, 1).await => Bytes::new(),
             bytes => bytes?,
         };
         let decoded = indexes::decode(&bytes, (segment.id, &segment.offsets, segment.size));

@@ -13,7 +13,7 @@ use crate::cache::{Download, Reason};
 use crate::cover::{Cover, Piece};
 use crate::fault::Fault;
 use crate::indexes::{CHUNK_BYTES, Indexes};
-use crate::list::follower::Freshness;
+use crate::list::follower::{Freshness, PartitionKey};
 use crate::objects::{self, LOG};
 use crate::stats::Counter;
 use crate::storage::{TieredStorage, name_of};
@@ -34,7 +34,10 @@ const FIRST_AHEAD_CHUNKS: usize = 2;
 const NOT_READ: &str = "records cannot be read from remote storage";
 
 impl RemoteTier for TieredStorage {
-    fn cached(self: Arc<Self>, partition: &Arc<Partition>, offset: i64) -> Cached {
+    fn cached(self: Arc<Self>, key: PartitionKey, offset: i64) -> Cached {
+        let Some(partition) = &self.links.replicas.partition(key.0, key.1) else {
+            return Cached::Absent(RemoteFault::Pending);
+        };
         let Some(hit) = self.cache.read(partition.key(), offset, partition.reader()) else {
             let jobs_max = self.options().config.remote_log_reader_max_pending_tasks;
             let begun = self.begin_download(partition, offset, Reason::Demand, jobs_max);
@@ -54,18 +57,20 @@ impl RemoteTier for TieredStorage {
         }
     }
 
-    fn discard(&self, partition: &Partition, offset: i64) {
-        self.cache.discard(partition.key(), offset);
-        partition.wake_all();
+    fn discard(&self, key: PartitionKey, offset: i64) {
+        self.cache.discard(key, offset);
+        if let Some(partition) = self.links.replicas.partition(key.0, key.1) {
+            partition.wake_all();
+        }
     }
 
     fn approach_time(
         self: Arc<Self>,
-        partition: Arc<Partition>,
+        key: PartitionKey,
         (from, end): (i64, i64),
         timestamp: i64,
     ) -> BoxFuture<'static, Result<Option<i64>, RemoteFault>> {
-        self.look_up(partition, move |this, partition| async move {
+        self.look_up(key, move |this, partition| async move {
             let cover = this.cover_without_hole(&partition, from, end).await?;
             let hole = cover.first_hole(from..end);
             // The record may be in a hole, unless an earlier piece has it.
@@ -90,9 +95,9 @@ impl RemoteTier for TieredStorage {
 
     fn summary(
         self: Arc<Self>,
-        partition: Arc<Partition>,
+        key: PartitionKey,
     ) -> BoxFuture<'static, Result<RemoteSummary, RemoteFault>> {
-        self.look_up(partition, |this, partition| async move {
+        self.look_up(key, |this, partition| async move {
             let cover = this
                 .cover(&partition, Freshness::After(clock::now()))
                 .await?;
@@ -108,8 +113,8 @@ impl RemoteTier for TieredStorage {
         })
     }
 
-    fn timestamp_near(&self, partition: &Partition, offset: i64) -> Option<i64> {
-        let cover = self.known_cover(partition)?;
+    fn timestamp_near(&self, key: PartitionKey, offset: i64) -> Option<i64> {
+        let cover = self.known_cover(key)?;
         let later = cover.from(offset);
         let (piece, before) = (
             later.first()?,
@@ -126,10 +131,11 @@ impl RemoteTier for TieredStorage {
 
     fn resume_point(
         self: Arc<Self>,
-        partition: &Arc<Partition>,
+        key: PartitionKey,
         epoch: LeaderEpoch,
     ) -> Option<Arc<History>> {
-        self.take_resume_point(partition, epoch)
+        let partition = self.links.replicas.partition(key.0, key.1)?;
+        self.take_resume_point(&partition, epoch)
     }
 }
 
@@ -137,9 +143,12 @@ impl TieredStorage {
     /// Runs a lookup on the thread of the reads, for as long as its caller waits.
     fn look_up<T: Send + 'static, F: Future<Output = Result<T, Fault>> + Send + 'static>(
         self: Arc<Self>,
-        partition: Arc<Partition>,
+        key: PartitionKey,
         lookup: impl FnOnce(Arc<Self>, Arc<Partition>) -> F,
     ) -> BoxFuture<'static, Result<T, RemoteFault>> {
+        let Some(partition) = self.links.replicas.partition(key.0, key.1) else {
+            return Box::pin(async { Err(RemoteFault::Pending) });
+        };
         let (mut sender, receiver) = oneshot::channel();
         let (this, lookup) = (self.clone(), lookup(self.clone(), partition.clone()));
         let _ = self.reads.send(Box::pin(async move {
@@ -350,7 +359,7 @@ impl TieredStorage {
     }
 
     fn read_ahead(self: &Arc<Self>, partition: &Arc<Partition>, from: i64, reason: Reason) {
-        let Some(cover) = self.known_cover(partition) else {
+        let Some(cover) = self.known_cover(partition.key()) else {
             return;
         };
         let chunks_max = match reason {

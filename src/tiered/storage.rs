@@ -332,16 +332,8 @@ impl TieredStorage {
     }
 
     /// The last cover that a job has computed.
-    pub(crate) fn known_cover(&self, partition: &Partition) -> Option<Arc<Cover>> {
-        Some(
-            self.views
-                .lock()
-                .get(&partition.key())?
-                .cover
-                .as_ref()?
-                .1
-                .clone(),
-        )
+    pub(crate) fn known_cover(&self, key: PartitionKey) -> Option<Arc<Cover>> {
+        Some(self.views.lock().get(&key)?.cover.as_ref()?.1.clone())
     }
 
     pub(crate) fn with_view<T>(
@@ -455,7 +447,7 @@ impl TieredStorage {
         let tiering = log.config().tiering?;
         partition.check_leader(-1).ok()?;
         let (cover, log_start) = (
-            self.known_cover(partition).unwrap_or_default(),
+            self.known_cover(partition.key()).unwrap_or_default(),
             log.log_start_offset(),
         );
         let mut closed = log.closed_segment_sizes();

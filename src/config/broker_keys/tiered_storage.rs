@@ -21,31 +21,31 @@ macro_rules! tiered_storage_keys {
     /// The store of tiered topics: `file:///DIRECTORY` or `s3://BUCKET/PREFIX`.
     "remote.log.storage.url" remote_log_storage_url: String = "", Any, ReadOnly, Own;
     /// The address of an S3 server other than Amazon's; by default `AWS_ENDPOINT_URL`.
-    "remote.log.storage.s3.endpoint" s3_endpoint: String = "", Any, ReadOnly, Own;
+    "remote.log.storage.s3.endpoint" remote_log_storage_s3_endpoint: String = "", Any, ReadOnly, Own;
     /// The region of the bucket; by default `AWS_REGION`, or else `us-east-1`.
-    "remote.log.storage.s3.region" s3_region: String = "", Any, ReadOnly, Own;
+    "remote.log.storage.s3.region" remote_log_storage_s3_region: String = "", Any, ReadOnly, Own;
     /// The id of the access key for the bucket; by default `AWS_ACCESS_KEY_ID`.
     "remote.log.storage.s3.access.key.id"
-        s3_access_key_id: Option<Password> = Null, Any, ReadOnly, Own;
+        remote_log_storage_s3_access_key_id: Option<Password> = Null, Any, ReadOnly, Own;
     /// The secret of that access key; by default `AWS_SECRET_ACCESS_KEY`.
     "remote.log.storage.s3.secret.access.key"
-        s3_secret_access_key: Option<Password> = Null, Any, ReadOnly, Own;
+        remote_log_storage_s3_secret_access_key: Option<Password> = Null, Any, ReadOnly, Own;
     /// A file with the keys in the format of `~/.aws/credentials`, which is read again when it is a
     /// minute old; by default `AWS_SHARED_CREDENTIALS_FILE`.
     "remote.log.storage.s3.credentials.file"
-        s3_credentials_file: String = "", Any, ReadOnly, Own;
+        remote_log_storage_s3_credentials_file: String = "", Any, ReadOnly, Own;
     /// Whether a node without keys asks the metadata service of EC2, ECS or EKS for them.
     "remote.log.storage.s3.metadata.service.enable"
-        s3_metadata_service_enable: bool = "false", Any, ReadOnly, Own;
+        remote_log_storage_s3_metadata_service_enable: bool = "false", Any, ReadOnly, Own;
     /// The number of partitions of `__remote_log_metadata`, the list of remote segments.
     "rlmm.config.remote.log.metadata.topic.num.partitions"
-        remote_log_metadata_num_partitions: i32 = "50", AtLeast(1), ReadOnly, Own;
+        rlmm_config_remote_log_metadata_topic_num_partitions: i32 = "50", AtLeast(1), ReadOnly, Own;
     /// The replication factor of `__remote_log_metadata`.
     "rlmm.config.remote.log.metadata.topic.replication.factor"
-        remote_log_metadata_replication_factor: i16 = "3", AtLeast(1), ReadOnly, Own;
+        rlmm_config_remote_log_metadata_topic_replication_factor: i16 = "3", AtLeast(1), ReadOnly, Own;
     /// `min.insync.replicas` of `__remote_log_metadata`.
     "rlmm.config.remote.log.metadata.topic.min.isr"
-        remote_log_metadata_min_isr: i32 = "2", AtLeast(1), ReadOnly, Own;
+        rlmm_config_remote_log_metadata_topic_min_isr: i32 = "2", AtLeast(1), ReadOnly, Own;
     /// The class that copies segments to remote storage.
     "remote.log.storage.manager.class.name": Option<String> = Null, NonEmptyText, ReadOnly, TieredPlugin;
     /// The class path of the remote storage manager.

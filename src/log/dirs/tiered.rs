@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use super::manager::LogDirs;
 use crate::checkpoint::{self, LEADER_EPOCHS, LOG_STARTS};
 use crate::excerpt::ExcerptDir;
-use crate::{layout, remote_part};
+use crate::{layout, mark};
 use barnabas_base::{FastMap, TopicId, TopicPartition};
 use barnabas_os::disk::Disk;
 
@@ -27,7 +27,7 @@ pub struct LogWithRemotePart {
 impl LogWithRemotePart {
     fn at(path: PathBuf, topic_id: TopicId, checkpointed_start: i64) -> Option<Self> {
         let local_start = *layout::segment_offsets(Disk, &path).ok()?.first()?;
-        let mark = remote_part::read_mark(Disk, &path);
+        let mark = mark::read_mark(Disk, &path);
         // Kafka writes the epochs at once, and the checkpoint of log start offsets later.
         let first_epoch = || checkpoint::read_epochs(Disk, &path.join(LEADER_EPOCHS)).ok();
         let start = match mark {

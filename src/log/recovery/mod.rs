@@ -40,13 +40,13 @@ use super::flush_state;
 use super::layout::{self, FileName, SegmentFile};
 use super::leader_epochs::LeaderEpochs;
 use super::log::{DirDurability, EpochFile, Log, PendingCreation};
+use super::mark::Mark;
 use super::producers::snapshot;
 use super::producers::{CompletedTxn, Producers};
 use super::read::SharedState;
 use super::rebuild_producers::{
     ProducersAtOffset, producers_at, remove_unused_snapshots, replay_batch,
 };
-use super::remote_part::Mark;
 use super::resume_points::LogPosition;
 use super::segment::scan::{
     BatchScanner, HEADERS_CHUNK_BYTES, SEARCH_CHUNK_BYTES, SEGMENT_CHUNK_BYTES, ScanError,

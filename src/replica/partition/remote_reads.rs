@@ -51,7 +51,7 @@ impl Partition {
     /// The log that has the first records from `offset` on.
     pub fn record_source(self: &Arc<Self>, mut offset: i64) -> Result<RecordSource, RemoteFault> {
         while self.is_remote(offset) {
-            match self.tier()?.cached(self, offset) {
+            match self.tier()?.cached(self.key(), offset) {
                 Cached::Absent(fault) => return Err(fault),
                 Cached::Records {
                     excerpt: Some(excerpt),
@@ -108,7 +108,7 @@ impl Partition {
             let Some(tier) = self.tier().ok().filter(|_| is_cached) else {
                 return RemoteFault::Unreadable;
             };
-            tier.discard(self, offset);
+            tier.discard(self.key(), offset);
             RemoteFault::Pending
         })
     }
@@ -235,7 +235,7 @@ impl Partition {
             let tier = self.tier()?;
             let approach = || {
                 tier.clone()
-                    .approach_time(self.clone(), (from, end), timestamp)
+                    .approach_time(self.key(), (from, end), timestamp)
             };
             let Some(offset) = repeat_until(deadline, approach).await? else {
                 return Ok(None);
@@ -257,7 +257,7 @@ impl Partition {
                 Ok(None) => from = end_offset,
                 Err(fault) if fault.is_corruption() => return Err(PartitionFault::read(fault)),
                 Err(_) => {
-                    tier.discard(self, offset);
+                    tier.discard(self.key(), offset);
                     return Err(RemoteFault::Pending.into());
                 }
             }
@@ -309,14 +309,14 @@ impl Partition {
         deadline: Instant,
     ) -> Result<RemoteSummary, RemoteFault> {
         let tier = self.tier()?;
-        repeat_until(deadline, || tier.clone().summary(self.clone())).await
+        repeat_until(deadline, || tier.clone().summary(self.key())).await
     }
 
     /// A rough timestamp at an offset that is only in remote storage.
     pub(super) fn remote_timestamp(&self, offset: i64) -> Option<i64> {
         let offset = offset.max(self.reader().log_start_offset());
         let tier = self.tier().ok().filter(|_| self.is_remote(offset))?;
-        tier.timestamp_near(self, offset)
+        tier.timestamp_near(self.key(), offset)
     }
 }
 

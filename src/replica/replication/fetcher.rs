@@ -566,9 +566,7 @@ impl Fetcher {
             Some(_) if config.tiering.is_none() && config.deletes_remote_part => {
                 Err(FollowerFault::Outdated)
             }
-            Some(tier) => {
-                (tier.resume_point(partition, epoch)).ok_or(FollowerFault::AwaitsRemoteHistory)
-            }
+            Some(tier) => (tier.resume_point(key, epoch)).ok_or(FollowerFault::AwaitsRemoteHistory),
         };
         match history {
             Ok(it) => {

@@ -61,7 +61,10 @@ pub(super) fn add(
     config: &BrokerConfig,
     variable: Variables<'_>,
 ) -> Result<AmazonS3Builder, String> {
-    let options = [&config.s3_access_key_id, &config.s3_secret_access_key];
+    let options = [
+        &config.remote_log_storage_s3_access_key_id,
+        &config.remote_log_storage_s3_secret_access_key,
+    ];
     let options = options.map(|it| it.as_ref().map(|it| it.reveal().to_owned()));
     let variables = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(variable);
     let fixed = |keys| Arc::new(StaticCredentialProvider::new(keys));
@@ -76,15 +79,18 @@ pub(super) fn add(
     };
     if let Some(keys) = key_pair(options, None)? {
         Ok(builder.with_credentials(fixed(keys)))
-    } else if !config.s3_credentials_file.is_empty() {
-        Ok(builder.with_credentials(KeyFile::open(config.s3_credentials_file.clone(), profile)?))
+    } else if !config.remote_log_storage_s3_credentials_file.is_empty() {
+        Ok(builder.with_credentials(KeyFile::open(
+            config.remote_log_storage_s3_credentials_file.clone(),
+            profile,
+        )?))
     } else if let Some(keys) = key_pair(variables, variable("AWS_SESSION_TOKEN"))? {
         Ok(builder.with_credentials(fixed(keys)))
     } else if let Some(path) = variable("AWS_SHARED_CREDENTIALS_FILE") {
         Ok(builder.with_credentials(KeyFile::open(path, profile)?))
     } else if WEB_IDENTITY[..2].iter().all(|it| variable(it.0).is_some()) {
         Ok(with_variables(builder, &WEB_IDENTITY))
-    } else if config.s3_metadata_service_enable {
+    } else if config.remote_log_storage_s3_metadata_service_enable {
         Ok(with_variables(builder, &METADATA_SERVICES))
     } else {
         Err(NO_KEYS.to_owned())

@@ -31,7 +31,7 @@ pub(super) fn open(
         option.or_else(|| names.into_iter().find_map(variable))
     };
     let endpoint = first_of(
-        &config.s3_endpoint,
+        &config.remote_log_storage_s3_endpoint,
         ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"],
     );
     let is_plain = endpoint
@@ -49,7 +49,10 @@ pub(super) fn open(
         }
         builder = builder.with_endpoint(endpoint);
     }
-    if let Some(region) = first_of(&config.s3_region, ["AWS_REGION", "AWS_DEFAULT_REGION"]) {
+    if let Some(region) = first_of(
+        &config.remote_log_storage_s3_region,
+        ["AWS_REGION", "AWS_DEFAULT_REGION"],
+    ) {
         if !region
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))

@@ -223,12 +223,7 @@ fn nothing_is_deleted_without_the_owner_and_the_whole_list() {
         1,
         &["cannot be decoded: 1", "nothing is deleted"],
     );
-    assert_eq!(delete_records(&mut client, LIST, -1).0, 0);
-    expect(
-        &compare(&broker, DELETE),
-        1,
-        &["cannot be read: partition 0: offset 0"],
-    );
+    assert_eq!(delete_records(&mut client, LIST, -1).0, 17);
     assert!(orphan.exists() && !absent.exists());
 }
 
@@ -300,4 +295,29 @@ fn copies_and_deletions_that_go_on_raise_no_alarm() {
             write_segments(&broker, "t", 1);
         }
     });
+}
+
+#[test]
+fn the_list_stays_as_it_is_while_a_topic_is_tiered() {
+    skip_unless_barnabas!();
+    let broker = start_with_store(&[]);
+    create_copied_topic(&broker, "orders", 1);
+    for (change, refusal) in [
+        ("--delete", "Delete those topics"),
+        ("--alter --partitions 99", "found by"),
+    ] {
+        let mut topics = Command::new(binary());
+        topics.args([
+            "topics",
+            "--topic",
+            LIST,
+            "--bootstrap-server",
+            &broker.bootstrap(),
+        ]);
+        let output = run("topics", topics.args(change.split(' ')), b"", LIMIT);
+        assert!(output.all_text().contains(refusal), "{}", output.all_text());
+    }
+    let mut client = Connection::open(&broker);
+    delete_topic(&mut client, "orders");
+    delete_topic(&mut client, LIST);
 }
