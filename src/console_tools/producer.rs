@@ -251,8 +251,7 @@ async fn produce(options: &Options) -> Result<ExitCode, Exception> {
         producer: new_producer(&properties, servers, "console-producer", topic).await?,
         topic,
         waits_for_each_record: options.has("sync"),
-        fails_for_lost_records: options.invocation() == Invocation::Command,
-        has_lost_records: false,
+        ends_at_timeout: options.invocation() == Invocation::Command,
         linger: properties.duration("linger.ms", 0),
         flush_time: None,
     };
@@ -263,14 +262,12 @@ async fn produce(options: &Options) -> Result<ExitCode, Exception> {
     let mut writing = pin!(async {
         let written = writer.write_lines(lines, &format).await;
         // The lines before an invalid one, or before a signal, are written.
-        written.and(writer.flush().await)?;
-        let has_failed = writer.fails_for_lost_records && writer.has_lost_records;
-        Ok::<_, Exception>(ExitCode::from(u8::from(has_failed)))
+        written.and(writer.flush().await)
     });
     let exit_code = tokio::select! {
         biased;
         exit_code = signals.received() => exit_code,
-        written = &mut writing => return written,
+        written = &mut writing => return written.map(|()| ExitCode::SUCCESS),
     };
     stop.send_replace(true);
     let unconfirmed = || {
@@ -288,9 +285,8 @@ struct Writer<'a> {
     producer: Producer,
     topic: &'a str,
     waits_for_each_record: bool,
-    /// Kafka's tool logs each record that it cannot write, and ends with success.
-    fails_for_lost_records: bool,
-    has_lost_records: bool,
+    /// Kafka's tool logs each record that no broker takes in time, and ends with success.
+    ends_at_timeout: bool,
     linger: Duration,
     /// The time until which the pending records wait for further lines.
     flush_time: Option<Instant>,
@@ -351,7 +347,7 @@ impl Writer<'_> {
     }
 
     /// Logs the records that were given up. With `--sync` the first one ends the tool.
-    fn report(&mut self, failed: &[FailedBatch]) -> Result<(), Exception> {
+    fn report(&self, failed: &[FailedBatch]) -> Result<(), Exception> {
         let (topic, mut result) = (self.topic, Ok(()));
         for batch in failed {
             let error = exception_of(topic, batch);
@@ -362,8 +358,7 @@ impl Writer<'_> {
             for _ in 0..batch.records_count {
                 error!("Error when sending message to topic {topic} with error: {error}");
             }
-            self.has_lost_records = true;
-            if self.fails_for_lost_records && batch.error == ErrorCode::RequestTimedOut {
+            if self.ends_at_timeout && batch.error == ErrorCode::RequestTimedOut {
                 result = Err(error);
             }
         }

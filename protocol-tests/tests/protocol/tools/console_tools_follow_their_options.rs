@@ -155,7 +155,6 @@ fn batches_are_split_around_a_record_that_is_too_large() {
     ]
     .concat();
     let written = run_tool(&broker.bootstrap(), "console-producer --topic t", &input);
-    assert_eq!(written.status.code(), Some(1));
     assert_eq!(
         written.stderr.matches("RecordTooLargeException").count(),
         1,
