@@ -24,6 +24,7 @@ pub mod per_worker;
 pub mod process;
 pub mod random;
 mod registered_socket;
+pub mod reserve;
 pub mod resolver;
 mod runtime_id;
 pub mod signals;

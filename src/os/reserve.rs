@@ -1,0 +1,59 @@
+//! A file that holds disk space for the writes without which a node could not leave a full disk.
+//! The file has no content, and its size is its only state.
+
+use std::path::Path;
+
+use super::allocation;
+use super::disk::Disk;
+
+const BYTES: u64 = 8 << 20;
+/// On tmpfs the reserve takes memory, and the time to allocate each page.
+const BYTES_IN_MEMORY: u64 = 512 << 10;
+/// The reserve takes at most one of this many parts of a file system.
+const PARTS: u64 = 16;
+const STEP_BYTES_MIN: u64 = 4 << 10;
+const STEP_BYTES_MAX: u64 = 256 << 10;
+
+/// Gives a reserve to one write in small steps, because producers take whatever the write leaves.
+pub struct Spending {
+    step: u64,
+}
+
+impl Default for Spending {
+    fn default() -> Self {
+        Self {
+            step: STEP_BYTES_MIN,
+        }
+    }
+}
+
+impl Spending {
+    /// Frees some space for the next attempt of the write. Returns false if the reserve is empty.
+    pub fn release(&mut self, reserve: &Path) -> bool {
+        let (held, step) = (allocation::allocated_bytes(reserve), self.step);
+        self.step = STEP_BYTES_MAX.min(2 * step);
+        held > 0 && allocation::shrink(reserve, held.saturating_sub(step)).is_ok()
+    }
+}
+
+/// Creates a reserve or brings it back to its size, with at most half of the free space.
+pub fn refill(disk: Disk, reserve: &Path) {
+    if !allocation::is_useful() {
+        return;
+    }
+    let held = allocation::allocated_bytes(reserve);
+    if held < BYTES
+        && let Some(dir) = reserve.parent()
+        && let Ok(space) = disk.space(dir)
+    {
+        let size = match allocation::is_in_memory(dir) {
+            true => BYTES_IN_MEMORY,
+            false => BYTES,
+        };
+        let wanted = size.min(space.total / PARTS).min(held + space.usable / 2);
+        if wanted >= held + STEP_BYTES_MIN {
+            // Writes work without a reserve, and the next call tries again.
+            let _ = allocation::allocate(reserve, wanted - wanted % STEP_BYTES_MIN);
+        }
+    }
+}
