@@ -37,6 +37,8 @@ pub struct LogConfig {
     pub tiering: Option<Tiering>,
     /// `remote.log.delete.on.disable`.
     pub deletes_remote_part: bool,
+    /// Whether appends on a full disk take the space that tiered storage holds for its list.
+    pub uses_reserve: bool,
     pub file_delete_delay_ms: i64,
     /// `delete.retention.ms`: how long a compacted log keeps tombstones and transaction markers.
     pub delete_retention_ms: i64,
@@ -87,6 +89,7 @@ impl Default for LogConfig {
             retention_bytes: -1,
             tiering: None,
             deletes_remote_part: false,
+            uses_reserve: false,
             file_delete_delay_ms: 60_000,
             delete_retention_ms: 86_400_000,
             min_cleanable_ratio: 0.5,

@@ -66,7 +66,9 @@ impl Log {
     fn write_plain_batches(&mut self, records: &[u8], now_ms: i64) -> Result<usize, Fault> {
         let (config, count_max) = (self.config(), self.batches_for_one_write());
         let (mut headers, mut size, mut end) = (Vec::new(), 0, self.log_end_offset());
-        while headers.len() < count_max
+        // Only the write of a single batch can take space from the reserve.
+        while !config.uses_reserve
+            && headers.len() < count_max
             && let Ok(batch) = Batch::parse(&records[size..])
             && batch.header.base_offset >= end
             && !batch.header.is_control()

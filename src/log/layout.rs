@@ -10,6 +10,10 @@ use barnabas_os::disk::Disk;
 
 /// The suffix of files scheduled for deletion. They are removed at the latest at the next start.
 pub(crate) const DELETED: &str = ".deleted";
+/// The directory of tiered storage. Apache Kafka takes every other name for that of a partition.
+pub(crate) const REMOTE_CACHE_DIR: &str = "remote-log-index-cache";
+/// The file in that directory which holds space for the list of remote segments.
+pub(crate) const RESERVE: &str = "reserve";
 /// The suffix of files of an unfinished compaction. They are removed at the next start.
 pub(crate) const CLEANED: &str = ".cleaned";
 /// The suffix of files of a finished compaction that replace the old segments.

@@ -30,6 +30,7 @@ use barnabas_base::{LeaderEpoch, TopicId, TopicPartition};
 use barnabas_os::clock_jumps;
 use barnabas_os::disk::with_suffix;
 use barnabas_os::memory;
+use barnabas_os::reserve::Spending;
 use barnabas_protocol::records::batch::{Batch, BatchHeader};
 use barnabas_protocol::records::control::ControlRecord;
 use barnabas_protocol::records::record::Records;
@@ -356,6 +357,34 @@ impl Log {
     /// Writes a batch whose offsets are final and makes it visible to readers. Returns whether a
     /// new segment was started for it.
     pub(super) fn write_batch(
+        &mut self,
+        header: &BatchHeader,
+        pieces: &[&[u8]],
+        marker: Option<EndTxnMarker>,
+        now_ms: i64,
+    ) -> Result<bool, Fault> {
+        let mut spending = Spending::default();
+        loop {
+            match self.try_write_batch(header, pieces, marker, now_ms) {
+                Err(fault) if self.makes_space_for(&fault, &mut spending) => {}
+                written => return written,
+            }
+        }
+    }
+
+    /// Frees a part of the reserve if this log may use it, and a write has lacked space.
+    fn makes_space_for(&self, fault: &Fault, spending: &mut Spending) -> bool {
+        fault.is_disk_full()
+            && self.config().uses_reserve
+            && spending.release(
+                &self
+                    .dir
+                    .with_file_name(layout::REMOTE_CACHE_DIR)
+                    .join(layout::RESERVE),
+            )
+    }
+
+    fn try_write_batch(
         &mut self,
         header: &BatchHeader,
         pieces: &[&[u8]],

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 
 use crate::fault::Fault;
 use crate::list::follower::{Freshness, PartitionKey};
@@ -18,8 +18,8 @@ use crate::owner::Owner;
 use crate::storage::{Job, TieredStorage};
 use barnabas_base::logging::{error, info};
 use barnabas_config::remote_store::URL_OPTION;
-use barnabas_os::clock;
-use barnabas_os::tasks::Tasks;
+use barnabas_os::tasks::{self, Tasks};
+use barnabas_os::{allocation, clock};
 use barnabas_replica::partition::Partition;
 
 const LOGGER: &str = "barnabas::tiered::rounds";
@@ -88,7 +88,12 @@ impl TieredStorage {
             tasks.spawn_on_own_thread(name, Box::pin(until_stopped));
         };
         run("tiered-reads", Box::pin(self.clone().serve_reads(waiting)));
-        run("tiered-copies", Box::pin(self.clone().run_rounds()));
+        let this = self.clone();
+        let rounds = async move {
+            let round = Notify::new();
+            tokio::join!(this.run_rounds(&round), this.keep_reserves(&round));
+        };
+        run("tiered-copies", Box::pin(rounds));
     }
 
     async fn serve_reads(self: Arc<Self>, mut waiting: mpsc::UnboundedReceiver<Job>) {
@@ -105,7 +110,16 @@ impl TieredStorage {
         }
     }
 
-    async fn run_rounds(self: Arc<Self>) {
+    /// The reserves exist before any topic is tiered, since a full disk is a reason to tier one.
+    async fn keep_reserves(&self, round: &Notify) {
+        while allocation::is_useful() {
+            round.notified().await;
+            let replicas = self.links.replicas.clone();
+            let _ = tasks::spawn_blocking(move || replicas.dirs().refill_reserves()).await;
+        }
+    }
+
+    async fn run_rounds(self: &Arc<Self>, round: &Notify) {
         let interval = self.options().config.remote_log_manager_task_interval_ms;
         let interval = Duration::from_millis(interval.unsigned_abs().min(u32::MAX.into()));
         let (mut running, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
@@ -128,6 +142,7 @@ impl TieredStorage {
                 () = due => {
                     let now = clock::now();
                     next_round = now + interval;
+                    round.notify_one();
                     let jobs = self.jobs();
                     has_work = self.forget_unused(&jobs) || !jobs.is_empty();
                     for (kind, partition) in jobs {

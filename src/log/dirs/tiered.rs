@@ -1,5 +1,5 @@
-//! What tiered storage needs of the log directories: a place for its cache, and the logs whose first
-//! segments are in remote storage.
+//! What tiered storage needs of the log directories: a place for its cache, a reserve, and the logs
+//! whose first segments are in remote storage.
 //!
 //! A log that Apache Kafka has tiered has no mark. Opening it would raise its log start offset to the
 //! first local segment and cut its leader epochs. Kafka would then delete the remote segments.
@@ -12,9 +12,7 @@ use crate::excerpt::ExcerptDir;
 use crate::{layout, mark};
 use barnabas_base::{FastMap, TopicId, TopicPartition};
 use barnabas_os::disk::Disk;
-
-/// The only name in a log directory that Apache Kafka does not take for that of a partition.
-const CACHE_DIR: &str = "remote-log-index-cache";
+use barnabas_os::reserve;
 
 /// The directory of a log whose history begins below its first segment.
 #[derive(Debug, PartialEq, Eq)]
@@ -67,10 +65,20 @@ impl LogDirs {
         })
     }
 
+    /// Holds space for the list of remote segments in each log directory. Blocks on disk I/O.
+    pub fn refill_reserves(&self) {
+        for dir in self.dirs() {
+            let cache_dir = dir.path().join(layout::REMOTE_CACHE_DIR);
+            // Without the directory, the next call tries again.
+            let _ = Disk.create_dir(&cache_dir);
+            reserve::refill(Disk, &cache_dir.join(layout::RESERVE));
+        }
+    }
+
     /// The directory for records from remote storage, in each log directory that is online.
     pub fn excerpt_dirs(&self) -> Vec<ExcerptDir> {
         let dirs = self.dirs().into_iter().map(|dir| ExcerptDir {
-            path: dir.path().join(CACHE_DIR).join("records"),
+            path: dir.path().join(layout::REMOTE_CACHE_DIR).join("records"),
             files: dir.cache.clone(),
         });
         dirs.collect()

@@ -55,6 +55,7 @@ pub(super) fn log_config(topic: &TopicConfig, broker: &BrokerConfig) -> LogConfi
         retention_bytes: topic.retention_bytes,
         tiering: tiering(topic, broker),
         deletes_remote_part: topic.remote_log_delete_on_disable,
+        uses_reserve: false,
         file_delete_delay_ms: topic.file_delete_delay_ms,
         delete_retention_ms: topic.delete_retention_ms,
         min_cleanable_ratio: topic.min_cleanable_dirty_ratio,
@@ -140,8 +141,11 @@ pub(crate) fn partition_config(
         Arc::make_mut(&mut config.log).tiering = None;
     }
     if topic == REMOTE_LOG_METADATA_TOPIC {
+        let log = Arc::make_mut(&mut config.log);
         // Synced records leave the disk because of this list, so no power loss may shorten it.
-        Arc::make_mut(&mut config.log).flush_messages = 1;
+        log.flush_messages = 1;
+        // Only records in this list let segments leave a disk that an outage of the store has filled.
+        log.uses_reserve = true;
     }
     if [SHARE_GROUP_STATE_TOPIC, REMOTE_LOG_METADATA_TOPIC].contains(&topic) {
         // The state in these topics needs its old records, whatever the options say.

@@ -7,3 +7,4 @@ mod replicas_skip_the_remote_part;
 mod retention_spans_disk_and_store;
 mod store;
 mod trouble_with_the_store_loses_nothing;
+mod uploads_empty_a_full_disk;
