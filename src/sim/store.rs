@@ -15,7 +15,7 @@ use barnabas_os::disk::Disk;
 use barnabas_os::sim::process::Process;
 use barnabas_os::{clock, sim};
 use barnabas_protocol::records::batch::Batches;
-use barnabas_tiered::store::{PartialObject, Store, StoreError, StoreResult};
+use barnabas_tiered::store::{PartialObject, Store, StoreError, StoreResult, Tag};
 
 const LOGGER: &str = "barnabas::sim::store";
 
@@ -92,6 +92,11 @@ impl Content {
         let last_batches = segments.filter_map(|(_, bytes)| Batches::new(bytes).last());
         BTreeSet::from_iter(last_batches.map(|it| it.unwrap().header.next_offset()))
     }
+}
+
+/// Some objects have no tag, like those in a directory. The keys contain random ids.
+fn tag_of(key: &str) -> Tag {
+    (!key.contains('Q')).then(|| key.to_owned())
 }
 
 fn is_of(key: &str, topic: &str) -> bool {
@@ -197,7 +202,7 @@ fn check_synced(key: &str, content: &[u8]) {
 }
 
 impl Store for SimStore {
-    fn put<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, ()> {
+    fn put<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, Tag> {
         // The check replays all operations of the disk, which is too slow for every segment.
         if key.ends_with(".log") && sim::one_in(8) {
             check_synced(key, &content);
@@ -206,7 +211,7 @@ impl Store for SimStore {
         let (key, content) = (key.to_owned(), Bytes::copy_from_slice(&content));
         self.request(format!("put {key}"), move |store| {
             store.write(&key, content);
-            Ok(())
+            Ok(tag_of(&key))
         })
     }
 
@@ -235,10 +240,10 @@ impl Store for SimStore {
         })
     }
 
-    fn size<'a>(&'a self, key: &'a str) -> StoreResult<'a, u64> {
+    fn head<'a>(&'a self, key: &'a str) -> StoreResult<'a, (u64, Tag)> {
         let key = key.to_owned();
-        self.request(format!("size {key}"), move |store| {
-            Ok(store.read(&key)?.len() as u64)
+        self.request(format!("head {key}"), move |store| {
+            Ok((store.read(&key)?.len() as u64, tag_of(&key)))
         })
     }
 

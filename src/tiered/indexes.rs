@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
+use crate::store::Tag;
 use barnabas_base::Uuid;
 use barnabas_log::closed_segment::{Chunk, ClosedSegment};
 use barnabas_log::index::txn_index::AbortedTxn;
@@ -46,6 +47,8 @@ message! {
         aborted: Vec<StoredTransaction>,
         epochs: Vec<StoredEpoch>,
         producer_snapshot: Bytes,
+    } tagged {
+        0 log_tag: Option<String>,
     }
 }
 
@@ -54,6 +57,8 @@ message! {
 pub(crate) struct Indexes {
     pub(crate) chunks: Vec<Chunk>,
     pub(crate) aborted: Vec<AbortedTxn>,
+    /// The tag that the object `.log` got at its upload.
+    pub(crate) log_tag: Tag,
 }
 
 impl Indexes {
@@ -79,7 +84,7 @@ impl Indexes {
     }
 }
 
-pub(crate) fn encode(segment_id: Uuid, segment: &ClosedSegment) -> Vec<u8> {
+pub(crate) fn encode(segment_id: Uuid, segment: &ClosedSegment, log_tag: Tag) -> Vec<u8> {
     let chunk = |it: &Chunk| StoredChunk {
         end_offset: it.end_offset,
         end_position: it.end_position.cast_signed(),
@@ -104,6 +109,7 @@ pub(crate) fn encode(segment_id: Uuid, segment: &ClosedSegment) -> Vec<u8> {
         aborted: segment.aborted.iter().map(transaction).collect(),
         epochs: segment.history.epochs.iter().map(epoch).collect(),
         producer_snapshot: segment.history.producers.clone().into(),
+        log_tag,
     })
 }
 
@@ -148,8 +154,12 @@ pub(crate) fn decode(
         epochs: (stored.epochs.iter().map(|it| (it.epoch, it.start_offset))).collect(),
         producers: stored.producer_snapshot.into(),
     };
-    let aborted = aborted.collect();
-    Ok((Indexes { chunks, aborted }, history))
+    let indexes = Indexes {
+        chunks,
+        aborted: aborted.collect(),
+        log_tag: stored.log_tag,
+    };
+    Ok((indexes, history))
 }
 
 /// Encodes a message and appends its checksum.

@@ -32,6 +32,7 @@
 //! - `local_retention`: each replica deletes the copied ones.
 //! - `expiry`: the leader applies the retention of the whole log.
 //! - `removal`: the leaders of the list delete objects.
+//! - `verification`: checks a copy before a replica relies on it.
 //! - `proof`: finds out that the metadata of this node is current.
 //! - `reads`: downloads records for consumers.
 //! - `cache`: keeps them on the disk.
@@ -61,6 +62,7 @@ pub mod stats;
 mod storage;
 pub mod store;
 mod upload;
+mod verification;
 
 #[cfg(test)]
 mod cover_test;

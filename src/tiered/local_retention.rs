@@ -126,7 +126,7 @@ impl TieredStorage {
     async fn check_objects(&self, partition: &Partition, pieces: &[Piece]) -> Result<(), Fault> {
         let name = name_of(partition);
         let checks = pieces.iter().map(|Piece { segment, .. }| async {
-            let checked = self.objects.check(&name, segment).await;
+            let checked = self.verify_copy(&name, segment).await;
             if checked.as_ref().is_err_and(Fault::is_loss) {
                 self.avoid(partition, segment);
             }

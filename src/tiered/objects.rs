@@ -17,11 +17,12 @@ use crate::fault::Fault;
 use crate::indexes::{self, Indexes};
 use crate::list::record::TopicIdPartitionEntry;
 use crate::list::state::RemoteSegment;
-use crate::store::{Store, StoreError, StoreResult};
+use crate::store::{Store, StoreError, StoreResult, Tag};
 use barnabas_base::{TopicId, Uuid};
 use barnabas_log::remote_part::History;
 use barnabas_metadata::names;
-use barnabas_os::clock;
+use barnabas_os::{clock, tasks};
+use barnabas_protocol::records::checksum::crc32c;
 
 /// The segment file as it is.
 pub const LOG: &str = "log";
@@ -125,7 +126,7 @@ async fn in_time<T>(key: &str, request: StoreResult<'_, T>) -> Result<T, Fault> 
 }
 
 impl Objects {
-    pub(crate) async fn put(&self, key: &str, content: Bytes) -> Result<(), Fault> {
+    pub(crate) async fn put(&self, key: &str, content: Bytes) -> Result<Tag, Fault> {
         in_time(key, self.0.put(key, content)).await
     }
 
@@ -138,9 +139,9 @@ impl Objects {
         &self,
         key: &str,
         parts: impl Stream<Item = Result<Bytes, Fault>> + Send,
-    ) -> Result<(), Fault> {
+    ) -> Result<Tag, Fault> {
         let mut object = in_time(key, self.0.begin(key)).await?;
-        let mut result = {
+        let sent = {
             let requests = parts.map_ok(|part| in_time(key, object.add(part)));
             let mut results = pin!(requests.try_buffer_unordered(PARTS_AT_ONCE));
             loop {
@@ -150,9 +151,10 @@ impl Objects {
                 }
             }
         };
-        if result.is_ok() {
-            result = in_time(key, object.complete()).await;
-        }
+        let result = match sent {
+            Ok(()) => in_time(key, object.complete()).await,
+            Err(fault) => Err(fault),
+        };
         if result.is_err() {
             let _ = in_time(key, object.abort()).await;
         }
@@ -181,12 +183,12 @@ impl Objects {
 
     /// Explains a failed read. If the store hangs, this must not delay the report of that much more.
     async fn is_shorter(&self, key: &str, bytes: u64) -> bool {
-        let size = clock::timeout(Duration::from_secs(5), self.size(key)).await;
-        matches!(size, Ok(Ok(size)) if size < bytes)
+        let size = clock::timeout(Duration::from_secs(5), self.head(key)).await;
+        matches!(size, Ok(Ok((size, _))) if size < bytes)
     }
 
-    pub(crate) async fn size(&self, key: &str) -> Result<u64, Fault> {
-        in_time(key, self.0.size(key)).await
+    pub(crate) async fn head(&self, key: &str) -> Result<(u64, Tag), Fault> {
+        in_time(key, self.0.head(key)).await
     }
 
     pub async fn delete(&self, keys: Vec<String>) -> Result<(), Fault> {
@@ -213,20 +215,11 @@ impl Objects {
         let decoded = indexes::decode(&bytes, (segment.id, &segment.offsets, segment.size));
         decoded.map_err(|why| damaged(&key, why))
     }
+}
 
-    /// Checks that the indexes of a segment can be read, and that its log has the listed size.
-    pub async fn check(
-        &self,
-        partition: &TopicIdPartitionEntry,
-        segment: &RemoteSegment,
-    ) -> Result<(), Fault> {
-        let key = key(partition, segment, LOG);
-        let (size, _) = tokio::try_join!(self.size(&key), self.indexes(partition, segment))?;
-        match size == segment.size {
-            true => Ok(()),
-            false => Err(damaged(&key, "its size is not that of the segment")),
-        }
-    }
+pub(crate) async fn checksum_of(bytes: Bytes) -> Result<u32, Fault> {
+    let computed = tasks::spawn_blocking(move || crc32c(&bytes)).await;
+    computed.or(Err(Fault::Obsolete))
 }
 
 pub(crate) fn damaged(key: &str, why: &'static str) -> Fault {

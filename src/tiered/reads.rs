@@ -19,9 +19,8 @@ use crate::stats::Counter;
 use crate::storage::{TieredStorage, name_of};
 use barnabas_base::LeaderEpoch;
 use barnabas_log::remote_part::History;
-use barnabas_os::{clock, tasks};
+use barnabas_os::clock;
 use barnabas_protocol::records::any_batch::AnyBatches;
-use barnabas_protocol::records::checksum::crc32c;
 use barnabas_replica::partition::Partition;
 use barnabas_replica::remote_tier::{Cached, RemoteFault, RemoteSummary, RemoteTier};
 
@@ -352,10 +351,7 @@ impl TieredStorage {
             Counter::FetchBytes,
             bytes.len() as u64,
         );
-        let checked = tasks::spawn_blocking(move || (crc32c(&bytes), bytes)).await;
-        checked
-            .map(|(checksum, bytes)| (bytes, checksum))
-            .or(Err(Fault::Obsolete))
+        Ok((bytes.clone(), objects::checksum_of(bytes).await?))
     }
 
     fn read_ahead(self: &Arc<Self>, partition: &Arc<Partition>, from: i64, reason: Reason) {

@@ -158,8 +158,7 @@ impl TieredStorage {
                 return Err(Fault::Hole(hole));
             }
             for piece in cover.within(&skipped) {
-                self.objects
-                    .check(&name_of(partition), &piece.segment)
+                self.verify_copy(&name_of(partition), &piece.segment)
                     .await?;
             }
             return Ok(history);

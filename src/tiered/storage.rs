@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
 
 use crate::cache::Cache;
 use crate::cover::Cover;
@@ -45,6 +45,8 @@ const LOGGER: &str = "barnabas::tiered::storage";
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// The time for which a segment counts as damaged. Its objects may have been restored by then.
 const DAMAGE_MEMORY: Duration = Duration::from_secs(60);
+/// The parts of segments that all uploads and checks of a broker have in memory together.
+const TRANSFER_BUFFERS: i32 = 5;
 
 /// What tiered storage needs of its broker.
 pub struct BrokerLinks {
@@ -79,7 +81,7 @@ pub struct TieredStorage {
     pub(crate) waiting_reads: Mutex<Option<mpsc::UnboundedReceiver<Job>>>,
     pub(crate) downloads: Slots,
     pub(crate) uploads: Slots,
-    pub(crate) upload_buffers: Slots,
+    transfer_buffers: Slots,
     pub(crate) deletions: Slots,
     pub(crate) fetch_rate: Pacer,
     pub(crate) copy_rate: Pacer,
@@ -170,7 +172,7 @@ impl TieredStorage {
             waiting_reads: Mutex::new(Some(waiting_reads)),
             downloads: Slots::new(),
             uploads: Slots::new(),
-            upload_buffers: Slots::new(),
+            transfer_buffers: Slots::new(),
             deletions: Slots::new(),
             fetch_rate: Pacer::default(),
             copy_rate: Pacer::default(),
@@ -186,6 +188,11 @@ impl TieredStorage {
 
     pub(crate) fn metadata(&self) -> PublishedImage {
         self.links.metadata.borrow().clone()
+    }
+
+    /// Waits for the right to have a part of a segment in memory.
+    pub(crate) async fn transfer_buffer(&self) -> OwnedSemaphorePermit {
+        self.transfer_buffers.take(TRANSFER_BUFFERS).await
     }
 
     /// The id of the store, which is asked only the first time.

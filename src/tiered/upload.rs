@@ -30,8 +30,6 @@ const LOGGER: &str = "barnabas::tiered::upload";
 
 /// S3 needs at least 5 MiB in each part but the last.
 const PART_BYTES: usize = 5 << 20;
-/// The parts that all uploads of a broker have in memory together.
-const BUFFERS: i32 = 5;
 const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A part of a segment, which counts for the memory of uploads until it is sent.
@@ -133,7 +131,7 @@ impl TieredStorage {
                 .remote_log_manager_copier_thread_pool_size;
             let _slot = self.uploads.take(limit).await;
             check_duty(partition, epoch)?;
-            let buffer = self.upload_buffers.take(BUFFERS).await;
+            let buffer = self.transfer_buffer().await;
             let stable_end = stable_end(partition);
             let closed = partition
                 .closed_segment(base_offset, CHUNK_BYTES, epoch)
@@ -225,17 +223,17 @@ impl TieredStorage {
         let name = name_of(partition);
         let key = |suffix| objects::key(&name, segment, suffix);
         let read = |position| self.read_part(partition, epoch, closed.clone(), position);
-        if closed.size <= PART_BYTES as u64 {
-            self.objects.put(&key(LOG), read(0).await?).await?;
+        let tag = if closed.size <= PART_BYTES as u64 {
+            self.objects.put(&key(LOG), read(0).await?).await?
         } else {
             let parts = stream::iter((0..closed.size).step_by(PART_BYTES)).then(read);
-            self.objects.put_parts(&key(LOG), parts.boxed()).await?;
-        }
-        let indexes = indexes::encode(segment.id, closed);
+            self.objects.put_parts(&key(LOG), parts.boxed()).await?
+        };
+        let indexes = indexes::encode(segment.id, closed, tag);
         self.objects.put(&key(INDEXES), indexes.into()).await?;
         check_duty(partition, epoch)?;
         let manifest = objects::manifest(&self.links.cluster_id, &name, segment);
-        self.objects.put(&key(MANIFEST), manifest).await
+        self.objects.put(&key(MANIFEST), manifest).await.map(drop)
     }
 
     async fn read_part(
@@ -253,7 +251,7 @@ impl TieredStorage {
                 .remote_log_manager_copy_max_bytes_per_second
         };
         self.copy_rate.take(len as u64, rate).await;
-        let buffer = self.upload_buffers.take(BUFFERS).await;
+        let buffer = self.transfer_buffer().await;
         check_duty(partition, epoch)?;
         let bytes = partition
             .read_closed_segment(closed, position, len, epoch)

@@ -9,7 +9,7 @@ use object_store::path::Path;
 use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, PutMode};
 
 use super::errors::reduce;
-use super::interface::{PartialObject, Store, StoreError, StoreResult};
+use super::interface::{PartialObject, Store, StoreError, StoreResult, Tag};
 use barnabas_os::disk::Disk;
 use barnabas_os::tasks;
 
@@ -27,11 +27,15 @@ fn path(key: &str) -> Result<Path, StoreError> {
 }
 
 impl Adapter {
-    fn write<'a>(&'a self, key: &'a str, content: Bytes, mode: PutMode) -> StoreResult<'a, ()> {
+    fn tag(&self, e_tag: Option<String>) -> Tag {
+        e_tag.filter(|_| self.directory.is_none())
+    }
+
+    fn write<'a>(&'a self, key: &'a str, content: Bytes, mode: PutMode) -> StoreResult<'a, Tag> {
         Box::pin(async move {
             let path = path(key)?;
             let written = self.inner.put_opts(&path, content.into(), mode.into());
-            written.await.map(drop).map_err(reduce)
+            Ok(self.tag(written.await.map_err(reduce)?.e_tag))
         })
     }
 
@@ -58,12 +62,14 @@ impl Adapter {
 }
 
 impl Store for Adapter {
-    fn put<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, ()> {
+    fn put<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, Tag> {
         self.write(key, content, PutMode::Overwrite)
     }
 
     fn create<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, ()> {
         self.write(key, content, PutMode::Create)
+            .map_ok(drop)
+            .boxed()
     }
 
     fn begin<'a>(&'a self, key: &'a str) -> StoreResult<'a, Box<dyn PartialObject>> {
@@ -77,8 +83,11 @@ impl Store for Adapter {
         Box::pin(async move { (self.inner.get_range(&path(key)?, range).await).map_err(reduce) })
     }
 
-    fn size<'a>(&'a self, key: &'a str) -> StoreResult<'a, u64> {
-        Box::pin(async move { Ok(self.inner.head(&path(key)?).await.map_err(reduce)?.size) })
+    fn head<'a>(&'a self, key: &'a str) -> StoreResult<'a, (u64, Tag)> {
+        Box::pin(async move {
+            let found = self.inner.head(&path(key)?).await.map_err(reduce)?;
+            Ok((found.size, self.tag(found.e_tag)))
+        })
     }
 
     fn delete(&self, keys: Vec<String>) -> StoreResult<'_, ()> {
@@ -112,8 +121,12 @@ impl PartialObject for Parts {
         self.0.put_part(part.into()).map_err(reduce).boxed()
     }
 
-    fn complete(&mut self) -> StoreResult<'_, ()> {
-        self.0.complete().map_ok(drop).map_err(reduce).boxed()
+    fn complete(&mut self) -> StoreResult<'_, Tag> {
+        self.0
+            .complete()
+            .map_ok(|it| it.e_tag)
+            .map_err(reduce)
+            .boxed()
     }
 
     fn abort(&mut self) -> StoreResult<'_, ()> {

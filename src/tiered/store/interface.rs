@@ -19,8 +19,12 @@ pub enum StoreError {
 
 pub type StoreResult<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
 
+/// The ETag of an object, which changes with its content. A directory has none, since a damaged
+/// disk changes a file without a sign.
+pub type Tag = Option<String>;
+
 pub trait Store: Send + Sync {
-    fn put<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, ()>;
+    fn put<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, Tag>;
 
     /// Writes an object unless it exists.
     fn create<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, ()>;
@@ -31,7 +35,8 @@ pub trait Store: Send + Sync {
     /// Reads a range that begins inside the object. It is cut at the end of the object.
     fn get<'a>(&'a self, key: &'a str, range: Range<u64>) -> StoreResult<'a, Bytes>;
 
-    fn size<'a>(&'a self, key: &'a str) -> StoreResult<'a, u64>;
+    /// The size and the tag of an object.
+    fn head<'a>(&'a self, key: &'a str) -> StoreResult<'a, (u64, Tag)>;
 
     /// Deletes objects. One that is missing is no error.
     fn delete(&self, keys: Vec<String>) -> StoreResult<'_, ()>;
@@ -44,7 +49,7 @@ pub trait PartialObject: Send {
     /// Adds the next part. Several can be on their way at once.
     fn add(&mut self, part: Bytes) -> StoreResult<'static, ()>;
 
-    fn complete(&mut self) -> StoreResult<'_, ()>;
+    fn complete(&mut self) -> StoreResult<'_, Tag>;
 
     fn abort(&mut self) -> StoreResult<'_, ()>;
 }

@@ -24,7 +24,7 @@ use object_store::local::LocalFileSystem;
 use object_store::prefix::PrefixStore;
 
 use self::adapter::Adapter;
-pub use self::interface::{PartialObject, Store, StoreError, StoreResult};
+pub use self::interface::{PartialObject, Store, StoreError, StoreResult, Tag};
 use barnabas_config::BrokerConfig;
 use barnabas_config::remote_store::{StoreLocation, URL_OPTION};
 use barnabas_os::disk::Disk;

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use protocol_tests::Broker;
 use protocol_tests::link::Link;
-use protocol_tests::topics::{create_topic, delete_topic};
+use protocol_tests::topics::{create_topic, delete_topic, set_option};
 use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::wire::{Connection, FOR_EVER_MS, fetch};
 
 use super::minio::{Minio, OWNER, start_broker};
 use super::proxy::{ALL, Proxy, READS_OF_RECORDS, SECOND_PARTS, Trouble};
-use super::topic::{EARLIEST_LOCAL, LARGE, SMALL, Topic};
+use super::topic::{EARLIEST_LOCAL, LARGE, LATEST_TIERED, SMALL, TIERED, Topic};
 
 const NOT_COPIED: &str = "segments cannot be copied to remote storage";
 const NOT_READ: &str = "records cannot be read from remote storage";
@@ -123,6 +123,28 @@ fn responses_with_a_wrong_byte() {
         SMALL.read_once(&mut node.client, 0).1 > 0
     });
     node.expect_recovery();
+}
+
+#[test]
+fn only_a_rewritten_object_is_read_back_and_a_damaged_one_is_copied_again() {
+    let minio = start_minio!();
+    let proxy = Proxy::to(&minio);
+    let broker = start_broker(&proxy.address);
+    let mut client = Connection::open(&broker);
+    create_topic(&mut client, LARGE.name, &LARGE.options(&TIERED[..1]));
+    LARGE.write(&mut client, 0..25);
+    wait_until("two segments are copied", || {
+        LARGE.look_up(&mut client, LATEST_TIERED).offset == 19
+    });
+    let mut keys = minio.objects().into_iter();
+    let damaged = keys.find(|it| it.ends_with(".log")).unwrap();
+    minio.damage(&damaged);
+    set_option(&mut client, LARGE.name, "local.retention.bytes", "1");
+    LARGE.wait_for_local_start(&mut client, 20);
+    let mut reads = proxy.take_requests();
+    reads.retain(|it| READS_OF_RECORDS(it));
+    assert!(reads.iter().all(|it| it.contains(&damaged)), "{reads:?}");
+    LARGE.read(&mut client, 0..25);
 }
 
 #[test]

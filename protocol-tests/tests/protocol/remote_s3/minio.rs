@@ -70,6 +70,16 @@ impl Minio {
         self.keys("?uploads=")
     }
 
+    /// Writes an object again with one other byte.
+    pub(super) fn damage(&self, key: &str) {
+        let mut bytes = self.get(key).expect_success().stdout;
+        *bytes.iter_mut().nth_back(9).unwrap() ^= 1;
+        let mut curl = Command::new("curl");
+        curl.args(["--request", "PUT", "--data-binary", "@-"]);
+        curl.args(curl_arguments(&self.address(), key));
+        run("curl", &mut curl, &bytes, LIMIT).expect_success();
+    }
+
     fn keys(&self, query: &str) -> BTreeSet<String> {
         let xml = self.get(query).expect_success().text();
         let keys = xml.split("<Key>").skip(1);

@@ -153,9 +153,8 @@ fn an_object_that_is_lost_before_the_local_deletion_is_copied_again() {
     create(&mut client, &[]);
     write(&mut client, 0..10);
     wait_for_offset(&mut client, LATEST_TIERED, 8);
-    // The records of a copy are not downloaded for this check, so only their size is compared.
-    for (suffix, first, damages) in [(".log", 0, &DAMAGES[..3]), (".indexes", 4, &DAMAGES)] {
-        for (offset, damage) in (first..).zip(damages) {
+    for (suffix, first) in [(".log", 0), (".indexes", 4)] {
+        for (offset, damage) in (first..).zip(DAMAGES) {
             damage(&store.object(offset, suffix));
         }
     }
