@@ -83,12 +83,8 @@ impl TieredStorage {
         let _slot = self.deletions.take(limit).await;
         self.verify_owner().await?;
         let since = self.options_unchanged_since(partition);
-        self.confirm_older_copies(partition, cover.from(start), since)
-            .await?;
         // The id of the store is certain only now, and the wait for the slot may have been long.
-        let cover = self
-            .cover(partition, Freshness::After(clock::now()))
-            .await?;
+        let cover = self.confirmed_cover(partition, start, since).await?;
         let Some(end) = copied_end(&cover) else {
             return Ok(false);
         };
@@ -101,25 +97,28 @@ impl TieredStorage {
         Ok(ends.last() == Some(&end))
     }
 
-    /// The topic may have been switched off and on since a copy was made, and the deletion of that
-    /// copy be on its way to the list. After this record, it has either arrived or has no effect.
-    async fn confirm_older_copies(
+    /// A current cover whose copies from `start` on no earlier decision can delete. The topic may
+    /// have been switched off and on since a copy was made, and the deletions be on their way to the
+    /// list. After one more record about the partition, they have either arrived or have no effect.
+    async fn confirmed_cover(
         &self,
         partition: &Partition,
-        pieces: &[Piece],
-        since: i64,
-    ) -> Result<(), Fault> {
+        start: i64,
+        options_since: i64,
+    ) -> Result<Arc<Cover>, Fault> {
+        let current = || self.cover(partition, Freshness::After(clock::now()));
+        let cover = current().await?;
         let is_older = |it: &&Piece| {
             it.segment
                 .origin
-                .is_some_and(|it| it.metadata_offset < since)
+                .is_some_and(|it| it.metadata_offset < options_since)
         };
-        let name = name_of(partition);
-        let repeated = pieces
-            .iter()
-            .find(is_older)
-            .map(|it| self.update(&name, it.segment.id, COPY_FINISHED));
-        self.record(partition.key(), Vec::from_iter(repeated)).await
+        let Some(older) = cover.from(start).iter().find(is_older) else {
+            return Ok(cover);
+        };
+        let repeated = self.update(&name_of(partition), older.segment.id, COPY_FINISHED);
+        self.record(partition.key(), vec![repeated]).await?;
+        current().await
     }
 
     /// A segment whose object is lost is avoided from now on, so that the leader copies it again.
