@@ -68,9 +68,13 @@ impl TieredHistory {
         offset
     }
 
+    pub(super) fn highest_allowed_start(&self) -> i64 {
+        self.allowed_start.max(self.requested_start)
+    }
+
     /// Checks the log start of a leader. Copies up to `deleted_end` were gone before it was asked.
     pub(super) fn saw_start(&mut self, epoch: i32, start: i64, deleted_end: i64) {
-        let allowed = self.allowed_start.max(self.requested_start);
+        let allowed = self.highest_allowed_start();
         assert!(
             start <= allowed,
             "lost record: the log starts at {start}, but only {allowed} is allowed"

@@ -1,6 +1,7 @@
 //! A tiered topic with one partition: its clients, and the checks of its state at the end.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -15,8 +16,10 @@ use super::world::{PROGRESS_TIMEOUT, World, complete_within};
 use super::{admin, producer, stored};
 use barnabas_client::EARLIEST;
 use barnabas_metadata::image::topics::Partition;
+use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 use barnabas_os::{clock, sim};
 use barnabas_protocol::records::build::BatchBuilder;
+use barnabas_tiered::list::state::ListState;
 
 /// A segment has room for four records.
 const VALUE_BYTES: usize = 200;
@@ -238,6 +241,38 @@ impl TieredTopic {
         };
         poll("the deletion of expired copies", has_expired).await;
         self.check_copies();
+        self.check_finished_copies_stay();
+    }
+
+    /// Checks that a copy which the list has once called finished went only below an allowed start.
+    fn check_finished_copies_stay(&self) {
+        let image = self.world.image();
+        let leader = image
+            .partition(REMOTE_LOG_METADATA_TOPIC, 0)
+            .unwrap()
+            .leader;
+        let dir = format!("{REMOTE_LOG_METADATA_TOPIC}-0");
+        let list = stored::stored_log(self.world.cluster.node(leader.0), &dir);
+        let key = (image.topics.topic_id(self.name).unwrap(), 0);
+        let mut state = ListState::default();
+        let mut ends = BTreeMap::new();
+        for batch in list.values() {
+            state.apply_batches(batch).unwrap();
+            let finished = state.partitions.get(&key).map(|it| it.finished.values());
+            ends.extend(
+                finished
+                    .into_iter()
+                    .flatten()
+                    .map(|it| (it.id, it.offsets.end)),
+            );
+        }
+        let allowed = self.history.borrow().highest_allowed_start();
+        for (id, end) in ends {
+            assert!(
+                end <= allowed || state.partitions[&key].finished.contains_key(&id),
+                "lost copy: one up to {end} is given up, but only {allowed} is allowed"
+            );
+        }
     }
 
     /// Checks that only committed records were copied.

@@ -42,6 +42,7 @@ enum Outline {
     UncleanElection,
     OtherOwner,
     EmptiedFollower,
+    LostAcknowledgement,
 }
 
 pub(super) async fn run(client: Client) {
@@ -55,6 +56,7 @@ pub(super) async fn run(client: Client) {
         UncleanElection,
         OtherOwner,
         EmptiedFollower,
+        LostAcknowledgement,
     ]);
     info!(?outline, "chose an outline");
     let replicas = &sim::shuffled(world.cluster.brokers())[..REPLICATION_FACTOR];
@@ -81,6 +83,7 @@ pub(super) async fn run(client: Client) {
         UncleanElection => elect_stale_replica(&topic).await,
         OtherOwner => change_owner(&topic).await,
         EmptiedFollower => empty_follower(&topic).await,
+        LostAcknowledgement => lose_acknowledgement(&topic).await,
     }
     world.settle().await;
     topic.check_records().await;
@@ -289,6 +292,37 @@ async fn elect_stale_replica(topic: &TieredTopic) {
     start_all(world).await;
     topic.write(5 + sim::below(15)).await;
     sleep_ms(0..=1500).await;
+}
+
+/// A leader does not learn that its copy has finished, and gives that copy up (rule 4).
+async fn lose_acknowledgement(topic: &TieredTopic) {
+    let world = &topic.world;
+    let mut replicas = Vec::from_iter(topic.partition().replicas.iter().map(|it| it.0));
+    replicas.sort_by_key(|id| *id == list_leader(world));
+    topic.placed().elect(&replicas).await;
+    world.settle().await;
+    let (leader, lister) = (replicas[0], list_leader(world));
+    let image = world.image();
+    let list = image.partition(REMOTE_LOG_METADATA_TOPIC, 0).unwrap();
+    let mut others = list.replicas.iter().map(|it| it.0);
+    let other = others.find(|id| ![leader, lister].contains(id)).unwrap();
+    let copies = || world.store.content().segments_of(TOPIC).count();
+    let before = copies();
+    let upload = async {
+        while copies() == before {
+            sleep_ms(1..=1).await;
+        }
+    };
+    complete_within(PROGRESS_TIMEOUT, "the next upload", upload).await;
+    // While one of its followers is frozen, the list takes records but commits none.
+    let follower = world.cluster.node(other).process();
+    follower.freeze();
+    sleep_ms(20..=150).await;
+    for is_refused in [true, false] {
+        refuse(world, &[leader], (&[lister], BROKER_PORT), is_refused);
+    }
+    sleep_ms(300..=1200).await;
+    follower.resume();
 }
 
 /// For a while the store belongs to another cluster, and must not change (rule 6).
