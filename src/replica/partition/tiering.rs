@@ -107,9 +107,16 @@ impl Partition {
         offset: i64,
         last_epoch: Option<LeaderEpoch>,
     ) -> Result<(), PartitionFault> {
-        let delete = move |log: &mut Log| match log.reader().config().tiering {
-            Some(_) => log.delete_copied_segments(offset, last_epoch).map(Some),
-            None => Ok(None),
+        let this = self.clone();
+        let delete = move |log: &mut Log| {
+            // After a crash, nothing else raises the recovery point of a quiet follower.
+            if log.recovery_point() < offset {
+                this.flush_in_background();
+            }
+            match log.reader().config().tiering {
+                Some(_) => log.delete_copied_segments(offset, last_epoch).map(Some),
+                None => Ok(None),
+            }
         };
         if let Some(files) = self.change_log(delete).await?.filter(|it| !it.is_empty()) {
             let local_start = self.reader().local_start().0;
