@@ -14,7 +14,8 @@ use super::segment::{AppendedBatch, Segment};
 use barnabas_protocol::records::any_batch::AnyBatches;
 
 /// The distance between two entries of the indexes. A search reads this much from the page cache.
-const INDEX_INTERVAL_BYTES: u64 = 16 << 10;
+const INDEX_INTERVAL_BYTES: usize = 16 << 10;
+const INDEX_ENTRY_BYTES_MAX: usize = 12;
 
 /// A directory for excerpts, whose files share the limit of open files with the logs.
 #[derive(Clone, Debug)]
@@ -45,7 +46,8 @@ impl ExcerptDir {
         aborted: &[AbortedTxn],
     ) -> Result<Excerpt, Fault> {
         let (config, suffix) = (Arc::new(LogConfig::default()), format!(".{name}"));
-        let index_bytes = config.segment_index_bytes;
+        // The indexes are created at their largest size, which should not be that of a whole segment.
+        let index_bytes = (batches.len() / INDEX_INTERVAL_BYTES + 4) * INDEX_ENTRY_BYTES_MAX;
         let segment =
             Segment::open_with_suffix(&self.files, &self.path, base_offset, index_bytes, &suffix)?;
         let excerpt = Excerpt {
@@ -68,7 +70,7 @@ impl Excerpt {
         let (mut position, mut last_indexed, mut end_offset) = (0, 0, segment.base_offset);
         for batch in AnyBatches::new(batches).map_while(Result::ok) {
             let header = batch.header(end_offset);
-            let needs_index_entry = position - last_indexed > INDEX_INTERVAL_BYTES;
+            let needs_index_entry = position - last_indexed > INDEX_INTERVAL_BYTES as u64;
             if needs_index_entry {
                 last_indexed = position;
             }
