@@ -144,7 +144,7 @@ fn is_allowed(fault: NodeFault, cluster: &Cluster, node: &SimNode) -> bool {
             Crash::PowerLoss => may_lose_power,
         },
         NodeFault::DiskError(_) | NodeFault::DiskFailure(_) => may_crash,
-        NodeFault::DiskLoss(_) => is_chosen,
+        NodeFault::DiskLoss(_) => is_chosen && cluster.voters() != [node.id()],
     }
 }
 
