@@ -179,6 +179,10 @@ impl Cache {
         }
     }
 
+    pub(crate) fn jobs(&self) -> usize {
+        self.0.lock().wanted.len()
+    }
+
     /// How the last job for an offset has failed. That stays the answer during the next job.
     pub(crate) fn last_failure(&self, key: PartitionKey, offset: i64) -> Option<RemoteFault> {
         self.0.lock().failures.get(&(key, offset)).map(|it| it.1)

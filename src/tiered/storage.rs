@@ -443,6 +443,10 @@ impl TieredStorage {
         self.traffic.lock().add(topic, counter, amount);
     }
 
+    pub fn pending_downloads(&self) -> usize {
+        self.cache.jobs()
+    }
+
     pub fn traffic(&self) -> Traffic {
         self.traffic.lock().clone()
     }

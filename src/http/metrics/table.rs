@@ -289,7 +289,7 @@ metrics! {
     "Storage" {
         /// Bytes in the segments of a replica.
         LogSize: Gauge "kafka_log_log_size" [topic, partition];
-        /// Size of a replica in percent of retention.bytes; 0 without such a limit.
+        /// Bytes of a replica on the disk in percent of retention.bytes; 0 without such a limit.
         RetentionPercent: Gauge "kafka_log_log_retentionsizein_percent" [topic, partition];
         /// Log end offset of a replica.
         LogEndOffset: Gauge "kafka_log_log_logendoffset" [topic, partition];
@@ -349,6 +349,8 @@ metrics! {
         RemoteSize: Gauge "kafka_server_brokertopicmetrics_remotelogsizebytes" [topic];
         /// Remote segments of led partitions.
         RemoteSegments: Gauge "kafka_server_brokertopicmetrics_remotelogmetadatacount" [topic];
+        /// Downloads for consumers that run or wait.
+        RemoteReadQueue: Gauge "kafka_log_remote_remotestoragethreadpool_remotelogreadertaskqueuesize";
     }
     "Compaction" {
         /// Uncompacted part of the least compacted log in the last round, in percent.

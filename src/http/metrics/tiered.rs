@@ -60,6 +60,10 @@ impl TieredMetrics {
             }
         }
         total.collect(out, &[]);
+        out.add_all(
+            &[],
+            &[(Metric::RemoteReadQueue, tiered.pending_downloads().value())],
+        );
 
         out.omit("remote_topics", topics.len().saturating_sub(caps.topics));
         let candidate = |(name, sums): &(Arc<str>, Sums)| Candidate {
