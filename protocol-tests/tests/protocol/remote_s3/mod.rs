@@ -18,5 +18,6 @@ mod topic;
 mod a_failing_bucket_costs_no_record;
 mod killed_nodes_lose_no_remote_record;
 mod remote_storage_is_cheap;
+mod roles_give_keys;
 mod tiered_topics_match_kafka;
 mod wrong_options_are_named;

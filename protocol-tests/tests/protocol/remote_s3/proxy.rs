@@ -143,7 +143,7 @@ impl Proxy {
 }
 
 /// Returns the lines before the empty one, and the value of `Content-Length`.
-fn read_head(stream: &mut impl BufRead) -> io::Result<(String, usize)> {
+pub(super) fn read_head(stream: &mut impl BufRead) -> io::Result<(String, usize)> {
     let (mut head, mut length) = (String::new(), 0);
     for line in stream.lines() {
         let line = line?;
