@@ -26,10 +26,14 @@ pub fn prepare_with_kafka_data(name: &str, settings: &[(&str, &str)]) -> Broker 
 
 /// Creates the log directory of a broker with the files of an archive.
 pub fn extract_to_log_dir(archive: &Path, broker: &Broker) {
-    let log_dir = broker.log_dir();
-    fs::create_dir(&log_dir).expect("the log directory is new");
+    extract(archive, &broker.log_dir());
+}
+
+/// Creates a directory with the files of an archive.
+pub fn extract(archive: &Path, dir: &Path) {
+    fs::create_dir(dir).expect("the directory is new");
     let file = fs::File::open(archive).expect("the archive exists");
-    let unpacked = tar::Archive::new(GzDecoder::new(file)).unpack(&log_dir);
+    let unpacked = tar::Archive::new(GzDecoder::new(file)).unpack(dir);
     unpacked.expect("the archive is intact");
 }
 

@@ -6,5 +6,6 @@ mod reads;
 mod replicas_skip_the_remote_part;
 mod retention_spans_disk_and_store;
 mod store;
+mod stored_objects_stay_readable;
 mod trouble_with_the_store_loses_nothing;
 mod uploads_empty_a_full_disk;
