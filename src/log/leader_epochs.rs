@@ -55,8 +55,8 @@ impl LeaderEpochs {
         self.entries.last().map(|entry| LeaderEpoch(entry.epoch))
     }
 
-    /// Sets the start offset of an epoch, and removes existing entries that are not below it.
-    /// Returns whether anything changed.
+    /// Notes that the log has `epoch` at `start`, and removes the entries that contradict this. An
+    /// epoch that has begun earlier keeps its start. Returns whether anything changed.
     pub(crate) fn assign(&mut self, epoch: LeaderEpoch, start: i64) -> bool {
         if epoch.0 < 0 || start < 0 {
             return false;
@@ -64,13 +64,15 @@ impl LeaderEpochs {
         let changes = |last: &EpochEntry| last.epoch != epoch.0 || start < last.start;
         let is_news = self.entries.last().is_none_or(changes);
         if is_news {
-            let stays = |entry: &EpochEntry| entry.epoch < epoch.0 && entry.start < start;
+            let stays = |entry: &EpochEntry| entry.epoch <= epoch.0 && entry.start < start;
             let keep = self.entries.iter().take_while(|entry| stays(entry)).count();
             self.entries.truncate(keep);
-            self.entries.push(EpochEntry {
-                epoch: epoch.0,
-                start,
-            });
+            if self.latest() != Some(epoch) {
+                self.entries.push(EpochEntry {
+                    epoch: epoch.0,
+                    start,
+                });
+            }
         }
         debug_assert!(
             self.entries
@@ -169,6 +171,14 @@ mod tests {
         assert_eq!(epochs.entries(), [(1, 0), (3, 10), (7, 25)]);
         assert!(epochs.assign(LeaderEpoch(2), 12));
         assert_eq!(epochs.entries(), [(1, 0), (2, 12)]);
+    }
+
+    /// A leader that has written nothing becomes a follower, and copies more of the epoch before its own.
+    #[test]
+    fn an_epoch_that_goes_on_keeps_its_start() {
+        let mut epochs = epochs();
+        assert!(epochs.assign(LeaderEpoch(3), 25));
+        assert_eq!(epochs.entries(), [(1, 0), (3, 10)]);
     }
 
     #[test]
