@@ -202,9 +202,8 @@ impl TieredStorage {
             .into_iter()
             .flat_map(|it| it.topics)
             .flat_map(|it| it.partitions);
-        let result = results
-            .find(|it| it.error_code == 0)
-            .ok_or(Fault::NoLeader)?;
+        let result = results.find(|it| it.error_code == 0);
+        let result = result.ok_or_else(|| self.refused_by(leader))?;
         Ok((result.leader_epoch == epoch).then_some(result.end_offset))
     }
 
@@ -226,9 +225,12 @@ impl TieredStorage {
             .into_iter()
             .flat_map(|it| it.0.topics)
             .flat_map(|it| it.partitions);
-        Ok(results
-            .find(|it| it.error_code == 0)
-            .ok_or(Fault::NoLeader)?
-            .offset)
+        let result = results.find(|it| it.error_code == 0);
+        Ok(result.ok_or_else(|| self.refused_by(leader))?.offset)
+    }
+
+    fn refused_by(&self, leader: Leader<'_>) -> Fault {
+        self.leaders.record_refusal(leader.id);
+        Fault::NoLeader
     }
 }
