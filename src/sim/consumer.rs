@@ -119,6 +119,13 @@ pub(super) async fn fetch(
     if has_records && source.0 != leader {
         client.world.history.borrow_mut().follower_reads += 1;
     }
+    // A deposed leader lacks the records of later epochs, so Java's client does not return to it.
+    let batches = Batches::new(response.records.as_deref().unwrap_or_default());
+    let epochs = batches.flatten().map(|it| it.header.partition_leader_epoch);
+    if let Some(newer) = epochs.max().filter(|it| *it > client.leader_epoch) {
+        client.forget_leader();
+        client.leader_epoch = newer;
+    }
     Some(response)
 }
 
