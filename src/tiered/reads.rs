@@ -26,9 +26,12 @@ use barnabas_replica::remote_tier::{Cached, RemoteFault, RemoteSummary, RemoteTi
 
 /// How far a consumer that goes on reading is ahead of its position, in chunks and in bytes.
 const AHEAD_CHUNKS: usize = 16;
-const AHEAD_BYTES: u64 = 40 << 20;
+const AHEAD_BYTES: u64 = 64 << 20;
 /// The same after its first chunk, since it may want only a few records.
 const FIRST_AHEAD_CHUNKS: usize = 2;
+
+/// The number under which the download of indexes is claimed like that of a chunk.
+const INDEXES_CLAIM: usize = usize::MAX - 1;
 
 const NOT_READ: &str = "records cannot be read from remote storage";
 
@@ -47,7 +50,12 @@ impl RemoteTier for TieredStorage {
         };
         if let Some(reason) = hit.first_read {
             let (this, partition) = (self.clone(), partition.clone());
-            let job = async move { this.read_ahead(&partition, hit.end_offset, reason) };
+            let job = async move {
+                this.read_ahead(&partition, hit.end_offset, reason);
+                if reason == Reason::ReadAhead {
+                    this.load_next_indexes(&partition, hit.end_offset).await;
+                }
+            };
             let _ = self.reads.send(Box::pin(job));
         }
         Cached::Records {
@@ -352,6 +360,19 @@ impl TieredStorage {
             bytes.len() as u64,
         );
         Ok((bytes.clone(), objects::checksum_of(bytes).await?))
+    }
+
+    /// Without the indexes of the next segment, reading ahead would pause at the end of this one.
+    async fn load_next_indexes(&self, partition: &Partition, offset: i64) -> Option<()> {
+        let cover = self.known_cover(partition.key())?;
+        let next = cover.from(offset).get(1)?;
+        let is_needed = next.segment.size > CHUNK_BYTES as u64
+            && partition.is_remote(next.offsets.start)
+            && self.cache.indexes(next.segment.id).is_none();
+        let _claim = is_needed.then(|| self.cache.claim(next.segment.id, INDEXES_CLAIM))??;
+        let _slot = self.download_slot().await;
+        // A failure is reported when a consumer gets there.
+        self.indexes_of(partition, next).await.ok().map(drop)
     }
 
     fn read_ahead(self: &Arc<Self>, partition: &Arc<Partition>, from: i64, reason: Reason) {
