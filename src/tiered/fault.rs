@@ -21,6 +21,8 @@ pub enum Fault {
     Unconfirmed,
     #[error("the leader does not tell where its local records begin")]
     NoLeader,
+    #[error("the disk has returned other bytes for the upload than when the segment was checked")]
+    OtherBytes,
     #[error("the cache cannot be written: {0}")]
     Cache(String),
     /// The options of the topic have changed, or another broker has given the job up.
@@ -63,7 +65,7 @@ impl Fault {
             Self::Store { .. } | Self::Damaged { .. } | Self::Hole(_) => 1,
             Self::Owner(_) => 2,
             Self::List(_) | Self::Unconfirmed | Self::NoLeader => 3,
-            Self::Cache(_) | Self::Obsolete | Self::Partition(_) => 4,
+            Self::Cache(_) | Self::OtherBytes | Self::Obsolete | Self::Partition(_) => 4,
         }
     }
 

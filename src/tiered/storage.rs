@@ -1,6 +1,6 @@
 //! The state that all jobs of tiered storage on one broker share.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -43,7 +43,7 @@ const LOGGER: &str = "barnabas::tiered::storage";
 
 /// The time between two log lines about the same kind of failure.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
-/// The time for which a segment counts as damaged. Its objects may have been restored by then.
+/// The least time for which a segment counts as damaged. Its objects may have been restored by then.
 const DAMAGE_MEMORY: Duration = Duration::from_secs(60);
 /// The parts of segments that all uploads and checks of a broker have in memory together.
 const TRANSFER_BUFFERS: i32 = 5;
@@ -87,6 +87,8 @@ pub struct TieredStorage {
     pub(crate) copy_rate: Pacer,
     /// When the last successful proof of current metadata has begun.
     pub(crate) last_proof: tokio::sync::Mutex<Option<Instant>>,
+    /// The partitions whose upload the store has refused since its last successful one.
+    pub(crate) refused_uploads: Mutex<BTreeSet<PartitionKey>>,
     pub(crate) traffic: Mutex<Traffic>,
     /// When each kind of failure was last logged.
     logged: Mutex<BTreeMap<(&'static str, u8), Instant>>,
@@ -177,6 +179,7 @@ impl TieredStorage {
             fetch_rate: Pacer::default(),
             copy_rate: Pacer::default(),
             last_proof: tokio::sync::Mutex::default(),
+            refused_uploads: Mutex::default(),
             traffic: Mutex::default(),
             logged: Mutex::default(),
         })
@@ -272,9 +275,12 @@ impl TieredStorage {
         // The epochs are cut after the start has risen, so they reach down to this start.
         let (epochs, log_start) = (log.epochs(), log.log_start_offset());
         let store = *self.store_id.lock();
+        // The upload of a later round must still see the damage, to replace the copy.
+        let interval_ms = self.options().config.remote_log_manager_task_interval_ms;
+        let memory =
+            DAMAGE_MEMORY.max(Duration::from_millis(interval_ms.unsigned_abs()).saturating_mul(3));
         let (damaged, known) = self.with_view(partition, |view| {
-            view.damaged
-                .retain(|_, at| clock::now() < *at + DAMAGE_MEMORY);
+            view.damaged.retain(|_, at| clock::now() - *at < memory);
             (view.damaged.keys().copied().collect(), view.cover.clone())
         });
         let (basis, cover) = listed.with_partition(partition.key(), |segments| {
@@ -356,8 +362,9 @@ impl TieredStorage {
         let known = self.with_view(partition, |view| {
             view.damaged.insert(segment.id, clock::now())
         });
-        if known.is_none() {
-            let (start, end) = (segment.offsets.start, segment.offsets.end);
+        let (start, end) = (segment.offsets.start, segment.offsets.end);
+        // Records that are still on the disk are not lost, and are copied again.
+        if known.is_none() && start < partition.reader().local_start().0 {
             warn!(partition = %partition.name, start, end, "a remote segment cannot be read; see docs/operate/tiered-storage.md#when-the-store-fails");
         }
     }
@@ -433,7 +440,7 @@ impl TieredStorage {
             Fault::Store { .. } | Fault::Damaged { .. } | Fault::Hole(_) => {
                 error!(%partition, %store, "{consequence}: {fault}");
             }
-            Fault::Cache(_) | Fault::Obsolete | Fault::Partition(_) => {
+            Fault::Cache(_) | Fault::OtherBytes | Fault::Obsolete | Fault::Partition(_) => {
                 error!(%partition, "{consequence}: {fault}");
             }
         }

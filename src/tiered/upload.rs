@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
+use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::fault::Fault;
@@ -19,6 +20,7 @@ use crate::objects::{self, INDEXES, LOG, MANIFEST};
 use crate::plan;
 use crate::stats::Counter;
 use crate::storage::{TieredStorage, is_tiered_in, name_of};
+use crate::verification::PartCheck;
 use barnabas_base::logging::info;
 use barnabas_base::{LeaderEpoch, Uuid};
 use barnabas_log::closed_segment::ClosedSegment;
@@ -67,6 +69,9 @@ impl TieredStorage {
         if partition.reader().segment_count() == 1 || self.due(partition, epoch).await?.is_empty() {
             return Ok(());
         }
+        if !self.may_try_upload(partition) {
+            return Ok(());
+        }
         let result = self.upload_due_segments(partition, epoch).await;
         if result.as_ref().is_err_and(|it| !it.is_expected()) {
             self.count(&partition.name.topic, Counter::CopyErrors, 1);
@@ -74,6 +79,13 @@ impl TieredStorage {
         // The metrics compare the log with the last cover.
         self.cover(partition, Freshness::Loaded).await?;
         result
+    }
+
+    /// Each failed upload adds records to the list, which on a full disk use up its reserve. While the
+    /// store refuses all writes, about one partition in each round therefore tries for the others.
+    fn may_try_upload(&self, partition: &Partition) -> bool {
+        let refused = self.refused_uploads.lock();
+        !refused.contains(&partition.key()) || random::random_below(refused.len() as u64) == 0
     }
 
     /// This is the only job that copies the partition, so what it finds unfinished has failed.
@@ -191,6 +203,11 @@ impl TieredStorage {
         let written = self
             .write_objects(partition, epoch, &segment, &closed)
             .await;
+        match &written {
+            Ok(()) => self.refused_uploads.lock().clear(),
+            Err(Fault::Store { .. }) => drop(self.refused_uploads.lock().insert(key)),
+            Err(_) => {}
+        }
         let outcome = match written {
             Ok(()) => self.update(&name, segment.id, record::COPY_FINISHED),
             Err(_) => self.give_up(&name, segment.id),
@@ -222,7 +239,18 @@ impl TieredStorage {
     ) -> Result<(), Fault> {
         let name = name_of(partition);
         let key = |suffix| objects::key(&name, segment, suffix);
-        let read = |position| self.read_part(partition, epoch, closed.clone(), position);
+        let check = Mutex::new(PartCheck::new(&closed.chunks));
+        let check = &check;
+        let read = |position| async move {
+            let part = self
+                .read_part(partition, epoch, closed.clone(), position)
+                .await?;
+            check
+                .lock()
+                .add(&part)
+                .then_some(part)
+                .ok_or(Fault::OtherBytes)
+        };
         let tag = if closed.size <= PART_BYTES as u64 {
             self.objects.put(&key(LOG), read(0).await?).await?
         } else {
