@@ -93,9 +93,17 @@ impl TieredStorage {
             .list
             .read_for(partition.key(), Freshness::Loaded)
             .await?;
-        let log_start = listed
-            .with_partition(partition.key(), |it| it.deleted_below)?
-            .min(hole.end);
+        let store = Some(self.store_id().await?);
+        let log_start = listed.with_partition(partition.key(), |it| {
+            // A broker with a wrong URL or mount sees a hole where the records are in the right store.
+            let elsewhere = it
+                .finished
+                .values()
+                .filter(|it| !it.is_in(store) && it.offsets.end > hole.start);
+            elsewhere
+                .map(|it| it.offsets.start)
+                .fold(it.deleted_below.min(hole.end), i64::min)
+        })?;
         if log_start > remote.start {
             partition.expire_below(log_start, epoch).await?;
             warn!(partition = %partition.name, log_start, "raised the log start offset: an earlier leader has deleted the remote segments below it");
