@@ -30,7 +30,7 @@ impl Log {
         records: &Bytes,
         now_ms: i64,
     ) -> Result<Option<LogAppendInfo>, FollowerAppendError> {
-        self.store_epochs_if_due(now_ms)?;
+        self.with_reserve(|log| log.store_epochs_if_due(now_ms))?;
         let (mut size, mut rolled, mut first_offset) = (0, false, None);
         while let Some(batch) = AnyBatches::new(&records[size..]).next() {
             let batch = batch.map_err(FollowerAppendError::Corrupt)?;

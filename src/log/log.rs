@@ -363,9 +363,17 @@ impl Log {
         marker: Option<EndTxnMarker>,
         now_ms: i64,
     ) -> Result<bool, Fault> {
+        self.with_reserve(|log| log.try_write_batch(header, pieces, marker, now_ms))
+    }
+
+    /// Repeats a write for as long as the reserve can make space for it.
+    pub(super) fn with_reserve<T>(
+        &mut self,
+        mut write: impl FnMut(&mut Self) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
         let mut spending = Spending::default();
         loop {
-            match self.try_write_batch(header, pieces, marker, now_ms) {
+            match write(self) {
                 Err(fault) if self.makes_space_for(&fault, &mut spending) => {}
                 written => return written,
             }

@@ -130,13 +130,17 @@ impl Log {
             return self.mark_deleted(Vec::new());
         }
         self.is_modified = true;
-        self.complete_epoch_file()?;
+        // A full disk needs the deletion more than these files. The epochs of a closed segment were
+        // stored when it was closed.
+        let unless_full = |written: Result<(), Fault>| {
+            written.or_else(|it| if it.is_transient() { Ok(()) } else { Err(it) })
+        };
+        unless_full(self.complete_epoch_file())?;
         // This snapshot will be the only local trace of the producers in the deleted segments.
-        match rebuild_producers::restore_snapshot(self, self.segments[count].base_offset) {
-            // A full disk needs the deletion more.
-            Err(fault) if fault.is_transient() => {}
-            restored => restored?,
-        }
+        unless_full(rebuild_producers::restore_snapshot(
+            self,
+            self.segments[count].base_offset,
+        ))?;
         self.store_mark(LocalStart(self.segments[count].base_offset))?;
         let segments: Vec<_> = self.segments.drain(..count).collect();
         self.shared.set_segments(self.segments.clone());
