@@ -133,6 +133,12 @@ pub(crate) fn partition_config(
         // Without this option, a tiered log would give up its remote records.
         let mut kept = topic_overrides.clone();
         kept.retain(|name, _| name == "remote.storage.enable");
+        // The default retention could delete the only copy of remote records.
+        if !kept.is_empty() {
+            kept.extend(
+                ["retention.ms", "retention.bytes"].map(|name| (name.to_owned(), "-1".to_owned())),
+            );
+        }
         read_partition_config(&current, &kept)
             .or_else(|| read_partition_config(&current, &OptionValues::new()))
             .expect("the broker's own options were read at its start")
