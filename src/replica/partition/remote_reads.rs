@@ -241,6 +241,10 @@ impl Partition {
                 return Ok(None);
             };
             let source = self.wait_for_record_source(offset, deadline).await?;
+            // For an offset that was deleted meanwhile, the source is the local log.
+            if offset < self.reader().log_start_offset() {
+                continue;
+            }
             let end_offset = source.reader.log_end_offset();
             // The search may decompress batches, so it never runs on the thread of the request.
             let search = move || {
