@@ -120,6 +120,8 @@ struct Position {
     leader_epoch: i32,
     /// The replica that the leader has named instead of itself, and since when (KIP-392).
     preferred_replica: Option<(i32, Instant)>,
+    /// The offset for which an error of the server was logged.
+    failed_at: Option<i64>,
     topic_id: Uuid,
 }
 
@@ -168,6 +170,7 @@ impl Consumer {
             leader: -1,
             leader_epoch: -1,
             preferred_replica: None,
+            failed_at: None,
             topic_id: Uuid::nil(),
         };
         self.partitions.insert(key, position);
@@ -594,6 +597,14 @@ impl Consumer {
                 return Ok(());
             }
             Err(code) if is_retriable(code) => {
+                // No change of the metadata mends this one, so the wait would have no explanation.
+                if code == ErrorCode::UnknownServerError && position.failed_at != position.offset {
+                    position.failed_at = position.offset;
+                    let offset = position.offset.unwrap_or_default();
+                    warn!(
+                        "Unknown server error while fetching offset {offset} for topic-partition {topic}-{partition}"
+                    );
+                }
                 position.forget_source();
                 return Ok(());
             }
