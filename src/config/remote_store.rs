@@ -71,6 +71,9 @@ pub fn check_endpoint(url: &str) -> Result<(), &'static str> {
     match rest.or_else(|| url.strip_prefix("http://")) {
         None | Some("") => Err("it must be https://HOST[:PORT] or http://HOST[:PORT]"),
         Some(rest) if rest.contains(['@', '?', '#']) => Err("it must have no keys or parameters"),
+        Some(rest) if rest.trim_end_matches('/').contains('/') => {
+            Err("it must have no path: the bucket belongs in remote.log.storage.url")
+        }
         Some(_) => Ok(()),
     }
 }

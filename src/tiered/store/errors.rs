@@ -53,6 +53,9 @@ fn describe(text: &str, innermost: &str) -> String {
     let status = status.filter(|it| it.bytes().all(|b| b.is_ascii_digit()));
     let code = code_in(text);
     if status.is_none() && code.is_none() && !text.contains("error response: ") {
+        if innermost.contains("InvalidContentType") {
+            return "the server does not speak TLS: its endpoint may need http://".to_owned();
+        }
         let cause: String = innermost.chars().take(200).collect();
         return cause.escape_debug().to_string();
     }
