@@ -1,0 +1,21 @@
+//! Avro schemas, with the text and the verdicts of Java's library.
+//!
+//! - `model`: the types of a schema.
+//! - `parse`, `print`: from and to text.
+//! - `compare`: whether a reader can read what a writer wrote.
+//! - `decode`: a record as JSON.
+
+mod compare;
+mod decode;
+mod model;
+mod parse;
+mod print;
+
+#[cfg(test)]
+mod avro_test;
+
+pub(crate) use compare::compare;
+pub(crate) use decode::decode;
+pub(crate) use model::Avro;
+pub(crate) use parse::parse;
+pub(crate) use print::{Style, print};

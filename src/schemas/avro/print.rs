@@ -1,0 +1,179 @@
+//! Prints an Avro schema as `Schema.toString` does. Unlike Avro's Parsing Canonical Form, this keeps
+//! defaults and documentation.
+
+use std::collections::HashSet;
+
+use super::model::{Avro, Body, Field, Kind, Name, Named, PRIMITIVES, TypeId};
+use crate::json::{Json, Object};
+use crate::limits::{Budget, Invalid, deeper};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Style {
+    /// A referenced schema is printed as its name.
+    Canonical,
+    /// The same with properties and aliases in order.
+    Normalized,
+    /// Referenced schemas are written out.
+    Resolved,
+    /// The same with properties in order.
+    Essence,
+}
+
+pub(crate) fn print(avro: &Avro, style: Style, budget: &Budget) -> Result<String, Invalid> {
+    let mut printer = Printer {
+        avro,
+        style,
+        printed: HashSet::new(),
+        budget,
+    };
+    if matches!(style, Style::Canonical | Style::Normalized) {
+        printer.printed.extend(&avro.imported);
+    }
+    Ok(printer.any(avro.root, "", 0)?.to_string())
+}
+
+struct Printer<'a> {
+    avro: &'a Avro,
+    style: Style,
+    printed: HashSet<TypeId>,
+    budget: &'a Budget,
+}
+
+impl Printer<'_> {
+    /// `depth` is that of the JSON, so that the result can be parsed again.
+    fn any(&mut self, id: TypeId, namespace: &str, depth: usize) -> Result<Json, Invalid> {
+        let (it, mut object) = (&self.avro.types[id], Object::new());
+        self.budget.spend_on(it.full_name())?;
+        put(&mut object, "type", it.keyword());
+        match &it.kind {
+            Kind::Primitive(name) if it.properties.is_empty() => return Ok((*name).into()),
+            Kind::Primitive(_) => {}
+            Kind::Array(of) => put(
+                &mut object,
+                "items",
+                self.any(*of, namespace, deeper(depth)?)?,
+            ),
+            Kind::Map(of) => put(
+                &mut object,
+                "values",
+                self.any(*of, namespace, deeper(depth)?)?,
+            ),
+            Kind::Union(branches) => {
+                let mut printed = Vec::new();
+                for branch in branches {
+                    printed.push(self.any(*branch, namespace, deeper(depth)?)?);
+                }
+                return Ok(Json::Array(printed));
+            }
+            Kind::Named(named) if !self.printed.insert(id) => {
+                return Ok(relative(&named.name, namespace).into());
+            }
+            Kind::Named(named) => self.named(&mut object, named, namespace, deeper(depth)?)?,
+        }
+        self.properties(&mut object, &it.properties);
+        if let Some(Named { name, aliases, .. }) = it.named() {
+            self.aliases(
+                &mut object,
+                aliases
+                    .iter()
+                    .map(|it| relative(it, name.namespace()))
+                    .collect(),
+            );
+        }
+        Ok(object.into())
+    }
+
+    fn named(
+        &mut self,
+        object: &mut Object,
+        Named {
+            name, doc, body, ..
+        }: &Named,
+        outer: &str,
+        depth: usize,
+    ) -> Result<(), Invalid> {
+        put(object, "name", name.short());
+        put(
+            object,
+            "namespace",
+            Some(name.namespace()).filter(|it| *it != outer),
+        );
+        let is_dropped = |it: &str| it.is_empty() && self.style == Style::Normalized;
+        put(object, "doc", doc.as_deref().filter(|it| !is_dropped(it)));
+        match body {
+            Body::Fixed(size) => put(object, "size", *size),
+            Body::Enum { symbols, default } => {
+                put(object, "symbols", symbols.iter().cloned().collect::<Json>());
+                put(object, "default", default.as_deref());
+            }
+            Body::Record { is_error, fields } => {
+                put(object, "type", is_error.then_some("error"));
+                let mut printed = Vec::new();
+                for (field_name, field) in fields {
+                    let of = self.any(field.of, name.namespace(), deeper(deeper(depth)?)?)?;
+                    printed.push(self.field(field_name, field, of));
+                }
+                put(object, "fields", Json::Array(printed));
+            }
+        }
+        Ok(())
+    }
+
+    fn field(&self, name: &str, field: &Field, of: Json) -> Json {
+        let mut object = Object::new();
+        put(&mut object, "name", name);
+        put(&mut object, "type", of);
+        put(&mut object, "doc", field.doc.as_deref());
+        object.extend(field.default.clone().map(|it| ("default".to_owned(), it)));
+        put(
+            &mut object,
+            "order",
+            Some(field.order).filter(|it| *it != "ascending"),
+        );
+        self.aliases(
+            &mut object,
+            field.aliases.iter().map(String::as_str).collect(),
+        );
+        self.properties(&mut object, &field.properties);
+        object.into()
+    }
+
+    fn aliases(&self, object: &mut Object, mut aliases: Vec<&str>) {
+        if self.style == Style::Normalized {
+            aliases.sort_unstable();
+        }
+        if !aliases.is_empty() {
+            put(object, "aliases", Json::from_iter(aliases));
+        }
+    }
+
+    fn properties(&self, object: &mut Object, properties: &Object) {
+        let mut properties = properties.clone();
+        if matches!(self.style, Style::Normalized | Style::Essence) {
+            // Confluent's registry puts those of a logical type first.
+            let first = ["logicalType", "precision", "scale"];
+            let is_logical = properties.contains_key(first[0]);
+            let rank = |key: &str| !(is_logical && first.contains(&key));
+            properties.sort_by(|one, _, other, _| (rank(one), one).cmp(&(rank(other), other)));
+            properties.values_mut().for_each(|it| *it = it.sorted());
+        }
+        object.extend(properties);
+    }
+}
+
+/// Sets an attribute unless it is null.
+fn put(object: &mut Object, key: &str, value: impl Into<Json>) {
+    let value = value.into();
+    if value != Json::Null {
+        object.insert(key.to_owned(), value);
+    }
+}
+
+fn relative<'a>(name: &'a Name, namespace: &str) -> &'a str {
+    const COMPLEX: [&str; 6] = ["record", "enum", "array", "map", "union", "fixed"];
+    let is_keyword = PRIMITIVES.contains(&name.short()) || COMPLEX.contains(&name.short());
+    match name.namespace() == namespace && !is_keyword {
+        true => name.short(),
+        false => &name.0,
+    }
+}

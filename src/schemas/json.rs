@@ -1,0 +1,445 @@
+//! JSON that keeps the order of keys and the text of numbers, which both are part of the identity of
+//! a schema. It is printed as Jackson prints it, and of equal keys the last value counts.
+
+use std::fmt::{self, Write};
+
+use indexmap::IndexMap;
+
+use crate::limits::{Invalid, PARTS_MAX, deeper, invalid};
+
+pub type Object = IndexMap<String, Json>;
+
+/// Objects are equal in any order of their keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Json {
+    #[default]
+    Null,
+    Bool(bool),
+    Number(String),
+    String(String),
+    Array(Vec<Self>),
+    Object(Box<Object>),
+}
+
+impl Json {
+    pub fn parse(text: &str) -> Result<Self, Invalid> {
+        Parser::parse(text, false, PARTS_MAX)
+    }
+
+    /// A record has more values than the requests that made it, so only its size limits them.
+    pub fn parse_stored(text: &str) -> Result<Self, Invalid> {
+        Parser::parse(text, false, usize::MAX)
+    }
+
+    pub(crate) fn parse_with_comments(text: &str) -> Result<Self, Invalid> {
+        Parser::parse(text, true, PARTS_MAX)
+    }
+
+    /// An object of the members that are not null.
+    pub fn object<const N: usize>(members: [(&str, Self); N]) -> Self {
+        let set = members.into_iter().filter(|it| it.1 != Self::Null);
+        Self::from(set.map(|it| (it.0.to_owned(), it.1)).collect::<Object>())
+    }
+
+    /// A member of an object. Null counts as missing.
+    pub fn get(&self, key: &str) -> Option<&Self> {
+        self.as_object()?.get(key).filter(|it| **it != Self::Null)
+    }
+
+    /// Sets a member of an object, unless the value is null.
+    pub fn set(&mut self, key: &str, value: impl Into<Self>) {
+        if let (Self::Object(members), value) = (self, value.into())
+            && value != Self::Null
+        {
+            members.insert(key.to_owned(), value);
+        }
+    }
+
+    pub fn text_at(&self, key: &str) -> Option<&str> {
+        self.get(key)?.as_str()
+    }
+
+    pub fn as_object(&self) -> Option<&Object> {
+        let Self::Object(it) = self else { return None };
+        Some(it)
+    }
+
+    pub fn as_object_mut(&mut self) -> Option<&mut Object> {
+        let Self::Object(it) = self else { return None };
+        Some(it)
+    }
+
+    pub fn as_array(&self) -> Option<&[Self]> {
+        let Self::Array(it) = self else { return None };
+        Some(it)
+    }
+
+    pub fn as_str(&self) -> Option<&str> {
+        let Self::String(it) = self else { return None };
+        Some(it)
+    }
+
+    pub fn as_bool(&self) -> Option<bool> {
+        let Self::Bool(it) = self else { return None };
+        Some(*it)
+    }
+
+    pub fn as_number<T: std::str::FromStr>(&self) -> Option<T> {
+        let Self::Number(it) = self else { return None };
+        it.parse().ok()
+    }
+
+    /// The same value with the keys of each object in order.
+    pub fn sorted(&self) -> Self {
+        self.rewritten(true, &|it| Self::Number(it.to_owned()))
+    }
+
+    pub(crate) fn rewritten(&self, sorts_keys: bool, number: &dyn Fn(&str) -> Self) -> Self {
+        match self {
+            Self::Number(text) => number(text),
+            Self::Array(items) => items
+                .iter()
+                .map(|it| it.rewritten(sorts_keys, number))
+                .collect(),
+            Self::Object(members) => {
+                let mut object = Object::with_capacity(members.len());
+                for (key, value) in members.iter() {
+                    object.insert(key.clone(), value.rewritten(sorts_keys, number));
+                }
+                if sorts_keys {
+                    object.sort_keys();
+                }
+                object.into()
+            }
+            Self::Null | Self::Bool(_) | Self::String(_) => self.clone(),
+        }
+    }
+}
+
+impl From<Object> for Json {
+    fn from(object: Object) -> Self {
+        Self::Object(Box::new(object))
+    }
+}
+
+impl From<&str> for Json {
+    fn from(text: &str) -> Self {
+        Self::String(text.to_owned())
+    }
+}
+
+impl From<String> for Json {
+    fn from(text: String) -> Self {
+        Self::String(text)
+    }
+}
+
+impl From<bool> for Json {
+    fn from(value: bool) -> Self {
+        Self::Bool(value)
+    }
+}
+
+impl From<i32> for Json {
+    fn from(number: i32) -> Self {
+        Self::Number(number.to_string())
+    }
+}
+
+impl From<i64> for Json {
+    fn from(number: i64) -> Self {
+        Self::Number(number.to_string())
+    }
+}
+
+impl<T: Into<Self>> From<Option<T>> for Json {
+    fn from(value: Option<T>) -> Self {
+        value.map_or(Self::Null, Into::into)
+    }
+}
+
+impl<T: Into<Self>> FromIterator<T> for Json {
+    fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Self {
+        Self::Array(items.into_iter().map(Into::into).collect())
+    }
+}
+
+impl fmt::Display for Json {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let comma = |at| if at == 0 { "" } else { "," };
+        match self {
+            Self::Null => out.write_str("null"),
+            Self::Bool(value) => write!(out, "{value}"),
+            Self::Number(text) => out.write_str(text),
+            Self::String(text) => Quoted(text).fmt(out),
+            Self::Array(items) => {
+                out.write_char('[')?;
+                for (at, item) in items.iter().enumerate() {
+                    out.write_str(comma(at))?;
+                    item.fmt(out)?;
+                }
+                out.write_char(']')
+            }
+            Self::Object(members) => {
+                out.write_char('{')?;
+                for (at, (key, value)) in members.iter().enumerate() {
+                    write!(out, "{}{}:", comma(at), Quoted(key))?;
+                    value.fmt(out)?;
+                }
+                out.write_char('}')
+            }
+        }
+    }
+}
+
+/// Prints a text as a JSON string.
+pub(crate) struct Quoted<'a>(pub(crate) &'a str);
+
+impl fmt::Display for Quoted<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_char('"')?;
+        let mut rest = self.0;
+        while let Some(at) = rest.bytes().position(needs_escape) {
+            out.write_str(&rest[..at])?;
+            let byte = rest.as_bytes()[at];
+            match ESCAPES.iter().find(|it| it.0 == byte) {
+                Some((_, letter)) => write!(out, "\\{}", char::from(*letter))?,
+                None => write!(out, "\\u{byte:04X}")?,
+            }
+            rest = &rest[at + 1..];
+        }
+        out.write_str(rest)?;
+        out.write_char('"')
+    }
+}
+
+fn needs_escape(byte: u8) -> bool {
+    byte < b' ' || byte == b'"' || byte == b'\\'
+}
+
+/// Each byte with the letter that stands for it after a backslash.
+const ESCAPES: [(u8, u8); 8] = [
+    (b'"', b'"'),
+    (b'\\', b'\\'),
+    (b'\n', b'n'),
+    (b'\r', b'r'),
+    (b'\t', b't'),
+    (8, b'b'),
+    (12, b'f'),
+    (b'/', b'/'),
+];
+
+/// The line and the column of a byte, for a message.
+pub(crate) fn position(text: &str, at: usize) -> String {
+    let before = &text[..text.floor_char_boundary(at)];
+    let line = before.rsplit('\n').next().unwrap_or_default();
+    let lines = before.matches('\n').count();
+    format!("line {}, column {}", lines + 1, line.chars().count() + 1)
+}
+
+struct Parser<'a> {
+    text: &'a str,
+    at: usize,
+    values_left: usize,
+    allows_comments: bool,
+}
+
+impl<'a> Parser<'a> {
+    fn parse(text: &'a str, allows_comments: bool, values_left: usize) -> Result<Json, Invalid> {
+        let mut parser = Self {
+            text: text.strip_prefix('\u{feff}').unwrap_or(text),
+            at: 0,
+            values_left,
+            allows_comments,
+        };
+        let value = parser.value(0)?;
+        match parser.next_token() {
+            None => Ok(value),
+            Some(_) => parser.expected("the end"),
+        }
+    }
+
+    fn expected<T>(&self, what: &str) -> Result<T, Invalid> {
+        let position = position(self.text, self.at);
+        invalid(format!("it is not JSON: {what} is expected at {position}"))
+    }
+
+    fn rest(&self) -> &'a str {
+        &self.text[self.at..]
+    }
+
+    /// Skips spaces and comments, and returns the byte after them.
+    fn next_token(&mut self) -> Option<u8> {
+        loop {
+            match *self.text.as_bytes().get(self.at)? {
+                b' ' | b'\t' | b'\n' | b'\r' => self.at += 1,
+                b'/' if self.allows_comments => match comment_length(self.rest()) {
+                    Some(length) => self.at += length,
+                    None => return Some(b'/'),
+                },
+                other => return Some(other),
+            }
+        }
+    }
+
+    fn skip(&mut self, token: u8) -> bool {
+        let is_next = self.next_token() == Some(token);
+        self.at += usize::from(is_next);
+        is_next
+    }
+
+    fn value(&mut self, depth: usize) -> Result<Json, Invalid> {
+        if self.values_left == 0 {
+            return invalid(format!("it has more than {PARTS_MAX} values"));
+        }
+        self.values_left -= 1;
+        match self.next_token() {
+            Some(b'{') => self.object(deeper(depth)?),
+            Some(b'[') => self.array(deeper(depth)?),
+            Some(b'"') => self.string().map(Json::String),
+            _ => self.literal(),
+        }
+    }
+
+    fn object(&mut self, depth: usize) -> Result<Json, Invalid> {
+        self.at += 1;
+        let mut members = Object::new();
+        while !self.skip(b'}') {
+            if !members.is_empty() && !self.skip(b',') {
+                return self.expected("a comma or }");
+            }
+            if self.next_token() != Some(b'"') {
+                return self.expected("a key in double quotes");
+            }
+            let key = self.string()?;
+            if !self.skip(b':') {
+                return self.expected("a colon");
+            }
+            members.insert(key, self.value(depth)?);
+        }
+        Ok(members.into())
+    }
+
+    fn array(&mut self, depth: usize) -> Result<Json, Invalid> {
+        self.at += 1;
+        let mut items = Vec::new();
+        while !self.skip(b']') {
+            if !items.is_empty() && !self.skip(b',') {
+                return self.expected("a comma or ]");
+            }
+            items.push(self.value(depth)?);
+        }
+        Ok(Json::Array(items))
+    }
+
+    fn literal(&mut self) -> Result<Json, Invalid> {
+        let is_part = |it: &u8| it.is_ascii_alphanumeric() || b"+-.".contains(it);
+        let word = &self.rest()[..self.rest().bytes().take_while(is_part).count()];
+        let value = match word {
+            "null" => Json::Null,
+            "true" => Json::Bool(true),
+            "false" => Json::Bool(false),
+            _ if is_number(word) => Json::Number(word.to_owned()),
+            _ => return self.expected("a value"),
+        };
+        self.at += word.len();
+        Ok(value)
+    }
+
+    fn string(&mut self) -> Result<String, Invalid> {
+        let (bytes, mut text) = (self.text.as_bytes(), String::new());
+        self.at += 1;
+        loop {
+            let start = self.at;
+            while self.at < bytes.len() && !needs_escape(bytes[self.at]) {
+                self.at += 1;
+            }
+            text.push_str(&self.text[start..self.at]);
+            match bytes[self.at..] {
+                [b'"', ..] => {
+                    self.at += 1;
+                    return Ok(text);
+                }
+                [b'\\', b'u', ..] => {
+                    let units: Vec<_> = std::iter::from_fn(|| self.code_unit()).collect();
+                    if units.is_empty() {
+                        return self.expected("an escape with four hexadecimal digits");
+                    }
+                    text.push_str(&String::from_utf16_lossy(&units));
+                }
+                [b'\\', letter, ..] => {
+                    let Some((byte, _)) = ESCAPES.iter().find(|it| it.1 == letter) else {
+                        return self.expected("an escape of JSON");
+                    };
+                    text.push(char::from(*byte));
+                    self.at += 2;
+                }
+                _ => return self.expected("a closing quote"),
+            }
+        }
+    }
+
+    fn code_unit(&mut self) -> Option<u16> {
+        let digits = self.rest().strip_prefix("\\u")?.get(..4)?;
+        let unit = u16::from_str_radix(digits, 16).ok();
+        let unit = unit.filter(|_| !digits.starts_with('+'))?;
+        self.at += 6;
+        Some(unit)
+    }
+}
+
+/// The length of the comment at the start of a text, in the style of C.
+pub(crate) fn comment_length(text: &str) -> Option<usize> {
+    match text.as_bytes() {
+        [b'/', b'/', ..] => Some(text.find('\n').unwrap_or(text.len())),
+        [b'/', b'*', ..] => Some(text[2..].find("*/")? + 4),
+        _ => None,
+    }
+}
+
+fn is_number(word: &str) -> bool {
+    let are_digits = |it: &str| !it.is_empty() && it.bytes().all(|it| it.is_ascii_digit());
+    let unsigned = word.strip_prefix('-').unwrap_or(word);
+    let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, "0"));
+    are_digits(whole)
+        && (whole == "0" || !whole.starts_with('0'))
+        && are_digits(fraction)
+        && are_digits(exponent.strip_prefix(['+', '-']).unwrap_or(exponent))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_keep_their_order_and_numbers_their_text() {
+        let text = "\u{feff}{ \"b\": 1, \"a\": [1.50, 1e400, \"\\u00e9\\ud83d\\ude00\\/\\u001f\\n\"],\r\n\"b\": null }";
+        let printed = Json::parse(text).unwrap().to_string();
+        assert_eq!(printed, r#"{"b":null,"a":[1.50,1e400,"é😀/\u001F\n"]}"#);
+    }
+
+    #[test]
+    fn a_mistake_has_its_position() {
+        let why = Json::parse("{\n  \"a\": 1,\n}").unwrap_err().0;
+        assert_eq!(
+            why,
+            "it is not JSON: a key in double quotes is expected at line 3, column 1"
+        );
+        for bad in [
+            "",
+            "01",
+            "1.",
+            "+1",
+            "[1,]",
+            "[,1]",
+            "\"\\u12\"",
+            "\"\n\"",
+            "1 1",
+            "/**/1",
+        ] {
+            assert!(Json::parse(bad).is_err(), "{bad}");
+        }
+        assert!(Json::parse_with_comments("/* a */ 1 // b").is_ok());
+    }
+}

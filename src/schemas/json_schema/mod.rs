@@ -1,0 +1,30 @@
+//! JSON Schema, from draft 4 to 2020-12. Documents are never validated here.
+//!
+//! - `model`: the parts of a schema that compatibility depends on.
+//! - `parse`: reads them, and `documents` finds the target of a `$ref`.
+//! - `compare`: the rules for types and their combinations; `containers`: those for objects and arrays.
+//! - `bounds`: the rules for lengths, numbers and counts.
+
+mod bounds;
+mod compare;
+mod containers;
+mod documents;
+mod model;
+mod parse;
+
+#[cfg(test)]
+mod json_schema_test;
+
+pub(crate) use compare::compare;
+pub(crate) use model::JsonSchema;
+pub(crate) use parse::parse;
+
+use crate::limits::Invalid;
+
+/// The data is JSON already. It only has to fit in one line.
+pub(crate) fn decode(data: &[u8]) -> Result<String, Invalid> {
+    serde_json::from_slice::<serde::de::IgnoredAny>(data)
+        .map_err(|why| Invalid(format!("it is not JSON: {why}")))?;
+    let text = String::from_utf8_lossy(data);
+    Ok(text.split(['\n', '\r']).map(str::trim_ascii).collect())
+}

@@ -1,0 +1,26 @@
+//! Schemas in Avro, Protobuf and JSON Schema, as pure functions: their canonical text, their
+//! compatibility, and their records as JSON. The rules are those of Confluent's schema registry.
+//!
+//! Nothing here opens a file or an address that a schema names. `limits` bounds depth, time and memory.
+//!
+//! - `schema`: one type for the three formats.
+//! - `avro`, `protobuf`, `json_schema`: the parser, the printer and the rules of each format.
+//! - `level`: the levels of compatibility.
+//! - `comparison`: what the rules of all formats share while they compare two schemas.
+//! - `json`: JSON that keeps the order of keys and the text of numbers.
+//! - `framing`: how a record names its schema.
+
+mod avro;
+mod comparison;
+pub mod framing;
+pub mod json;
+mod json_schema;
+pub mod level;
+pub mod limits;
+mod protobuf;
+pub mod schema;
+
+#[cfg(test)]
+mod hostile_test;
+#[cfg(test)]
+mod testkit;

@@ -1,0 +1,80 @@
+//! Bounds for the work that a schema can cause.
+
+use std::cell::Cell;
+
+/// The deepest nesting of JSON, and so of any recursion here. It fits the stack of any thread.
+pub(crate) const DEPTH_MAX: usize = 300;
+/// The values in one JSON text, or the tokens in one Protobuf file.
+pub(crate) const PARTS_MAX: usize = 200_000;
+pub(crate) const NAME_BYTES_MAX: usize = 1024;
+const STEPS: usize = 4_000_000;
+/// The most that is quoted of a name or a value in a message.
+const QUOTE_CHARS_MAX: usize = 200;
+
+/// Why a schema or a record is refused, as a clause.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct Invalid(pub String);
+
+pub(crate) fn invalid<T>(why: impl Into<String>) -> Result<T, Invalid> {
+    Err(Invalid(why.into()))
+}
+
+/// The steps that are left for one request. A step is about one comparison or 8 bytes of memory.
+pub struct Budget(Cell<usize>);
+
+impl Budget {
+    pub fn new() -> Self {
+        Self::times(1)
+    }
+
+    pub fn times(count: usize) -> Self {
+        Self(Cell::new(count * STEPS))
+    }
+
+    pub fn is_spent(&self) -> bool {
+        self.0.get() == 0
+    }
+
+    pub(crate) fn spend(&self, steps: usize) -> Result<(), Invalid> {
+        let left = self.0.get().checked_sub(steps);
+        self.0.set(left.unwrap_or(0));
+        left.map(drop)
+            .ok_or_else(|| Invalid("it is too complex to be checked".to_owned()))
+    }
+
+    pub(crate) fn spend_on(&self, text: &str) -> Result<(), Invalid> {
+        self.spend(1 + text.len() / 8)
+    }
+}
+
+/// The depth one level further in.
+pub(crate) fn deeper(depth: usize) -> Result<usize, Invalid> {
+    match depth < DEPTH_MAX {
+        true => Ok(depth + 1),
+        false => invalid(format!("it is nested more than {DEPTH_MAX} levels deep")),
+    }
+}
+
+pub(crate) fn check_name_length(name: &str) -> Result<(), Invalid> {
+    if name.len() > NAME_BYTES_MAX {
+        let name = shortened(name);
+        return invalid(format!(
+            "the name {name} has more than {NAME_BYTES_MAX} bytes"
+        ));
+    }
+    Ok(())
+}
+
+/// The beginning of a client's text, for a message.
+pub fn shortened(text: &str) -> String {
+    match text.char_indices().nth(QUOTE_CHARS_MAX) {
+        Some((end, _)) => format!("{}...", &text[..end]),
+        None => text.to_owned(),
+    }
+}
+
+/// The most JSON that a record of this size may turn into. Names and defaults take no room in it.
+pub(crate) fn output_bytes_max(record: &[u8]) -> usize {
+    (1 << 20) + 100 * record.len()
+}

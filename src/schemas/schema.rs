@@ -1,0 +1,227 @@
+//! A parsed schema of any format.
+
+use std::hash::{DefaultHasher, Hasher};
+
+use crate::avro::{self, Avro};
+use crate::comparison::Comparison;
+use crate::json::Json;
+use crate::json_schema::{self, JsonSchema};
+use crate::level::{Level, Policy};
+use crate::limits::{Budget, Invalid};
+use crate::protobuf::{self, Protobuf};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Format {
+    #[default]
+    Avro,
+    Json,
+    Protobuf,
+}
+
+impl Format {
+    pub const ALL: [Self; 3] = [Self::Json, Self::Protobuf, Self::Avro];
+
+    pub fn parse(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|it| it.name() == name)
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Avro => "AVRO",
+            Self::Json => "JSON",
+            Self::Protobuf => "PROTOBUF",
+        }
+    }
+}
+
+/// A schema that another one refers to by this name.
+#[derive(Clone, Copy, Debug)]
+pub struct Import<'a> {
+    pub name: &'a str,
+    pub text: &'a str,
+}
+
+/// A stored schema may be older than some rules, such as those for names and defaults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Age {
+    New,
+    Stored,
+}
+
+pub struct Schema {
+    parsed: Parsed,
+    canonical: String,
+}
+
+enum Parsed {
+    Avro(Avro),
+    Json(JsonSchema),
+    Protobuf(Box<Protobuf>),
+}
+
+impl Schema {
+    /// `imports` has all schemas that the text needs, each after those that it needs itself.
+    pub fn parse(
+        format: Format,
+        text: &str,
+        imports: &[Import<'_>],
+        age: Age,
+        budget: &Budget,
+    ) -> Result<Self, Invalid> {
+        let (canonical, parsed) = match format {
+            Format::Avro => {
+                let it = avro::parse(text, imports, age, budget)?;
+                (
+                    avro::print(&it, avro::Style::Canonical, budget)?,
+                    Parsed::Avro(it),
+                )
+            }
+            Format::Json => {
+                let it = json_schema::parse(text, imports, age, budget)?;
+                (it.source.to_string(), Parsed::Json(it))
+            }
+            Format::Protobuf => {
+                let it = protobuf::parse(text, imports, budget)?;
+                (it.canonical(), Parsed::Protobuf(Box::new(it)))
+            }
+        };
+        Ok(Self { parsed, canonical })
+    }
+
+    /// The text that is stored. It is the same with any spaces and comments.
+    pub fn canonical(&self) -> &str {
+        &self.canonical
+    }
+
+    /// The canonical text, which is also the same in any order that has no meaning.
+    pub fn normalized(&self, budget: &Budget) -> Result<String, Invalid> {
+        match &self.parsed {
+            Parsed::Avro(it) => avro::print(it, avro::Style::Normalized, budget),
+            Parsed::Json(it) => Ok(it.source.sorted().to_string()),
+            Parsed::Protobuf(it) => Ok(it.normalized()),
+        }
+    }
+
+    /// A text that is equal for schemas of which a subject has only one. For Avro, it does not depend
+    /// on whether references are written out.
+    pub fn essence(&self, budget: &Budget) -> Result<String, Invalid> {
+        match &self.parsed {
+            Parsed::Avro(it) => avro::print(it, avro::Style::Essence, budget),
+            Parsed::Json(_) | Parsed::Protobuf(_) => Ok(self.canonical.clone()),
+        }
+    }
+
+    /// The text for the parameter `format` of a request, if this kind of schema knows that value.
+    pub fn formatted(&self, format: &str, budget: &Budget) -> Result<Option<String>, Invalid> {
+        match (&self.parsed, format.to_ascii_lowercase().as_str()) {
+            (Parsed::Avro(it), "resolved") => {
+                avro::print(it, avro::Style::Resolved, budget).map(Some)
+            }
+            (Parsed::Protobuf(it), "serialized") => Ok(Some(it.serialized())),
+            (Parsed::Protobuf(it), "ignore_extensions") => Ok(Some(it.without_extensions())),
+            _ => Ok(None),
+        }
+    }
+
+    /// The rules of `level` that this schema breaks as a successor of `old`, each with its place.
+    pub fn problems_after(
+        &self,
+        old: &Self,
+        (level, policy): (Level, Policy),
+        budget: &Budget,
+    ) -> Result<Vec<String>, Invalid> {
+        let mut problems = Vec::new();
+        if level.old_reads_new() {
+            problems =
+                old.problems_reading(self, policy, Comparison::new(["old", "new"], budget))?;
+        }
+        if level.new_reads_old() {
+            let comparison = Comparison::new(["new", "old"], budget);
+            problems.extend(self.problems_reading(old, policy, comparison)?);
+        }
+        problems.dedup();
+        Ok(problems)
+    }
+
+    fn problems_reading(
+        &self,
+        writer: &Self,
+        policy: Policy,
+        mut comparison: Comparison<'_>,
+    ) -> Result<Vec<String>, Invalid> {
+        let it = &mut comparison;
+        match (&self.parsed, &writer.parsed) {
+            (Parsed::Avro(reader), Parsed::Avro(writer)) => avro::compare(it, reader, writer)?,
+            (Parsed::Json(reader), Parsed::Json(writer)) => {
+                json_schema::compare(it, reader, writer, policy)?;
+            }
+            (Parsed::Protobuf(reader), Parsed::Protobuf(writer)) => {
+                protobuf::compare(it, reader, writer)?;
+            }
+            _ => {
+                return Ok(vec![
+                    "Incompatible because of different schema type".to_owned(),
+                ]);
+            }
+        }
+        Ok(comparison.into_problems())
+    }
+
+    /// The names of the fields of the outermost record, object or messages.
+    pub fn top_level_fields(&self) -> Vec<&str> {
+        match &self.parsed {
+            Parsed::Avro(it) => it.top_level_fields(),
+            Parsed::Json(it) => {
+                let properties = it.source.get("properties").and_then(Json::as_object);
+                properties
+                    .into_iter()
+                    .flatten()
+                    .map(|it| it.0.as_str())
+                    .collect()
+            }
+            Parsed::Protobuf(it) => it.top_level_fields(),
+        }
+    }
+
+    /// The data of a record after its schema id, as one line of JSON.
+    pub fn decode(&self, data: &[u8]) -> Result<String, Invalid> {
+        match &self.parsed {
+            Parsed::Avro(it) => avro::decode(it, data),
+            Parsed::Json(_) => json_schema::decode(data),
+            Parsed::Protobuf(it) => protobuf::decode(it, data),
+        }
+    }
+}
+
+/// A hash of the words of a schema, without their order and number. Another registry may have printed
+/// a schema in another way; this finds the candidates for its text without parsing them all.
+pub fn fingerprint(text: &str) -> u64 {
+    // Printers differ in which of these they write.
+    const IMPLIED: [&[u8]; 11] = [
+        b"type",
+        b"namespace",
+        b"syntax",
+        b"proto2",
+        b"message",
+        b"repeated",
+        b"map",
+        b"option",
+        b"map_entry",
+        b"key",
+        b"value",
+    ];
+    let words = text
+        .as_bytes()
+        .split(|it| !it.is_ascii_alphanumeric() && *it != b'_');
+    let mut words: Vec<_> = words.filter(|it| !it.is_empty()).collect();
+    words.sort_unstable();
+    words.dedup();
+    let mut hasher = DefaultHasher::new();
+    for word in words {
+        if !IMPLIED.contains(&word) && word != b"true" && !word.ends_with(b"Entry") {
+            hasher.write(word);
+            hasher.write_u8(0);
+        }
+    }
+    hasher.finish()
+}
