@@ -7,6 +7,8 @@
 # Grafana on localhost:3000, as in docs/monitor/alerts.md: `docker compose --profile monitoring up grafana`.
 # The profile `tiered` has three nodes on localhost:29392, 29393 and 29394, with a shared volume as the store of
 # docs/operate/tiered-storage.md: `docker compose --profile tiered up tiered-1 tiered-2 tiered-3`.
+# The profile `registry` has one node on localhost:29492 with the schema registry of docs/develop/schemas.md on
+# localhost:8081: `docker compose --profile registry up registry`.
 
 x-cluster-node: &cluster-node
   profiles: [cluster]
@@ -228,6 +230,21 @@ services:
       - tiered-3:/var/lib/barnabas
       - tiered-store:/var/lib/tiered
 
+  registry:
+    <<: *cluster-node
+    profiles: [registry]
+    ports:
+      - "127.0.0.1:29492:9092"
+      - "127.0.0.1:8081:8081"
+    environment:
+      KAFKA_NODE_ID: "1"
+      KAFKA_LISTENERS: PLAINTEXT://:9092
+      KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://localhost:29492
+      KAFKA_LOG_DIRS: /var/lib/barnabas/data
+      KAFKA_SCHEMA_REGISTRY_ADDRESS: ":8081"
+    volumes:
+      - registry:/var/lib/barnabas
+
   prometheus:
     profiles: [monitoring]
     image: prom/prometheus:v3.5.0
@@ -278,4 +295,5 @@ volumes:
   tiered-2:
   tiered-3:
   tiered-store:
+  registry:
   prometheus:

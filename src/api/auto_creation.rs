@@ -71,7 +71,7 @@ async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
     ctx.requester()
         .log(created.clone().map(|topic| change(topic.name.as_str())));
     for created in created {
-        warn_of_one_replica(&options.config, is_single, &created.name);
+        warn_of_one_replica(&options.config, is_single, &created.name, &created.name);
     }
     results.retain(|result| match ErrorCode::check(result.error_code) {
         Ok(()) | Err(ErrorCode::TopicAlreadyExists) => names::is_internal_topic(&result.name),
@@ -96,23 +96,61 @@ pub async fn create_internal_topic(
     controller: &ControllerChannel,
     name: &str,
 ) -> Result<(), Refusal> {
+    create_like(node, controller, name, &|topic| topic).await
+}
+
+/// Creates the topic of the schema registry, with as many replicas as that of the groups. A client that
+/// asks for this name gets a topic like any other, as in Kafka.
+pub async fn create_schemas_topic(
+    node: &NodeServices,
+    controller: &ControllerChannel,
+) -> Result<(), Refusal> {
+    let adapt = |topic: CreatableTopic| {
+        let min_isr = if topic.replication_factor >= 3 {
+            "2"
+        } else {
+            "1"
+        };
+        let configs = [
+            ("cleanup.policy", "compact"),
+            // Records name an id for ever, so it must outlast a loss of power.
+            ("flush.messages", "1"),
+            ("min.insync.replicas", min_isr),
+            ("unclean.leader.election.enable", "false"),
+        ];
+        let configs = configs.map(|(name, value)| topic_option(name, value.to_owned()));
+        topic
+            .with_name(topic_name(names::SCHEMAS_TOPIC))
+            .with_num_partitions(1)
+            .with_configs(configs.into())
+    };
+    create_like(node, controller, names::GROUP_METADATA_TOPIC, &adapt).await
+}
+
+async fn create_like(
+    node: &NodeServices,
+    controller: &ControllerChannel,
+    model: &str,
+    adapt: &(dyn Fn(CreatableTopic) -> CreatableTopic + Sync),
+) -> Result<(), Refusal> {
     let options = node.options.current();
     let image = node.metadata.borrow().image.clone();
     let is_single = is_single_broker(node, &image, &options.config);
+    let topic = adapt(new_topic(
+        &options.config,
+        image.features.release(),
+        is_single,
+        model,
+    ));
     let request = CreateTopicsRequest::default()
-        .with_topics(vec![new_topic(
-            &options.config,
-            image.features.release(),
-            is_single,
-            name,
-        )])
+        .with_topics(vec![topic])
         .with_timeout_ms(TIMEOUT_MS.into());
     let response = controller.call(&request, TIMEOUT).await.ok();
     let result = response.and_then(|mut it| it.topics.pop());
     let result = result.ok_or(ErrorCode::RequestTimedOut)?;
     match ErrorCode::check(result.error_code) {
         Ok(()) => {
-            warn_of_one_replica(&options.config, is_single, name);
+            warn_of_one_replica(&options.config, is_single, model, &result.name);
             Ok(())
         }
         Err(ErrorCode::TopicAlreadyExists) => Ok(()),
@@ -137,8 +175,8 @@ pub fn share_state_creator(node: Arc<NodeServices>, controller: ControllerChanne
     })
 }
 
-fn warn_of_one_replica(config: &BrokerConfig, is_single: bool, topic: &str) {
-    if let Some(option) = reduced_option(config, is_single, topic) {
+fn warn_of_one_replica(config: &BrokerConfig, is_single: bool, model: &str, topic: &str) {
+    if let Some(option) = reduced_option(config, is_single, model) {
         warn!(
             "{topic} has one replica, because this node is alone and {option} is not set; \
              reassign its partitions when brokers are added"
@@ -166,6 +204,12 @@ fn reduced_option(config: &BrokerConfig, is_single: bool, topic: &str) -> Option
         _ => return None,
     };
     (is_single && !config.given.contains_key(option)).then_some(option)
+}
+
+fn topic_option(name: &'static str, value: String) -> CreatableTopicConfig {
+    CreatableTopicConfig::default()
+        .with_name(StrBytes::from_static_str(name))
+        .with_value(Some(value.into()))
 }
 
 /// Returns the partitions, replicas and options of a topic.
@@ -266,11 +310,7 @@ fn new_topic(
         }
     };
     let configs = configs.into_iter();
-    let configs = configs.map(|(name, value)| {
-        CreatableTopicConfig::default()
-            .with_name(StrBytes::from_static_str(name))
-            .with_value(Some(value.into()))
-    });
+    let configs = configs.map(|(name, value)| topic_option(name, value));
     CreatableTopic::default()
         .with_name(topic_name(name))
         .with_num_partitions(num_partitions)

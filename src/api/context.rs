@@ -29,6 +29,7 @@ use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::view::BrokerAddress;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_quorum::{PublishedImage, QuorumView};
+use barnabas_registry::Registry;
 use barnabas_replica::manager::ReplicaManager;
 use barnabas_replica::partition::Partition;
 use barnabas_security::audit::Requester;
@@ -103,6 +104,7 @@ pub struct BrokerServices {
     pub dead_letters: Arc<DeadLetterWriter>,
     pub shares: Arc<ShareManager>,
     pub lag: LagLookup,
+    pub registry: Arc<Registry>,
     pub producer_ids: ProducerIdPool,
     pub fetch_sessions: FetchSessionCache,
     pub reachability: Arc<ReachabilityHints>,

@@ -17,7 +17,7 @@ use super::serve::{ReceivedRequest, Refuse, Reply, ReplyFuture};
 use barnabas_protocol::chunk::Chunks;
 use barnabas_protocol::error::Refusal;
 use barnabas_protocol::header::RequestPrefix;
-use barnabas_protocol::voter::VoterMessageRequest;
+use barnabas_protocol::private_apis::is_private;
 use barnabas_security::session::ListenerKind;
 
 /// One Kafka API: its versions, where it is served, and its handler.
@@ -39,10 +39,9 @@ impl Api {
     /// Whether ApiVersions lists this API on a kind of listener.
     pub(crate) fn is_listed_on(&self, kind: ListenerKind) -> bool {
         match kind {
+            _ if is_private(self.key) => false,
             ListenerKind::Broker => self.handlers.broker.is_some(),
-            ListenerKind::Controller => {
-                self.handlers.controller.is_some() && self.key != VoterMessageRequest::KEY
-            }
+            ListenerKind::Controller => self.handlers.controller.is_some(),
         }
     }
 

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kafka_protocol::protocol::Request;
 use tracing::{Level, enabled};
 
 use super::admin::loggers::REQUEST_LOG_TARGET;
@@ -24,10 +23,10 @@ use barnabas_net::{CloseConnection, EncodedReply, Received, Replies};
 use barnabas_os::per_worker::WorkerRef;
 use barnabas_protocol::header::{self, RequestPrefix};
 use barnabas_protocol::layout::{self, BadRequest, Estimate};
+use barnabas_protocol::private_apis::is_private;
 use barnabas_protocol::response::EncodeResponse;
 use barnabas_protocol::simple_fetch::{FETCH_KEY, SimpleFetch};
 use barnabas_protocol::simple_produce::{PRODUCE_KEY, ProduceTarget};
-use barnabas_protocol::voter::VoterMessageRequest;
 use barnabas_quorum::PublishedImage;
 use barnabas_security::acl::{Operation, Resource};
 use barnabas_security::session::Session;
@@ -284,8 +283,8 @@ fn check_body(
     api: &Api,
     body: &mut Bytes,
 ) -> Result<(usize, Option<Demand>), BadRequest> {
-    // This body is one byte string, which only the quorum reads.
-    if api.key == VoterMessageRequest::KEY {
+    // This body is one byte string, which only its receiver reads.
+    if is_private(api.key) {
         return Ok((0, None));
     }
     let estimate = layout::check(

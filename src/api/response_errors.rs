@@ -19,10 +19,10 @@ use barnabas_protocol::newer::streams_describe::{
 use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatResponse;
 use barnabas_protocol::newer::txn_markers::WriteTxnMarkersResponse;
 use barnabas_protocol::newer::unregister_controller::UnregisterControllerResponse;
+use barnabas_protocol::private_apis::PrivateResponse;
 use barnabas_protocol::produce::ProduceResponseFrame;
 use barnabas_protocol::share_fetch_frame::ShareFetchFrame;
 use barnabas_protocol::simple_fetch::SimpleFetchResponse;
-use barnabas_protocol::voter::VoterMessageResponse;
 
 /// A response with error codes.
 pub trait ResponseErrors {
@@ -180,7 +180,7 @@ impl ResponseErrors for SimpleFetchResponse {
     fn visit_errors(&self, _: &mut dyn FnMut(i16)) {}
 }
 
-impl ResponseErrors for VoterMessageResponse {
+impl ResponseErrors for PrivateResponse {
     fn visit_errors(&self, visit: &mut dyn FnMut(i16)) {
         visit_path!(visit, self, error_code);
     }

@@ -51,10 +51,10 @@ use barnabas_protocol::newer::streams_describe::{
 use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatResponse;
 use barnabas_protocol::newer::txn_markers::WriteTxnMarkersResponse;
 use barnabas_protocol::newer::unregister_controller::UnregisterControllerResponse;
+use barnabas_protocol::private_apis::PrivateResponse;
 use barnabas_protocol::produce::ProduceResponseFrame;
 use barnabas_protocol::share_fetch_frame::ShareFetchFrame;
 use barnabas_protocol::simple_fetch::SimpleFetchResponse;
-use barnabas_protocol::voter::VoterMessageResponse;
 use barnabas_security::quota::clients::{ClientQuotas, THROTTLING_MAX};
 use barnabas_security::quota::mutations::MutationQuota;
 use barnabas_security::session::Session;
@@ -117,7 +117,7 @@ with_throttle_time! {
 
 without_throttle_time! {
     DescribeQuorumResponse SaslAuthenticateResponse SaslHandshakeResponse
-    EnvelopeResponse VoterMessageResponse WriteTxnMarkersResponse
+    EnvelopeResponse PrivateResponse WriteTxnMarkersResponse
 }
 
 impl ThrottledResponse for ProduceResponseFrame {

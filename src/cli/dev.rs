@@ -13,7 +13,8 @@ use super::signals::StopSignals;
 use barnabas_base::logging::warn;
 use barnabas_config::listeners::HttpAddress;
 use barnabas_dev::{
-    Cluster, ControlServer, DataLocation, NodeOptions, Ports, check_metrics_ports, parse_host,
+    Cluster, ControlServer, DataLocation, NodeOptions, Ports, RegistryRelay, check_metrics_ports,
+    parse_host,
 };
 use barnabas_os::disk::Disk;
 
@@ -43,10 +44,13 @@ pub(super) struct DevArgs {
     /// all interfaces.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9404")]
     http: HttpAddress,
+    /// Serve a schema registry at this address, such as localhost:8081. Port 0 is a free port.
+    #[arg(long, value_name = "HOST:PORT")]
+    registry: Option<HttpAddress>,
     /// A name with dots by which the control API is reached; can be repeated.
     #[arg(long, value_name = "NAME", value_parser = parse_host)]
     allow_host: Vec<String>,
-    /// A YAML file with the topics, groups, users, ACLs and quotas that the start and each reset create.
+    /// A YAML file with the topics, groups, users, ACLs, quotas and schemas that the start and each reset create.
     #[arg(long, value_name = "FILE")]
     resources: Option<String>,
     /// Keep the data in this directory. Otherwise it is temporary, and removed at the exit.
@@ -66,11 +70,19 @@ pub(super) async fn run(mut args: DevArgs) -> Result<(), String> {
     let control = ControlServer::bind(&args.http, names.cloned().collect()).await;
     let control =
         control.map_err(|why| format!("the control API cannot listen on {}: {why}", args.http))?;
+    let mut registry = None;
+    if let Some(address) = &args.registry {
+        let bound = RegistryRelay::bind(address).await;
+        registry = Some(
+            bound
+                .map_err(|why| format!("the schema registry cannot listen on {address}: {why}"))?,
+        );
+    }
     let cluster = open_cluster(&mut args).await?;
     let result = tokio::select! {
         biased;
         () = signals.received() => Ok(()),
-        failed = serve(&args, control, &cluster) => failed,
+        failed = serve(&args, control, registry, &cluster) => failed,
     };
     let emptied = write_address_file(&args, "");
     cluster.close().await;
@@ -90,7 +102,7 @@ async fn open_cluster(args: &mut DevArgs) -> Result<Arc<Cluster>, String> {
         let option = ("declared.resources.file".to_owned(), file);
         args.options.overrides.push(option);
     }
-    let ports = Ports::reserve(args.nodes, &args.host, args.port).await?;
+    let ports = Ports::reserve(args.nodes, &args.host, args.port, args.registry.is_some()).await?;
     let location = DataLocation::new(args.data_dir.as_deref())?;
     let options = NodeOptions {
         ports: &ports,
@@ -107,6 +119,7 @@ async fn open_cluster(args: &mut DevArgs) -> Result<Arc<Cluster>, String> {
 async fn serve(
     args: &DevArgs,
     control: ControlServer,
+    registry: Option<RegistryRelay>,
     cluster: &Arc<Cluster>,
 ) -> Result<(), String> {
     write_address_file(args, "")?;
@@ -121,7 +134,13 @@ async fn serve(
     let (servers, url) = (cluster.bootstrap_servers(), control.url());
     let server = control.serve(cluster.clone());
     let _server = server.map_err(|why| format!("the control API cannot listen: {why}"))?;
-    let addresses = format!("BOOTSTRAP_SERVERS={servers}\nCONTROL_URL={url}\n");
+    let mut addresses = format!("BOOTSTRAP_SERVERS={servers}\nCONTROL_URL={url}\n");
+    if let Some(registry) = registry {
+        let url = registry
+            .serve(cluster)
+            .map_err(|why| format!("the schema registry cannot listen: {why}"))?;
+        addresses += &format!("SCHEMA_REGISTRY_URL={url}\n");
+    }
     write_address_file(args, &addresses)?;
     // Writing fails if the reader has closed the pipe.
     let _ = std::io::stdout().write_all(addresses.as_bytes());

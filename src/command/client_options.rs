@@ -2,6 +2,7 @@
 //! dropped in silence: it has its effect, a warning names it, or the tool ends.
 
 use crate::exception::Exception;
+use crate::registry_client::RegistryClient;
 use barnabas_base::logging::warn;
 use barnabas_config::broker::{find_option, is_known_outside_table};
 
@@ -185,6 +186,7 @@ fn is_of_connection_or_node(name: &str) -> bool {
     name == "sasl.mechanism"
         || find_option(name).is_some()
         || is_known_outside_table(name)
+        || RegistryClient::has_property(name)
         || KNOWN_PREFIXES.iter().any(|it| name.starts_with(it))
 }
 

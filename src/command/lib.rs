@@ -4,6 +4,7 @@
 //! - `options`: parses and describes options.
 //! - `subcommands`: the same for tools with sub-commands, whose parser in Kafka has other rules.
 //! - `session`: connects to the cluster.
+//! - `registry_client`: connects to a schema registry.
 //! - `defaults`: the cluster and the client's file, if the command line names none.
 //! - `client_options`: the options of Kafka's clients.
 //! - `files`: reads the files that a command line names.
@@ -19,6 +20,7 @@ pub mod exception;
 pub mod files;
 pub mod options;
 pub mod output;
+pub mod registry_client;
 pub mod session;
 pub mod subcommands;
 pub mod time;

@@ -81,6 +81,10 @@ impl<'a> Bootstrap<'a> {
 pub struct ClientProperties(HashMap<String, String>);
 
 impl ClientProperties {
+    pub fn values(&self) -> barnabas_config::OptionValues {
+        self.0.clone().into_iter().collect()
+    }
+
     /// Reads a properties file, if there is one.
     pub fn read(file: Option<&str>) -> Result<Self, Exception> {
         let Some(file) = file else {

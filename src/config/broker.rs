@@ -50,7 +50,9 @@ impl BrokerConfig {
         config.roles = parse_roles(&config.process_roles)?;
         config.voters = parse_voters(&config.controller_quorum_voters)?;
         config.endpoints = Endpoints::from_config(&config)?;
-        config.http = parse_http_address(&config.http_address)?;
+        config.http = parse_http_address("http.address", &config.http_address)?;
+        config.registry =
+            parse_http_address("schema.registry.address", &config.schema_registry_address)?;
         config.check_consistency()?;
         Ok(config)
     }
@@ -267,9 +269,9 @@ fn parse_roles(names: &[String]) -> Result<Roles, ConfigError> {
     Ok(roles)
 }
 
-fn parse_http_address(text: &str) -> Result<Option<HttpAddress>, ConfigError> {
+fn parse_http_address(option: &str, text: &str) -> Result<Option<HttpAddress>, ConfigError> {
     let parsed = (!text.is_empty()).then(|| text.parse()).transpose();
-    parsed.map_err(|why: &str| ConfigError::invalid_value("http.address", text, why))
+    parsed.map_err(|why: &str| ConfigError::invalid_value(option, text, why))
 }
 
 fn parse_voters(items: &[String]) -> Result<Vec<Voter>, ConfigError> {

@@ -42,6 +42,8 @@ node_keys! {
         endpoints: Endpoints,
         /// The parsed address of the HTTP server, if the node has one.
         http: Option<HttpAddress>,
+        /// The parsed address of the schema registry, if the node serves it.
+        registry: Option<HttpAddress>,
         /// Which of `node.id`, `process.roles` and `log.dirs` the operator has left to a default.
         implied: Vec<&'static str>,
         /// The value of the variable `CLUSTER_ID` at the start.

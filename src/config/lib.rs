@@ -24,6 +24,7 @@
 //! - [`broker`]: values that follow from several options of a broker
 //! - [`replica_selector`]: the classes that choose the replica for a consumer
 //! - [`remote_store`]: the store of tiered topics
+//! - [`registry`]: the listener whose logins the schema registry uses
 //! - [`roles`]: the roles of a node and its place in the cluster
 //! - [`consistency`]: conditions among several options, without which a node does not start
 //! - [`cordoned`]: the log directories that get no new replicas
@@ -79,6 +80,7 @@ mod origin_test;
 pub mod properties;
 pub mod quota;
 pub mod raw_options;
+pub mod registry;
 pub mod release;
 pub mod remote_store;
 mod replica_selector;

@@ -4,8 +4,8 @@ use std::process::ExitCode;
 
 use crate::consumer_settings::{self as settings, cluster_of};
 use crate::printer::{
-    FORMATTER, FORMATTER_CONFIG, KEY_DESERIALIZER, MAX_MESSAGES, Printer, SYSTEST_EVENTS, TIMEOUT,
-    TOPIC, VALUE_DESERIALIZER, fail,
+    FORMATTER, FORMATTER_CONFIG, KEY_DESERIALIZER, MAX_MESSAGES, Printer, SCHEMA_REGISTRY,
+    SYSTEST_EVENTS, TIMEOUT, TOPIC, VALUE_DESERIALIZER, fail,
 };
 use crate::sources::{Partitions, Stream, Tail};
 use barnabas_base::logging::warn;
@@ -70,6 +70,7 @@ pub const TOOL: Tool = Tool::with_options(
             )
             .repeatable(),
             FORMATTER_CONFIG,
+            SCHEMA_REGISTRY,
             KEY_DESERIALIZER,
             VALUE_DESERIALIZER,
             FORMATTER,

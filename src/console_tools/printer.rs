@@ -46,6 +46,11 @@ pub(super) const FORMATTER_CONFIG: OptionSpec = OptionSpec::with_value(
     "String: file",
     "A file with properties of the formatter.",
 );
+pub(super) const SCHEMA_REGISTRY: OptionSpec = OptionSpec::with_value(
+    "schema-registry",
+    "String: URL",
+    "Print keys and values with a schema of this registry as JSON. Not in Kafka.",
+);
 pub(super) const KEY_DESERIALIZER: OptionSpec =
     OptionSpec::with_value("key-deserializer", "String: class", "As key.deserializer.");
 pub(super) const VALUE_DESERIALIZER: OptionSpec = OptionSpec::with_value(
@@ -194,6 +199,18 @@ impl Printer {
         wanted: Option<u64>,
         signals: &mut Signals,
     ) -> Result<(), ExitCode> {
+        let records = source
+            .records()
+            .first()
+            .filter(|it| !self.format.is_ready_for(it));
+        if let Some(record) = records.cloned() {
+            tokio::select! {
+                biased;
+                loaded = self.format.prepare(&record) => loaded.map_err(|why| fail(&why))?,
+                _ = signals.received() => return Err(self.after_error),
+                never = source.keep_alive() => match never {},
+            }
+        }
         let (text, count) = match self.format_records(source.records(), wanted) {
             Ok(formatted) => formatted,
             Err(why) => {
@@ -237,6 +254,7 @@ impl Printer {
         while let Some(record) = records.get(count)
             && text.len() < WRITE_BYTES
             && wanted != Some(count as u64)
+            && self.format.is_ready_for(record)
         {
             let length = text.len();
             match self.format.write(record, &mut text) {
@@ -275,7 +293,8 @@ fn record_format(options: &Options, property_option: &str) -> Result<RecordForma
     let properties = Properties::read(options.value(FORMATTER_CONFIG.name), pairs);
     let properties = properties.map_err(|error| options.reject(error.message()))?;
     let formatter = options.value(FORMATTER.name).unwrap_or_default();
-    let format = RecordFormat::new(formatter, properties).map_err(|why| options.reject(&why))?;
+    let format = RecordFormat::new(formatter, properties, options.value(SCHEMA_REGISTRY.name))
+        .map_err(|why| options.reject(&why))?;
     Ok(match options.invocation() {
         Invocation::Script => format.exactly_as_kafka(),
         Invocation::Command => format,

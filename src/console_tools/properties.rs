@@ -28,6 +28,10 @@ impl Properties {
         self.0.remove(name)
     }
 
+    pub(super) fn take_all(&mut self, is_taken: fn(&str) -> bool) -> barnabas_config::OptionValues {
+        self.0.extract_if(.., |name, _| is_taken(name)).collect()
+    }
+
     pub(super) fn text(&mut self, name: &str, default: &str) -> String {
         self.take(name).unwrap_or_else(|| default.to_owned())
     }

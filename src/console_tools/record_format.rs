@@ -3,7 +3,9 @@
 
 use std::io::{self, Write};
 
+use crate::decoder::{Decoder, Side};
 use crate::properties::Properties;
+use barnabas_command::registry_client::RegistryClient;
 use barnabas_consumer::ReceivedRecord;
 use barnabas_dump_log::InternalFormatter;
 use barnabas_protocol::records::batch::TimestampType;
@@ -68,11 +70,17 @@ pub(super) struct RecordFormat {
     key: Deserializer,
     value: Deserializer,
     headers: Deserializer,
+    /// With the printed sides that have no deserializer.
+    decoder: Option<(Decoder, Vec<Side>)>,
 }
 
 impl RecordFormat {
     /// Reads the properties of a formatter. `class` is its Java class, or empty for the default.
-    pub(super) fn new(class: &str, mut properties: Properties) -> Result<Self, String> {
+    pub(super) fn new(
+        class: &str,
+        mut properties: Properties,
+        registry: Option<&str>,
+    ) -> Result<Self, String> {
         let class = class.rsplit('.').next().unwrap_or_default();
         let internal = InternalFormatter::by_class(class);
         let has_columns = matches!(
@@ -95,7 +103,8 @@ impl RecordFormat {
             .filter(is_printed)
             .map(|(_, column)| column)
             .collect();
-        let format = Self {
+        let mut format = Self {
+            decoder: None,
             internal,
             columns,
             key_separator: properties.text("key.separator", "\t"),
@@ -106,8 +115,53 @@ impl RecordFormat {
             value: deserializer(&mut properties, "value.deserializer")?,
             headers: deserializer(&mut properties, "headers.deserializer")?,
         };
+        if let Some(url) = properties
+            .take("schema.registry.url")
+            .filter(|_| registry.is_none())
+            .as_deref()
+            .or(registry)
+        {
+            let client =
+                RegistryClient::new(url, &properties.take_all(RegistryClient::has_property))?;
+            let sides = [
+                (Side::Key, Column::Key, format.key),
+                (Side::Value, Column::Value, format.value),
+            ];
+            let sides = sides
+                .into_iter()
+                .filter(|it| format.columns.contains(&it.1) && it.2 == Deserializer::Bytes);
+            format.decoder = Some((Decoder::new(client), sides.map(|it| it.0).collect()));
+        }
         properties.warn_of_rest("formatter");
         Ok(format)
+    }
+
+    /// Whether a record can be written without [`Self::prepare`].
+    pub(super) fn is_ready_for(&self, record: &ReceivedRecord) -> bool {
+        self.decoder
+            .as_ref()
+            .is_none_or(|(decoder, sides)| decoder.is_loaded(record, sides))
+    }
+
+    pub(super) async fn prepare(&mut self, record: &ReceivedRecord) -> Result<(), String> {
+        match &mut self.decoder {
+            Some((decoder, sides)) => decoder.load(record, sides).await,
+            None => Ok(()),
+        }
+    }
+
+    fn write_side(
+        &self,
+        side: Side,
+        record: &ReceivedRecord,
+        out: &mut impl Write,
+    ) -> io::Result<()> {
+        let decoder = self.decoder.as_ref().filter(|it| it.1.contains(&side));
+        match (decoder.and_then(|it| it.0.json(record, side)), side) {
+            (Some(json), _) => out.write_all(json?.as_bytes()),
+            (None, Side::Key) => self.write_bytes(self.key, record.key.as_deref(), out),
+            (None, Side::Value) => self.write_bytes(self.value, record.value.as_deref(), out),
+        }
     }
 
     /// Kafka's formatters of internal topics end no line.
@@ -175,8 +229,8 @@ impl RecordFormat {
                 }
                 Ok(())
             }
-            Column::Key => self.write_bytes(self.key, record.key.as_deref(), out),
-            Column::Value => self.write_bytes(self.value, record.value.as_deref(), out),
+            Column::Key => self.write_side(Side::Key, record, out),
+            Column::Value => self.write_side(Side::Value, record, out),
         }
     }
 
@@ -239,7 +293,7 @@ mod tests {
         let properties = properties
             .iter()
             .map(|(name, value)| ((*name).into(), (*value).into()));
-        let format = RecordFormat::new("", Properties(properties.collect())).unwrap();
+        let format = RecordFormat::new("", Properties(properties.collect()), None).unwrap();
         let record = ReceivedRecord {
             topic: "t".to_owned(),
             partition: 3,

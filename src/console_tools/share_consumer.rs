@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use crate::consumer_settings::{cluster_of, exception_of};
 use crate::printer::{
     FORMATTER, FORMATTER_CONFIG, KEY_DESERIALIZER, MAX_MESSAGES, Printer, ReadError, RecordSource,
-    SYSTEST_EVENTS, TIMEOUT, TOPIC, VALUE_DESERIALIZER, fail,
+    SCHEMA_REGISTRY, SYSTEST_EVENTS, TIMEOUT, TOPIC, VALUE_DESERIALIZER, fail,
 };
 use crate::sources::wait_for_cluster;
 use barnabas_base::logging::error;
@@ -61,6 +61,7 @@ pub const TOOL: Tool = Tool::with_options(
             )
             .repeatable(),
             FORMATTER_CONFIG,
+            SCHEMA_REGISTRY,
             KEY_DESERIALIZER,
             VALUE_DESERIALIZER,
             OptionSpec::with_value(

@@ -279,7 +279,7 @@ fn record_fits(partition: &Partition, record: &GroupRecord, compression: Compres
 
 /// What the effects of groups need in order to run.
 #[derive(Clone)]
-pub(crate) struct EffectContext {
+pub struct EffectContext {
     tasks: Tasks,
     persister: Arc<Persister>,
     resolutions: TwoQueues,

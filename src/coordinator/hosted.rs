@@ -8,7 +8,7 @@ use barnabas_machine::{Machine, Now};
 const LOGGER: &str = "barnabas::coordinator::hosted";
 
 /// A state machine that keeps its records in the partitions of an internal topic.
-pub(super) trait Hosted:
+pub trait Hosted:
     Machine<
         Record = JournalEntry<Self::Stored>,
         Event: Clone + Send + 'static,

@@ -22,7 +22,7 @@ pub mod dead_letters;
 pub mod entry;
 pub mod group;
 pub mod group_coordinator;
-mod hosted;
+pub mod hosted;
 mod journal;
 pub mod lag;
 pub mod leaders;

@@ -43,32 +43,32 @@ const LOAD_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The options of one coordinator.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct ShardOptions {
-    pub(super) compression: Compression,
+pub struct ShardOptions {
+    pub compression: Compression,
     /// How many bytes are read at a time while a partition is loaded.
-    pub(super) load_buffer_bytes: usize,
+    pub load_buffer_bytes: usize,
     /// How long a request or a change of all state machines waits for followers.
-    pub(super) commit_timeout: Duration,
+    pub commit_timeout: Duration,
 }
 
 /// Creates the state machine of a partition, which has replayed no records yet.
 type NewMachine<M> = Box<dyn Fn(&Arc<Partition>) -> M + Send + Sync>;
 
 /// All state machines of one coordinator on this node.
-pub(super) struct Shards<M: Hosted> {
-    pub(super) node: NodeId,
-    pub(super) options: ShardOptions,
-    pub(super) replicas: Arc<ReplicaManager>,
+pub struct Shards<M: Hosted> {
+    pub node: NodeId,
+    pub options: ShardOptions,
+    pub replicas: Arc<ReplicaManager>,
     /// Returns the current cluster metadata.
-    pub(super) image: Box<dyn Fn() -> Arc<MetadataImage> + Send + Sync>,
-    pub(super) new_machine: NewMachine<M>,
-    pub(super) tasks: Tasks,
-    pub(super) effect_context: M::EffectContext,
-    pub(super) shards: Mutex<BTreeMap<(TopicId, i32), Shard<M>>>,
+    pub image: Box<dyn Fn() -> Arc<MetadataImage> + Send + Sync>,
+    pub new_machine: NewMachine<M>,
+    pub tasks: Tasks,
+    pub effect_context: M::EffectContext,
+    pub shards: Mutex<BTreeMap<(TopicId, i32), Shard<M>>>,
 }
 
 /// A partition with its running or loading state machine.
-pub(super) struct Shard<M: Hosted> {
+pub struct Shard<M: Hosted> {
     pub(super) partition: Arc<Partition>,
     pub(super) epoch: LeaderEpoch,
     pub(super) machine: watch::Receiver<ShardState<M>>,
@@ -220,7 +220,7 @@ impl<M: Hosted> Shards<M> {
     }
 
     /// Sends a request to the state machine of a partition and waits for the response.
-    pub(super) async fn send_to_partition<A: Request<M>>(
+    pub async fn send_to_partition<A: Request<M>>(
         &self,
         index: i32,
         request: A,
@@ -425,7 +425,7 @@ impl<M: Hosted> Shards<M> {
     }
 
     /// Starts the state machines of all partitions that this node leads at startup.
-    pub(super) fn start(&self, image: &MetadataImage) {
+    pub fn start(&self, image: &MetadataImage) {
         if let Some(topic) = image.topics.topic_by_name(M::TOPIC) {
             self.update_shards(topic, topic.partitions.keys().copied());
         }
@@ -433,7 +433,7 @@ impl<M: Hosted> Shards<M> {
 
     /// Starts and stops state machines after a metadata change that the replicas have already
     /// applied.
-    pub(super) fn apply_metadata_change(&self, image: &MetadataImage, changes: &Changes) {
+    pub fn apply_metadata_change(&self, image: &MetadataImage, changes: &Changes) {
         if let Some(topic) = image.topics.topic_by_name(M::TOPIC)
             && let Some(indexes) = changes.partitions.get(&topic.id)
         {
@@ -442,7 +442,7 @@ impl<M: Hosted> Shards<M> {
     }
 
     /// Stops the state machines of a deleted topic.
-    pub(super) fn remove_topic(&self, id: TopicId) {
+    pub fn remove_topic(&self, id: TopicId) {
         self.shards.lock().retain(|(topic, _), _| *topic != id);
     }
 

@@ -10,6 +10,7 @@
 //! - `state`: what a cluster has.
 //! - `plan`: the difference between both.
 //! - `requests`: carries a plan out.
+//! - `schemas`: the same three steps for schemas, which a registry has.
 //!
 //! The path of declared resources, with files relative to `src`:
 //!
@@ -27,6 +28,7 @@ mod plan_test;
 mod read_ahead;
 pub mod requests;
 pub mod resources;
+pub mod schemas;
 pub mod state;
 pub mod variable;
 mod yaml;

@@ -9,6 +9,8 @@ use barnabas_config::{BrokerConfig, OptionValues, group, key, topic};
 use barnabas_metadata::image::quotas::QuotaEntity;
 use barnabas_metadata::names;
 use barnabas_protocol::text::STRING_BYTES_MAX;
+use barnabas_schemas::level::Level;
+use barnabas_schemas::schema::Format;
 use barnabas_security::acl::Acl;
 use barnabas_security::scram::Mechanism;
 
@@ -30,6 +32,21 @@ pub struct Resources {
     pub groups: Vec<Arc<Group>>,
     pub users: Vec<Arc<User>>,
     pub quotas: Vec<Arc<Quota>>,
+    /// Each refers only to earlier ones.
+    pub schemas: Vec<Subject>,
+}
+
+/// A subject of the schema registry.
+#[derive(Debug)]
+pub struct Subject {
+    pub(crate) line: usize,
+    pub(crate) name: String,
+    pub(crate) format: Format,
+    /// The source and the text of each schema; the oldest is first.
+    pub(crate) versions: Vec<(String, String)>,
+    /// The name and the subject of each.
+    pub(crate) references: Vec<(String, String)>,
+    pub(crate) level: Option<Level>,
 }
 
 /// A topic. `None` stands for the default of the cluster.

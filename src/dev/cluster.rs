@@ -126,6 +126,14 @@ impl Cluster {
         }
     }
 
+    pub(super) fn has_registry_tls(&self) -> bool {
+        let mut listeners = self
+            .configs
+            .values()
+            .filter_map(|it| it.registry_listener().ok());
+        listeners.any(|it| it.protocol.uses_tls())
+    }
+
     pub(super) fn id(&self) -> String {
         self.data.cluster_id()
     }

@@ -14,6 +14,7 @@
 //! - `leaders`: moves the leader of a partition.
 //! - `progress`: the conditions that tests wait for.
 //! - `share_progress`: the same for share groups.
+//! - `registry`: the address of the schema registry.
 //! - `control`: the HTTP API.
 
 mod cluster;
@@ -26,6 +27,7 @@ mod options;
 mod pending;
 mod ports;
 mod progress;
+mod registry;
 mod services;
 mod settle;
 mod share_progress;
@@ -36,3 +38,4 @@ pub use self::control::{ControlServer, parse_host};
 pub use self::data_dir::DataLocation;
 pub use self::options::{NodeOptions, check_metrics_ports};
 pub use self::ports::Ports;
+pub use self::registry::RegistryRelay;

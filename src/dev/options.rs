@@ -23,7 +23,7 @@ const FIRST_BROKER: NodeId = NodeId(1);
 const SEPARATE_CONTROLLER: NodeId = NodeId(0);
 
 /// The options that the user cannot set, with what takes their place.
-const FIXED_OPTIONS: [(&[&str], &str); 4] = [
+const FIXED_OPTIONS: [(&[&str], &str); 5] = [
     (
         &[
             "node.id",
@@ -48,6 +48,7 @@ const FIXED_OPTIONS: [(&[&str], &str); 4] = [
         "use --host and --port; the listener for clients has the name CLIENT",
     ),
     (&["advertised.listeners"], "use --advertised-host"),
+    (&["schema.registry.address"], "use --registry"),
 ];
 
 /// Derives the options of the nodes from their ports and directories.
@@ -157,6 +158,12 @@ impl NodeOptions<'_> {
             };
             let with_internal = |it| format!("{CLIENT_LISTENER}://{it},INTERNAL://{internal}");
             roles.push("broker");
+            options.extend(
+                ports
+                    .registry
+                    .iter()
+                    .map(|it| ("schema.registry.address", it.address.to_string())),
+            );
             listeners.push(with_internal(client.to_string()));
             options.push((
                 "advertised.listeners",

@@ -18,11 +18,17 @@ pub struct Ports {
 pub(super) struct BrokerPorts {
     pub(super) client: ReservedPort,
     pub(super) internal: ReservedPort,
+    pub(super) registry: Option<ReservedPort>,
 }
 
 impl Ports {
     /// Reserves consecutive ports for clients from `first` on, or free ones if that is 0.
-    pub async fn reserve(nodes: u16, host: &str, first: u16) -> Result<Self, String> {
+    pub async fn reserve(
+        nodes: u16,
+        host: &str,
+        first: u16,
+        has_registry: bool,
+    ) -> Result<Self, String> {
         let resolved = net::resolve(host, first).await;
         let resolved = resolved.map_err(|why| format!("--host {host} has no address: {why}"))?;
         let loopback = IpAddr::from(Ipv4Addr::LOCALHOST);
@@ -36,7 +42,15 @@ impl Ports {
         let mut brokers = BTreeMap::new();
         for (id, client) in (1..).map(NodeId).zip(clients) {
             let internal = reserve(loopback, 0)?;
-            brokers.insert(id, BrokerPorts { client, internal });
+            let registry = has_registry.then(|| reserve(loopback, 0)).transpose()?;
+            brokers.insert(
+                id,
+                BrokerPorts {
+                    client,
+                    internal,
+                    registry,
+                },
+            );
         }
         Ok(Self {
             host: host.to_owned(),

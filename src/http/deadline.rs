@@ -12,13 +12,22 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use barnabas_os::clock;
 
 /// How long a client may take to send a request, and again to read the response.
-const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a connection that is kept alive waits for the next request.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Receiving,
+    Sending,
+    Idle,
+}
 
 /// A stream whose reads and writes fail with `TimedOut` after the deadline of their message.
 pub(super) struct DeadlineStream<S> {
     stream: S,
     deadline: Instant,
-    is_sending: bool,
+    phase: Phase,
     timer: Option<BoxFuture<'static, ()>>,
 }
 
@@ -27,8 +36,19 @@ impl<S> DeadlineStream<S> {
         Self {
             stream,
             deadline: clock::now() + CLIENT_TIMEOUT,
-            is_sending: false,
+            phase: Phase::Receiving,
             timer: None,
+        }
+    }
+
+    fn enter(&mut self, phase: Phase) {
+        if std::mem::replace(&mut self.phase, phase) != phase {
+            let limit = if phase == Phase::Idle {
+                IDLE_TIMEOUT
+            } else {
+                CLIENT_TIMEOUT
+            };
+            (self.deadline, self.timer) = (clock::now() + limit, None);
         }
     }
 
@@ -54,7 +74,17 @@ impl<S: AsyncRead + Unpin> AsyncRead for DeadlineStream<S> {
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let read = Pin::new(&mut this.stream).poll_read(cx, buffer);
+        if read.is_ready() {
+            this.enter(Phase::Receiving);
+            return read;
+        }
+        if this.phase == Phase::Sending {
+            this.enter(Phase::Idle);
+        }
+        // The end of an idle connection is no failure.
+        let is_idle = this.phase == Phase::Idle;
         this.limit(cx, read)
+            .map(|result| if is_idle { Ok(()) } else { result })
     }
 }
 
@@ -73,9 +103,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for DeadlineStream<S> {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
-        if !std::mem::replace(&mut this.is_sending, true) {
-            (this.deadline, this.timer) = (clock::now() + CLIENT_TIMEOUT, None);
-        }
+        this.enter(Phase::Sending);
         let written = Pin::new(&mut this.stream).poll_write_vectored(cx, slices);
         this.limit(cx, written)
     }
@@ -85,11 +113,15 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for DeadlineStream<S> {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_flush(cx)
+        let this = self.get_mut();
+        let done = Pin::new(&mut this.stream).poll_flush(cx);
+        this.limit(cx, done)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_shutdown(cx)
+        let this = self.get_mut();
+        let done = Pin::new(&mut this.stream).poll_shutdown(cx);
+        this.limit(cx, done)
     }
 }
 

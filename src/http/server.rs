@@ -1,6 +1,6 @@
 //! Accepts HTTP connections and serves them with hyper.
 //!
-//! A connection carries one request. At the limit of connections, a new one replaces the oldest, so
+//! Unless a server keeps it alive, a connection carries one request. At the limit of connections, a new one replaces the oldest, so
 //! that idle and slow clients cannot keep a health probe waiting.
 
 use std::collections::VecDeque;
@@ -9,6 +9,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::Router;
@@ -20,25 +21,26 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Notify, Semaphore};
+use tokio_rustls::TlsAcceptor;
 
 use super::client_connection::ClientConnection;
-use super::deadline::DeadlineStream;
+use super::deadline::{CLIENT_TIMEOUT, DeadlineStream};
 use super::routes;
 use super::view::NodeView;
+use barnabas_authentication::tls::TlsListeners;
+use barnabas_authentication::tls::failure::tls_error;
 use barnabas_base::logging::{debug, error, info, warn};
 use barnabas_config::listeners::HttpAddress;
 use barnabas_os::clock;
 use barnabas_os::log_limit::LogLimit;
 use barnabas_os::net::{self, BoundSocket, SocketOptions, TcpListener, TcpStream};
 use barnabas_os::tasks::Tasks;
+use barnabas_security::principal::Principal;
 
 const LOGGER: &str = "barnabas::http::server";
 
-/// The number of connections that are open at once.
-const CONNECTIONS_MAX: usize = 64;
-/// The largest request line with headers.
-const REQUEST_HEAD_MAX_BYTES: usize = 8 << 10;
 /// The delay after a connection could not be accepted.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_secs(1);
 const SOCKET_OPTIONS: SocketOptions = SocketOptions {
@@ -46,6 +48,43 @@ const SOCKET_OPTIONS: SocketOptions = SocketOptions {
     send_buffer: None,
     receive_buffer: None,
 };
+
+pub(super) struct Settings {
+    /// Whether handlers get a [`ClientConnection`], which takes a file descriptor.
+    pub(super) shares_sockets: bool,
+    pub(super) keeps_alive: bool,
+    pub(super) connections_max: usize,
+    /// The largest request line with headers.
+    pub(super) head_bytes_max: usize,
+    /// The listener whose certificates the server uses.
+    pub(super) tls: Option<(TlsListeners, String)>,
+}
+
+impl Settings {
+    fn plain(shares_sockets: bool) -> Self {
+        Self {
+            shares_sockets,
+            // Scripts that send a bare request read the response until the connection ends.
+            keeps_alive: false,
+            connections_max: 64,
+            head_bytes_max: 8 << 10,
+            tls: None,
+        }
+    }
+}
+
+/// The client of a request, as its extension.
+#[derive(Clone)]
+pub(super) struct Peer {
+    pub(super) address: SocketAddr,
+    /// That of its certificate, if it has one.
+    pub(super) principal: Principal,
+}
+
+/// One type for streams with and without TLS, so that hyper is compiled once.
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 /// A running HTTP server. Dropping it stops the server without waiting.
 pub struct HttpServer {
@@ -57,7 +96,7 @@ impl HttpServer {
     pub async fn start(address: &HttpAddress, node: Arc<NodeView>) -> io::Result<Self> {
         let socket = Self::bind(address).await?;
         let address = socket.local_addr()?;
-        let server = Self::listen(socket, routes::router(node), false)?;
+        let server = Self::listen(socket, routes::router(node), Settings::plain(false))?;
         info!("serving metrics at http://{address}/metrics");
         Ok(server)
     }
@@ -70,14 +109,18 @@ impl HttpServer {
 
     /// Opens the port, and serves these routes. Each request has its [`ClientConnection`].
     pub fn serve(socket: BoundSocket, router: Router) -> io::Result<Self> {
-        Self::listen(socket, router, true)
+        Self::listen(socket, router, Settings::plain(true))
     }
 
-    fn listen(socket: BoundSocket, router: Router, shares_sockets: bool) -> io::Result<Self> {
+    pub(super) fn listen(
+        socket: BoundSocket,
+        router: Router,
+        settings: Settings,
+    ) -> io::Result<Self> {
         let listener = socket.listen()?;
         let connections = Arc::new(Connections {
             router,
-            shares_sockets,
+            settings,
             open: Mutex::default(),
             log_limit: LogLimit::default(),
         });
@@ -101,16 +144,22 @@ impl Drop for HttpServer {
 /// What all connections share.
 struct Connections {
     router: Router,
-    /// Whether handlers get a [`ClientConnection`], which takes a file descriptor.
-    shares_sockets: bool,
-    /// The signal that closes each open connection; the oldest is first.
-    open: Mutex<VecDeque<Arc<Notify>>>,
+    settings: Settings,
+    /// The oldest is first.
+    open: Mutex<VecDeque<Arc<OpenConnection>>>,
     log_limit: LogLimit,
+}
+
+#[derive(Default)]
+struct OpenConnection {
+    close: Notify,
+    /// A request has arrived, and its response is not made yet.
+    is_busy: AtomicBool,
 }
 
 impl Connections {
     async fn accept(self: Arc<Self>, listener: TcpListener, tasks: Tasks) {
-        let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        let places = Arc::new(Semaphore::new(self.settings.connections_max));
         loop {
             let (stream, peer) = match listener.accept().await {
                 Ok(accepted) => accepted,
@@ -120,67 +169,109 @@ impl Connections {
                     continue;
                 }
             };
-            let close = self.register();
+            let own = self.register();
             let Ok(place) = places.clone().acquire_owned().await else {
                 return;
             };
             let this = self.clone();
             tasks.spawn_until_stopped("http-connection", async move {
-                let served = AssertUnwindSafe(this.serve(stream, peer)).catch_unwind();
+                let served = AssertUnwindSafe(this.serve(stream, peer, own.clone())).catch_unwind();
                 tokio::select! {
                     biased;
                     served = served => if served.is_err() {
                         error!(%peer, "an HTTP request panicked, which is a bug in the broker");
                     },
-                    () = close.notified() => {
+                    () = own.close.notified() => {
                         debug!(%peer, "closing the oldest HTTP connection for a new one");
                     }
                 }
                 let mut open = this.open.lock();
-                open.retain(|it| !Arc::ptr_eq(it, &close));
+                open.retain(|it| !Arc::ptr_eq(it, &own));
                 drop(place);
             });
         }
     }
 
-    /// Adds a connection, and closes another one if the limit is reached.
-    fn register(&self) -> Arc<Notify> {
-        let close = Arc::new(Notify::new());
-        let mut open = self.open.lock();
-        if open.len() == CONNECTIONS_MAX
-            && let Some(oldest) = open.pop_front()
-        {
-            oldest.notify_one();
+    /// Adds a connection. At the limit it closes the oldest one, and prefers those without a request.
+    fn register(&self) -> Arc<OpenConnection> {
+        let (new, mut open) = (Arc::<OpenConnection>::default(), self.open.lock());
+        if open.len() == self.settings.connections_max {
+            let idle = open
+                .iter()
+                .position(|it| !it.is_busy.load(Ordering::Relaxed));
+            if let Some(evicted) = open.remove(idle.unwrap_or(0)) {
+                evicted.close.notify_one();
+            }
         }
-        open.push_back(close.clone());
-        close
+        open.push_back(new.clone());
+        new
     }
 
-    async fn serve(&self, stream: TcpStream, peer: SocketAddr) {
-        let client = self.shares_sockets.then(|| ClientConnection::of(&stream));
+    async fn serve(&self, stream: TcpStream, peer: SocketAddr, own: Arc<OpenConnection>) {
+        let client = self
+            .settings
+            .shares_sockets
+            .then(|| ClientConnection::of(&stream));
         let client = match client.transpose() {
             Ok(client) => client,
             Err(error) => return warn!(%error, "cannot accept an HTTP connection"),
         };
+        let (stream, principal) = match self.secure(stream).await {
+            Ok(secured) => secured,
+            Err(None) => return debug!(%peer, "lost an HTTP connection"),
+            Err(Some(cause)) => return self.log_closed(peer, &cause),
+        };
         let routes = TowerToHyperService::new(self.router.clone());
+        let known = Peer {
+            address: peer,
+            principal,
+        };
         let service = service_fn(move |mut request: Request<Incoming>| {
+            request.extensions_mut().insert(known.clone());
             if let Some(client) = &client {
                 request.extensions_mut().insert(client.clone());
             }
-            routes.call(request)
+            let own = own.clone();
+            own.is_busy.store(true, Ordering::Relaxed);
+            routes
+                .call(request)
+                .inspect(move |_| own.is_busy.store(false, Ordering::Relaxed))
         });
         let connection = http1::Builder::new()
             // `nc` closes its half of the connection after the request.
             .half_close(true)
-            // Scripts that send a bare request read the response until the connection ends.
-            .keep_alive(false)
+            .keep_alive(self.settings.keeps_alive)
             .header_read_timeout(None)
-            .max_buf_size(REQUEST_HEAD_MAX_BYTES)
-            .max_header_size(REQUEST_HEAD_MAX_BYTES)
+            .max_buf_size(self.settings.head_bytes_max)
+            .max_header_size(self.settings.head_bytes_max)
             .serve_connection(TokioIo::new(DeadlineStream::new(stream)), service);
         if let Err(error) = connection.await {
             self.log_failure(peer, &error);
         }
+    }
+
+    /// Performs the handshake of TLS, if the server has one. An error has the cause for the log.
+    async fn secure(
+        &self,
+        stream: TcpStream,
+    ) -> Result<(Box<dyn Stream>, Principal), Option<String>> {
+        let Some((listeners, name)) = &self.settings.tls else {
+            return Ok((Box::new(stream), Principal::ANONYMOUS));
+        };
+        let tls = listeners
+            .get(name)
+            .ok_or_else(|| format!("the listener {name} no longer has TLS"))?;
+        let handshake = Box::pin(TlsAcceptor::from(tls.server_config()).accept(stream));
+        let handshake = clock::timeout(CLIENT_TIMEOUT, handshake)
+            .await
+            .map_err(|_| "the client is too slow".to_owned())?;
+        let stream = handshake.map_err(|why| {
+            tls_error(&why).map(|it| format!("the handshake of TLS has failed: {it}"))
+        })?;
+        let principal = tls
+            .principal(stream.get_ref().1.peer_certificates())
+            .map_err(|why| why.to_string())?;
+        Ok((Box::new(stream), principal))
     }
 
     fn log_failure(&self, peer: SocketAddr, error: &hyper::Error) {
@@ -192,6 +283,10 @@ impl Connections {
         } else {
             return debug!(%peer, %error, "lost an HTTP connection");
         };
+        self.log_closed(peer, &cause);
+    }
+
+    fn log_closed(&self, peer: SocketAddr, cause: &str) {
         if let Some(line) = self.log_limit.admit() {
             warn!(%peer, cause, omitted = line.omitted, "HTTP connection closed");
         }

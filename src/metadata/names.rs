@@ -10,6 +10,8 @@ pub const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
 pub const SHARE_GROUP_STATE_TOPIC: &str = "__share_group_state";
 /// The list of the segments in remote storage. As in Kafka, it does not count as internal.
 pub const REMOTE_LOG_METADATA_TOPIC: &str = "__remote_log_metadata";
+/// The topic of the schema registry. It does not count as internal either.
+pub const SCHEMAS_TOPIC: &str = "_schemas";
 /// The name of the metadata log, which is not an ordinary topic.
 pub const CLUSTER_METADATA_TOPIC: &str = "__cluster_metadata";
 

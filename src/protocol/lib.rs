@@ -23,7 +23,7 @@
 //! - `error`: error codes and refusals.
 //! - `subscription`: subscriptions and assignments of consumer groups.
 //! - `otlp`: the metrics that clients push.
-//! - `voter`: the API for messages between controllers.
+//! - `private_apis`: the APIs that only the nodes of Barnabas use.
 //! - `tags`: fields added to Kafka's messages.
 //! - `process_check`: the field that shows whether a connection leads straight to a process.
 
@@ -39,6 +39,7 @@ pub mod inspect;
 pub mod layout;
 pub mod newer;
 pub mod otlp;
+pub mod private_apis;
 pub mod process_check;
 pub mod produce;
 pub mod records;
@@ -52,4 +53,3 @@ pub mod simple_produce;
 pub mod subscription;
 pub mod tags;
 pub mod text;
-pub mod voter;

@@ -71,7 +71,7 @@ use barnabas_protocol::newer::txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 use barnabas_protocol::newer::unregister_controller::UnregisterControllerRequest;
-use barnabas_protocol::voter::VoterMessageRequest;
+use barnabas_protocol::private_apis::{RegistryMessageRequest, VoterMessageRequest};
 
 pub(super) fn request_frame<R: Request>(request: &R, version: i16) -> Bytes {
     let mut frame = BytesMut::new();
@@ -409,6 +409,8 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
         FetchSnapshotRequest: FetchSnapshotRequest::default();
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
         EnvelopeRequest: EnvelopeRequest::default();
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        RegistryMessageRequest: RegistryMessageRequest::default();
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
         VoterMessageRequest: VoterMessageRequest::default();
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];

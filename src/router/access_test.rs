@@ -234,7 +234,19 @@ impl TestBroker {
         let (connector, image) = (route.connector.clone(), metadata.borrow().image.clone());
         let image = Arc::new(move || image.clone());
         let lag = LagLookup::new(NODE_ID, node.replicas.clone(), connector, image);
+        let registry = barnabas_registry::Registry::new(barnabas_registry::BrokerLinks {
+            node: NODE_ID,
+            cluster_id: String::new(),
+            replicas: node.replicas.clone(),
+            groups: node.groups.clone(),
+            brokers: route.connector.clone(),
+            metadata: metadata.subscribe(),
+            authorizer: None,
+            create_topic: Box::new(|| Box::pin(async { Ok(()) })),
+            tasks: Tasks::new(),
+        });
         let services = BrokerServices {
+            registry,
             node: common,
             broker_epoch: 0,
             controller: route.channel(),
@@ -715,6 +727,7 @@ async fn throttled_clients_learn_their_throttle_time() {
         let without_field = [
             "DescribeQuorum",
             "Envelope",
+            "RegistryMessage",
             "VoterMessage",
             "WriteTxnMarkers",
         ];

@@ -61,7 +61,7 @@ use barnabas_protocol::newer::streams_describe::{
 use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
 use barnabas_protocol::newer::txn_markers::WriteTxnMarkersRequest;
 use barnabas_protocol::newer::unregister_controller::UnregisterControllerRequest;
-use barnabas_protocol::voter::VoterMessageRequest;
+use barnabas_protocol::private_apis::{RegistryMessageRequest, VoterMessageRequest};
 
 macro_rules! apis {
     ($($request:ident $key:literal
@@ -160,6 +160,9 @@ macro_rules! of_clients {
         None
     };
     (SaslHandshakeRequest, $($rest:tt)+) => {
+        None
+    };
+    (RegistryMessageRequest, $($rest:tt)+) => {
         None
     };
     (WriteTxnMarkersRequest, $($rest:tt)+) => {
@@ -304,6 +307,7 @@ apis! {
     StreamsGroupTopologyDescriptionUpdateRequest 93 [0..=0]        Broker; groups::streams::update_description;
     UnregisterControllerRequest         94 [0..=0]                 Forwarded; cluster::registration::unregister_controller;
     VoterMessageRequest              16962 [0..=0]                 Controller; cluster::metadata_log::voter_message;
+    RegistryMessageRequest           16963 [0..=0]                 Broker; cluster::registry::registry_message;
 }
 
 /// ApiVersions lists this table.
@@ -359,7 +363,10 @@ pub(super) mod tests {
     }
 
     fn for_each_sample(test: impl Fn(&Api, i16, Vec<u8>)) {
-        for api in APIS.iter().filter(|it| it.name() != "VoterMessage") {
+        for api in APIS
+            .iter()
+            .filter(|it| !barnabas_protocol::private_apis::is_private(it.key))
+        {
             for version in api.min..=api.max {
                 (0..30).for_each(|seed| test(api, version, random_body(api.key, version, seed)));
             }

@@ -74,7 +74,9 @@ pub(super) fn create(
         newest_image,
         node.tasks.on_workers(&node.workers),
     ));
+    let registry = super::registry::create(node, (&common, route), (&replicas, &groups), brokers);
     let parts = BrokerParts {
+        registry: registry.clone(),
         replicas: replicas.clone(),
         groups: groups.clone(),
         transactions: transactions.clone(),
@@ -92,6 +94,7 @@ pub(super) fn create(
         dead_letters,
         shares,
         lag,
+        registry,
         producer_ids: Default::default(),
         reachability: Default::default(),
         creation_failures: Default::default(),

@@ -91,6 +91,10 @@ impl Declarations {
         Ok((!sources.is_empty()).then(|| Self(sources.into_iter().map(Arc::new).collect())))
     }
 
+    pub(super) fn with_schemas(&self) -> Option<Arc<Resources>> {
+        self.0.iter().find(|it| !it.schemas.is_empty()).cloned()
+    }
+
     /// The topics of the file by name, for their automatic creation. Those of the variable get the
     /// defaults, as in its image, which a single broker can create even if the entry needs three.
     pub(super) fn topics(&self) -> HashMap<String, CreatableTopic> {

@@ -33,6 +33,11 @@ pub enum Fault {
         address: HttpAddress,
         source: std::io::Error,
     },
+    #[error("the schema registry cannot listen on {address} (schema.registry.address): {source}")]
+    Registry {
+        address: HttpAddress,
+        source: std::io::Error,
+    },
     #[error("listener {listener} cannot use TLS: {source}")]
     Tls { listener: String, source: TlsError },
     #[error("listener {listener} cannot use SASL: {source}")]

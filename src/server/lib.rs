@@ -28,6 +28,7 @@
 //! - `dirs`: opens the data directories at the start.
 //! - `disks`: watches their disks, and reacts to one that is slow or hangs.
 //! - `cut_off`: sends clients away from a broker that can no longer follow the metadata.
+//! - `registry`: the schema registry of a broker, and its port.
 //! - `tiered`: starts tiered storage, and refuses logs whose remote records it cannot reach.
 //! - `unsupported`: warnings about requested features that this release does not support.
 //! - `security_hints`: warnings about options that seem to protect a node, but do not.
@@ -58,6 +59,7 @@ mod parts;
 mod preflight;
 mod publish;
 mod registration;
+mod registry;
 pub mod rehearsal;
 mod running_listeners;
 mod security_hints;

@@ -17,6 +17,7 @@ pub use super::parts::DevParts;
 use super::parts::NodeParts;
 use super::preflight::StartPlan;
 use super::publish::Publisher;
+use super::registry::BoundPort;
 use super::{
     authorization, controller, dirs, disks, preflight, registration, security_hints, settings,
 };
@@ -56,6 +57,7 @@ pub struct Node {
     /// The locks of the data directories that the broker does not hold.
     locks: (Option<LockedDir>, Option<LogDirs>),
     http: Option<HttpServer>,
+    registry: Option<HttpServer>,
 }
 
 impl Node {
@@ -78,6 +80,10 @@ impl Node {
         let opened = dirs::open_directories(&checked.plan)?;
         let (parts, quorum, mut route) = join_quorum(checked, &inputs, &opened, view, dev).await?;
         let (roles, listener_tasks) = (parts.options.startup_config().roles, Tasks::new());
+        let schemas = inputs
+            .declared
+            .as_ref()
+            .and_then(Declarations::with_schemas);
         let mut registered = None;
         if roles.controller {
             let (records, listeners) = (inputs.first_records, inputs.controller_listeners);
@@ -106,6 +112,10 @@ impl Node {
             publisher.run(updates, &parts.tasks);
             (None, Some(opened.dirs))
         };
+        let mut registry = None;
+        if let Some((port, services)) = inputs.registry_port.zip(parts.view.broker.get()) {
+            registry = Some(Box::pin(port.open(&parts, &services.registry, schemas)).await?);
+        }
         let event_log_tasks = announce_start(&parts, broker.as_ref());
         Ok(Self {
             parts,
@@ -115,6 +125,7 @@ impl Node {
             event_log_tasks,
             locks: (opened.metadata_dir_lock, unused_dirs),
             http,
+            registry,
         })
     }
 
@@ -154,6 +165,9 @@ impl Node {
         self.parts.view.stopping.set(());
         info!("stopping the node");
         self.event_log_tasks.stop_and_wait().await;
+        if let Some(registry) = self.registry.take() {
+            registry.stop().await;
+        }
         if let Some(broker) = &mut self.broker {
             broker.leave(&self.parts).await;
         }
@@ -196,6 +210,7 @@ struct RoleInputs {
     first_records: Vec<Record>,
     controller_listeners: BoundListeners,
     broker_listeners: BoundListeners,
+    registry_port: Option<BoundPort>,
     declared: Option<Declarations>,
 }
 
@@ -234,6 +249,7 @@ async fn check(
     let users_on_disk = users_on_disk(&config, &plan, &sasl, &mut first_records)?;
     let broker_listeners = BoundListeners::bind(&config, ListenerKind::Broker).await?;
     let controller_listeners = BoundListeners::bind(&config, ListenerKind::Controller).await?;
+    let registry_port = BoundPort::bind(&config).await?;
     let options = Arc::new(Options::new(config));
     let config = options.startup_config();
     let listener = settings::controller_listener(config);
@@ -252,6 +268,7 @@ async fn check(
         first_records,
         controller_listeners,
         broker_listeners,
+        registry_port,
         declared,
     };
     Ok((checked, inputs))

@@ -29,6 +29,7 @@ use barnabas_metadata::image::changes::Changes;
 use barnabas_metadata::image::configs::{Resource, ResourceType};
 use barnabas_os::tasks::{self, Tasks};
 use barnabas_quorum::{ImageUpdate, ImageUpdates, PublishedImage, spans_rebuild};
+use barnabas_registry::Registry;
 use barnabas_replica::manager::ReplicaManager;
 use barnabas_security::config_providers;
 use barnabas_share::ShareManager;
@@ -54,6 +55,7 @@ pub(super) struct BrokerParts {
     pub(super) transactions: Arc<TxnCoordinator>,
     pub(super) share_states: Arc<ShareCoordinator>,
     pub(super) shares: Arc<ShareManager>,
+    pub(super) registry: Arc<Registry>,
 }
 
 impl Publisher {
@@ -155,6 +157,7 @@ impl Publisher {
             broker.shares.apply_metadata_change(&changes);
             broker.groups.apply_metadata_change(image, &changes);
             broker.transactions.apply_metadata_change(image, &changes);
+            broker.registry.apply_metadata_change(image, &changes);
         }
     }
 
@@ -174,6 +177,7 @@ impl Publisher {
             .await;
         broker.share_states.remove_topics(&removals.removed_topics);
         broker.transactions.remove_topics(&removals.removed_topics);
+        broker.registry.remove_topics(&removals);
         let removals = broker
             .replicas
             .apply_metadata(&image, removals, &self.tasks)

@@ -36,6 +36,17 @@ impl Node {
                 transactions: parts.new_txn_coordinator(),
                 share_states: parts.new_share_coordinator(),
                 shares: barnabas_share::testkit::new_share_manager(&parts),
+                registry: Registry::new(barnabas_registry::BrokerLinks {
+                    node: NODE_ID,
+                    cluster_id: String::new(),
+                    replicas: parts.replicas.clone(),
+                    groups: parts.groups.clone(),
+                    brokers: barnabas_client::NodeConnector::new("PLAINTEXT", None),
+                    metadata: handlers.subscribe(),
+                    authorizer: None,
+                    create_topic: Box::new(|| Box::pin(async { Ok(()) })),
+                    tasks: parts.tasks.clone(),
+                }),
             }),
             handler_metadata: handlers,
         };

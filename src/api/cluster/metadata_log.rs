@@ -29,8 +29,8 @@ use barnabas_base::{DirectoryId, NodeId, Uuid};
 use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
 use barnabas_os::clock;
 use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::private_apis::{PrivateResponse, VoterMessageRequest};
 use barnabas_protocol::tags;
-use barnabas_protocol::voter::{VoterMessageRequest, VoterMessageResponse};
 use barnabas_quorum::{FETCH_BYTES_MAX, FetchedLog, QuorumView, SnapshotId};
 
 const LOGGER: &str = "barnabas::api::cluster::metadata_log";
@@ -279,20 +279,17 @@ async fn read_snapshot(
 }
 
 impl Refuse for VoterMessageRequest {
-    type Response = VoterMessageResponse;
+    type Response = PrivateResponse;
 
-    fn refuse(&self, _version: i16, refusal: &Refusal) -> VoterMessageResponse {
-        VoterMessageResponse {
-            error_code: refusal.code.code(),
-            content: refusal.message_or_default().to_owned().into(),
-        }
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> PrivateResponse {
+        PrivateResponse::refusing(refusal)
     }
 }
 
 pub async fn voter_message(
     ctx: ControllerContext,
     request: Arc<VoterMessageRequest>,
-) -> Result<Reply<VoterMessageResponse>, Refusal> {
+) -> Result<Reply<PrivateResponse>, Refusal> {
     if !ctx.admits_voter_early() {
         ctx.authorize_node()?;
     }
@@ -302,7 +299,7 @@ pub async fn voter_message(
     let content = response
         .await
         .map_err(|reason| Refusal::new(ErrorCode::InvalidRequest, reason.message_for_sender()))?;
-    Ok(VoterMessageResponse {
+    Ok(PrivateResponse {
         error_code: 0,
         content,
     }

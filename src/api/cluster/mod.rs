@@ -6,10 +6,12 @@
 //! - `registration`: nodes register with the controller and send heartbeats.
 //! - `replica_changes`: brokers report ISR changes and the directories of their replicas.
 //! - `metadata_log`: replicates the metadata log.
+//! - `registry`: brokers pass on requests to the schema registry.
 
 pub mod metadata;
 pub mod metadata_log;
 pub mod quorum;
 pub mod registration;
+pub mod registry;
 pub mod replica_changes;
 pub mod voters;

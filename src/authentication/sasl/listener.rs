@@ -6,10 +6,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::credentials::StoredCredentials;
-use super::oauth::{KeyStatus, TokenCheck};
-use super::plain::Passwords;
-use super::scram::Challenged;
-use super::step::{Identity, Step};
+use super::oauth::{self, KeyStatus, TokenCheck};
+use super::plain::{self, Passwords};
+use super::scram::{Challenged, check_password};
+use super::step::{Identity, Rejection, Step};
 use barnabas_base::logging::warn;
 use barnabas_config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
 use barnabas_config::{BrokerConfig, ConfigError};
@@ -106,6 +106,48 @@ impl ListenerSasl {
 
     pub fn mechanism(&self, name: &str) -> Option<&EnabledMechanism> {
         self.mechanisms.iter().find(|it| it.name() == name)
+    }
+
+    /// Checks a password of HTTP with each mechanism that has passwords. This blocks for milliseconds.
+    pub fn check_password(
+        &self,
+        stored: &dyn StoredCredentials,
+        name: &str,
+        password: &str,
+    ) -> Result<Identity, Rejection> {
+        let mut result = Err(Rejection::because(
+            "the listener has no mechanism with passwords",
+        ));
+        for enabled in &self.mechanisms {
+            result = result.or_else(|earlier| match &enabled.check {
+                Check::Plain(passwords) => passwords.check(&plain::message(name, password)),
+                Check::Scram(mechanism) => {
+                    check_password(*mechanism, stored, (name, password), clock::wall_ms())
+                }
+                Check::OAuth(_) => Err(earlier),
+            });
+        }
+        result
+    }
+
+    /// Checks a bearer token of HTTP.
+    pub async fn check_token(&self, token: &str) -> Result<Identity, Rejection> {
+        let mut checks = self.mechanisms.iter().map(|it| &it.check);
+        let Some(Check::OAuth(check)) = checks.find(|it| matches!(it, Check::OAuth(_))) else {
+            return Err(Rejection::because(
+                "the listener does not have the mechanism OAUTHBEARER",
+            ));
+        };
+        match check
+            .step(&oauth::message::encode(token, &Default::default()))
+            .await?
+        {
+            Step::Accepted(_, identity) => Ok(identity),
+            Step::Rejected(rejection) | Step::RejectedAfterChallenge(_, rejection) => {
+                Err(rejection)
+            }
+            Step::Challenge(_) => Err(Rejection::default()),
+        }
     }
 
     pub fn uses_scram(&self) -> bool {

@@ -256,6 +256,20 @@ impl Introduced {
     }
 }
 
+/// Plays both sides of an exchange, so that a password has the same checks as a proof. The name may be
+/// that of a delegation token.
+pub(super) fn check_password(
+    mechanism: Mechanism,
+    stored: &dyn StoredCredentials,
+    (name, password): (&str, &str),
+    now_ms: i64,
+) -> Result<Identity, Rejection> {
+    let (client, first) = Introduced::new(mechanism, name, stored.token(name).is_some());
+    let (server, challenge) = Challenged::new(mechanism, &first, stored, now_ms)?;
+    let (last, _) = client.answer(&challenge, password).ok_or_else(malformed)?;
+    server.finish(&last).map(|(_, identity)| identity)
+}
+
 fn new_nonce() -> String {
     URL_SAFE_NO_PAD.encode(random::random_bytes::<18>())
 }

@@ -37,7 +37,12 @@ macro_rules! node_keys {
     /// The address of the HTTP server for metrics and health checks, as `host:port`; without a host,
     /// every interface. If it is empty, the node has no such server. `--metrics` sets this option.
     "http.address" http_address: String = "", Any, ReadOnly, Own;
-    /// A YAML file with topics, users, ACLs and quotas, which a broker creates or adjusts before it
+    /// The address of the [schema registry](../develop/schemas.md), as `host:port`; without a host,
+    /// every interface. If it is empty, the node serves no registry.
+    "schema.registry.address" schema_registry_address: String = "", Any, ReadOnly, Own;
+    /// The listener whose TLS and logins the schema registry uses; by default the most secure one.
+    "schema.registry.listener.name" schema_registry_listener_name: String = "", Any, ReadOnly, Own;
+    /// A YAML file with topics, users, ACLs, quotas and schemas, which a broker creates or adjusts before it
     /// serves clients.
     "declared.resources.file" declared_resources_file: String = "", Any, ReadOnly, Own;
     /// How long a starting broker without partitions waits for the other brokers that declared topics

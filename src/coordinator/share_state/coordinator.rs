@@ -45,7 +45,7 @@ pub struct ShareCoordinator {
 
 /// What the effects of the state machines need.
 #[derive(Clone)]
-pub(crate) struct Pruner {
+pub struct Pruner {
     replicas: Arc<ReplicaManager>,
     pub(super) image: ImageSource,
     tasks: Tasks,

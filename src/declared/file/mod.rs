@@ -3,7 +3,7 @@
 //!
 //! - `fields`: the shapes of values, and the fields of a mapping.
 //! - `options`: the options of a topic or a group.
-//! - `topics`, `groups`, `users`, `acls`, `quotas`: one kind of resource each.
+//! - `topics`, `groups`, `users`, `acls`, `quotas`, `schemas`: one kind of resource each.
 
 mod acls;
 mod fields;
@@ -12,6 +12,7 @@ pub(super) mod file_test;
 mod groups;
 mod options;
 mod quotas;
+mod schemas;
 mod topics;
 mod users;
 
@@ -53,7 +54,7 @@ fn parse(text: &str, path: &Path, node: Option<LocalNode<'_>>) -> Result<Resourc
         let mut entries = fields::entries(&root, root.line, "the file", mistakes).to_vec();
         // As in Compose files, such keys hold values for aliases.
         entries.retain(|entry| !entry.key.starts_with("x-"));
-        let known = ["topics", "groups", "users", "quotas"];
+        let known = ["topics", "groups", "users", "quotas", "schemas"];
         let fields = Fields::new(&entries, "the file", &known, mistakes);
         if let Some(entry) = fields.get("topics") {
             resources.topics = topics::read(entry, node.map(|it| it.config), mistakes);
@@ -61,13 +62,27 @@ fn parse(text: &str, path: &Path, node: Option<LocalNode<'_>>) -> Result<Resourc
         if let Some(entry) = fields.get("groups") {
             resources.groups = groups::read(entry, node.map(|it| it.config), mistakes);
         }
+        let directory = path.parent().unwrap_or(path);
+        let read_file = |name: &str, max| read_text(&directory.join(name), max);
         if let Some(entry) = fields.get("users") {
-            let directory = path.parent().unwrap_or(path);
-            let read_file = |name: &str, max| read_text(&directory.join(name), max);
             resources.users = users::read(entry, &read_file, mistakes);
         }
         if let Some(entry) = fields.get("quotas") {
             resources.quotas = quotas::read(entry, mistakes);
+        }
+        if let Some(entry) = fields.get("schemas") {
+            resources.schemas = schemas::read(entry, &read_file, mistakes);
+            let without_registry = node.filter(|it| it.config.registry.is_none());
+            if let Some(node) = without_registry.filter(|_| !resources.schemas.is_empty()) {
+                let remedy = node.config.dev_brokers.map_or(
+                    "set schema.registry.address",
+                    |_| "add --registry HOST:PORT",
+                );
+                mistakes.add(
+                    entry.line,
+                    format!("this node serves no schema registry: {remedy}, or remove the schemas"),
+                );
+            }
         }
     }
     let acl_lines = resources.users.iter().flat_map(|user| user.acls.values());

@@ -19,6 +19,7 @@
 //! - `share_partitions`: share sessions, and the records in flight.
 //! - `share_groups`: the offsets of share groups.
 //! - `storage`: directories and compaction.
+//! - `registry`: the schema registry.
 //! - `tiered`: the remote segments, and the traffic with their store.
 //! - `quorum`: the quorum and the controller.
 //! - `features`: the levels of features.
@@ -42,6 +43,7 @@ mod markdown;
 mod process;
 mod quorum;
 mod recent;
+mod registry;
 mod replicas;
 mod requests;
 mod scraper;

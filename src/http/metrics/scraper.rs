@@ -118,6 +118,9 @@ impl History {
         if let Some(workers) = node.workers.get() {
             requests::collect_threads(out, workers, &mut self.busy_times, now);
         }
+        if let Some(broker) = node.broker.get() {
+            super::registry::collect(out, &broker.registry);
+        }
         let broker = node.broker.get().map(|it| &it.node);
         if broker.is_some() && image.is_alive(node.id) {
             collect_address(out, node, &image);

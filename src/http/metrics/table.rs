@@ -352,6 +352,16 @@ metrics! {
         /// Downloads for consumers that run or wait.
         RemoteReadQueue: Gauge "kafka_log_remote_remotestoragethreadpool_remotelogreadertaskqueuesize";
     }
+    "Schema registry" {
+        /// Responses to the clients of this broker, by HTTP status.
+        RegistryResponses: Counter "barnabas_registry_responses_total" [status];
+        /// Subjects, with the soft-deleted ones. Only the leader of _schemas has this and the next two.
+        RegistrySubjects: Gauge "barnabas_registry_subjects";
+        /// Ids that have a schema.
+        RegistrySchemas: Gauge "barnabas_registry_schemas";
+        /// Records of _schemas that the last load has skipped, or that reuse an id.
+        RegistrySkippedRecords: Gauge "barnabas_registry_skipped_records";
+    }
     "Compaction" {
         /// Uncompacted part of the least compacted log in the last round, in percent.
         DirtyPercent: Gauge "kafka_log_logcleanermanager_max_dirty_percent";

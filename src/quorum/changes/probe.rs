@@ -8,7 +8,7 @@ use crate::rpc::wire::{PreVoteRequest, PreVoteResponse, RequestHeader, VoterRequ
 use crate::storage::members::Member;
 use barnabas_base::NodeId;
 use barnabas_os::clock;
-use barnabas_protocol::voter::VoterMessageRequest;
+use barnabas_protocol::private_apis::VoterMessageRequest;
 
 /// Returns the end offset of the controller's log. The recent responses of a voter would not do: its
 /// process may have ended a moment ago.

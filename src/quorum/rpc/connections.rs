@@ -13,7 +13,7 @@ use crate::shared::Shared;
 use barnabas_base::NodeId;
 use barnabas_client::{ConnectionPool, HostAndPort};
 use barnabas_os::clock;
-use barnabas_protocol::voter::{VoterMessageRequest, VoterMessageResponse};
+use barnabas_protocol::private_apis::{PrivateResponse, VoterMessageRequest};
 
 /// How long a stopping leader tries to reach the voters that run Apache Kafka.
 const END_EPOCH_TIMEOUT: Duration = Duration::from_millis(500);
@@ -105,7 +105,7 @@ impl VoterConnections {
 }
 
 /// The message in a response, or the reason for its refusal.
-pub(crate) fn content_of(response: VoterMessageResponse) -> Result<Bytes, RequestError> {
+pub(crate) fn content_of(response: PrivateResponse) -> Result<Bytes, RequestError> {
     match response.error_code {
         0 => Ok(response.content),
         _ => Err(RequestError::Refused(

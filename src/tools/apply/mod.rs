@@ -9,15 +9,20 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use futures_util::future::BoxFuture;
 
 use barnabas_admin::{Admin, Mode};
 use barnabas_client::Cluster;
+use barnabas_command::defaults;
 use barnabas_command::output::{print_error, print_line};
+use barnabas_command::registry_client::RegistryClient;
+use barnabas_command::session::ClientProperties;
 use barnabas_command::tool::run_to_end;
 use barnabas_declared::file;
 use barnabas_declared::plan::{Change, Plan, StoredPassword};
 use barnabas_declared::requests::{self, Failure};
 use barnabas_declared::resources::Resources;
+use barnabas_declared::schemas::{self, RegistryApi};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_sampling::sampler::Access;
 
@@ -25,7 +30,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Args)]
 pub struct ApplyArgs {
-    /// The YAML file with topics, groups, users, ACLs and quotas.
+    /// The YAML file with topics, groups, users, ACLs, quotas and schemas.
     file: PathBuf,
     /// One or more brokers, separated by commas. [default: $BARNABAS_BOOTSTRAP_SERVER or localhost:9092]
     #[arg(long, value_name = "HOST:PORT")]
@@ -33,6 +38,9 @@ pub struct ApplyArgs {
     /// A file with properties of the client, for TLS and SASL. [default: $BARNABAS_COMMAND_CONFIG]
     #[arg(long, value_name = "FILE")]
     command_config: Option<String>,
+    /// The registry for the schemas of the file. Its login is in the file of --command-config.
+    #[arg(long, value_name = "URL")]
+    schema_registry: Option<String>,
     /// Show the difference between the file and the cluster, and change nothing.
     #[arg(long)]
     dry_run: bool,
@@ -53,6 +61,13 @@ pub fn run(args: &ApplyArgs) -> ExitCode {
 
 async fn apply(args: &ApplyArgs) -> Result<(), Vec<String>> {
     let resources = file::read(&args.file, None)?;
+    let registry = connect_registry(args, &resources).map_err(|why| vec![why])?;
+    if let Some(registry) = &registry {
+        // What can be known to fail must do so before anything changes.
+        schemas::apply(registry, &resources, true)
+            .await
+            .into_result()?;
+    }
     let access = Access {
         bootstrap_servers: args.bootstrap_server.as_deref(),
         command_config: args.command_config.as_deref(),
@@ -84,8 +99,51 @@ async fn apply(args: &ApplyArgs) -> Result<(), Vec<String>> {
             return Err(describe(&failures, &resources));
         }
     }
-    print_line(summary(&plan, args.dry_run));
+    let mut schema_changes = 0;
+    if let Some(registry) = registry {
+        let outcome = schemas::apply(&registry, &resources, args.dry_run).await;
+        for change in &outcome.changes {
+            print_line(change);
+        }
+        schema_changes = outcome.changes.len();
+        outcome.into_result()?;
+    }
+    print_line(summary(&plan, schema_changes, args.dry_run));
     Ok(())
+}
+
+struct RemoteRegistry(RegistryClient);
+
+impl RegistryApi for RemoteRegistry {
+    fn call(
+        &self,
+        method: &'static str,
+        target: String,
+        body: String,
+    ) -> BoxFuture<'_, Result<(u16, String), String>> {
+        self.0.call(method, target, body)
+    }
+}
+
+/// Returns `None` for a file without schemas.
+fn connect_registry(
+    args: &ApplyArgs,
+    resources: &Resources,
+) -> Result<Option<RemoteRegistry>, String> {
+    if resources.schemas.is_empty() {
+        return Ok(None);
+    }
+    let file = args
+        .command_config
+        .clone()
+        .or_else(defaults::command_config);
+    let properties = ClientProperties::read(file.as_deref()).map_err(|why| why.to_string())?;
+    let url = args
+        .schema_registry
+        .as_deref()
+        .or_else(|| properties.get("schema.registry.url"));
+    let url = url.ok_or("the file has schemas, so --schema-registry URL is needed")?;
+    RegistryClient::new(url, &properties.values()).map(|it| Some(RemoteRegistry(it)))
 }
 
 /// A cluster that is reached over the network.
@@ -130,11 +188,14 @@ fn describe(failures: &[Failure], resources: &Resources) -> Vec<String> {
     failures.iter().map(|it| it.describe(resources)).collect()
 }
 
-fn summary(plan: &Plan, is_dry_run: bool) -> String {
+fn summary(plan: &Plan, schema_changes: usize, is_dry_run: bool) -> String {
     let is_rewrite =
         |it: &&Change| matches!(it, Change::SetPassword(_, _, StoredPassword::Unknown));
     let rewrites = plan.changes.iter().filter(is_rewrite).count();
-    let (changes, kept) = (plan.changes.len() - rewrites, plan.kept.len());
+    let (changes, kept) = (
+        plan.changes.len() + schema_changes - rewrites,
+        plan.kept.len(),
+    );
     let outcome = match is_dry_run {
         true => "Dry run, nothing was changed.",
         false => "Done.",

@@ -21,7 +21,7 @@ pub(super) fn parse(message: &[u8]) -> Option<(Option<String>, &str)> {
     is_bearer.then(|| (authorization_id, token.trim_start_matches(' ')))
 }
 
-pub(super) fn encode(token: &str, extensions: &OptionValues) -> Vec<u8> {
+pub(crate) fn encode(token: &str, extensions: &OptionValues) -> Vec<u8> {
     let mut message = format!("{PLAIN_HEADER}{SEPARATOR}auth=Bearer {token}{SEPARATOR}");
     for (key, value) in extensions {
         message += &format!("{key}={value}{SEPARATOR}");

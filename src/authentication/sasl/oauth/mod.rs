@@ -23,7 +23,7 @@ mod jwt;
 mod key_requests;
 mod key_source;
 mod keys;
-mod message;
+pub(super) mod message;
 mod proxies;
 mod renewal;
 mod signed;

@@ -1,0 +1,37 @@
+//! Messages from the schema registry of another broker.
+
+use std::sync::Arc;
+
+use crate::context::RequestContext;
+use crate::serve::{Refuse, Reply};
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::private_apis::{PrivateResponse, RegistryMessageRequest};
+use barnabas_security::acl::Operation;
+
+impl Refuse for RegistryMessageRequest {
+    type Response = PrivateResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> PrivateResponse {
+        PrivateResponse::refusing(refusal)
+    }
+}
+
+/// A message names the principal of its request, so only a broker may send one.
+pub async fn registry_message(
+    ctx: RequestContext,
+    request: Arc<RegistryMessageRequest>,
+) -> Result<Reply<PrivateResponse>, Refusal> {
+    ctx.authorize_on_cluster(Operation::ClusterAction)?;
+    // Such a message can wait for other brokers, which must not delay the stop.
+    let answer = ctx
+        .node
+        .shutdown
+        .until_stopped(ctx.broker.registry.answer(request.0.clone()));
+    let answer = answer.await.unwrap_or(Ok(Default::default()));
+    let content = answer.map_err(|why| Refusal::new(ErrorCode::InvalidRequest, why))?;
+    Ok(PrivateResponse {
+        error_code: 0,
+        content,
+    }
+    .into())
+}

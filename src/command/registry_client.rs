@@ -1,0 +1,148 @@
+//! The connection of a tool to a schema registry. Its properties are those of Confluent's clients.
+
+use std::error::Error;
+use std::pin::Pin;
+use std::time::Duration;
+
+use reqwest::redirect::Policy;
+use reqwest::{Client, Method, RequestBuilder, Response, Url};
+
+use barnabas_authentication::tls;
+use barnabas_config::OptionValues;
+use barnabas_config::tls::TlsOptions;
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+const RESPONSE_BYTES_MAX: usize = 16 << 20;
+const PREFIX: &str = "schema.registry.";
+
+type Called<'a> = Pin<Box<dyn Future<Output = Result<(u16, String), String>> + Send + 'a>>;
+
+pub struct RegistryClient {
+    client: Client,
+    /// The first that accepts a connection is used.
+    urls: Vec<Url>,
+    user_info: Option<String>,
+    token: Option<String>,
+}
+
+impl RegistryClient {
+    /// Whether a property belongs to this client.
+    pub fn has_property(name: &str) -> bool {
+        [PREFIX, "basic.auth.", "bearer.auth."]
+            .iter()
+            .any(|it| name.starts_with(it))
+    }
+
+    pub fn new(urls: &str, properties: &OptionValues) -> Result<Self, String> {
+        let own = properties.iter().filter(|it| Self::has_property(it.0));
+        let mut own: OptionValues = own
+            .map(|(name, value)| (name.trim_start_matches(PREFIX).to_owned(), value.clone()))
+            .collect();
+        let parse = |url: &str| {
+            let url = Url::parse(url.trim()).ok()?;
+            let has_stray_password = url.path().contains('@');
+            (["http", "https"].contains(&url.scheme()) && !has_stray_password).then_some(url)
+        };
+        let urls: Option<Vec<_>> = urls.split(',').map(parse).collect();
+        let urls = urls.ok_or(
+            "each URL of the schema registry must have the form http://HOST:PORT or https://HOST:PORT, \
+             with any password in percent-encoding",
+        )?;
+        let (user_info, token) = (
+            own.remove("basic.auth.user.info"),
+            own.remove("bearer.auth.token"),
+        );
+        // The whole value would be sent as the user's name, which servers log.
+        if user_info.as_ref().is_some_and(|it| !it.contains(':')) {
+            return Err("basic.auth.user.info must have the form USER:PASSWORD".to_owned());
+        }
+        let tls = match urls.iter().any(|it| it.scheme() == "https") {
+            true => {
+                let options = TlsOptions::of_client(&own).map_err(|why| why.message)?;
+                tls::client_config(&options).map_err(|why| why.to_string())?
+            }
+            false => tls::client_config_without_trust(),
+        };
+        // Credentials go to no other server.
+        let client = Client::builder()
+            .tls_backend_preconfigured(tls.as_ref().clone())
+            .no_proxy()
+            .redirect(Policy::none());
+        let client = client
+            .timeout(TIMEOUT)
+            .build()
+            .map_err(|why| why.to_string())?;
+        Ok(Self {
+            client,
+            urls,
+            user_info,
+            token,
+        })
+    }
+
+    /// Returns the status and the body. The future is boxed, so that only this crate compiles it.
+    #[inline(never)]
+    pub fn call(&self, method: &'static str, target: String, body: String) -> Called<'_> {
+        Box::pin(async move {
+            let mut failures = Vec::new();
+            for url in &self.urls {
+                match self
+                    .request(method, url, &target)
+                    .body(body.clone())
+                    .send()
+                    .await
+                {
+                    Ok(response) => return read(url, response).await,
+                    Err(why) if why.is_connect() => failures.push(describe(url, why)),
+                    Err(why) => return Err(describe(url, why)),
+                }
+            }
+            Err(failures.join("; "))
+        })
+    }
+
+    fn request(&self, method: &str, url: &Url, target: &str) -> RequestBuilder {
+        let url = format!("{}{target}", url.as_str().trim_end_matches('/'));
+        let method = Method::from_bytes(method.as_bytes()).unwrap_or_default();
+        let request = self
+            .client
+            .request(method, url)
+            .header("Content-Type", "application/json");
+        match (
+            self.user_info.as_ref().and_then(|it| it.split_once(':')),
+            &self.token,
+        ) {
+            (Some((user, password)), _) => request.basic_auth(user, Some(password)),
+            (None, Some(token)) => request.bearer_auth(token),
+            (None, None) => request,
+        }
+    }
+}
+
+async fn read(url: &Url, mut response: Response) -> Result<(u16, String), String> {
+    let mut bytes = Vec::new();
+    while let Some(chunk) = response.chunk().await.map_err(|why| describe(url, why))? {
+        bytes.extend_from_slice(&chunk);
+        if bytes.len() > RESPONSE_BYTES_MAX {
+            return Err("the response of the schema registry is too large".to_owned());
+        }
+    }
+    Ok((
+        response.status().as_u16(),
+        String::from_utf8_lossy(&bytes).into_owned(),
+    ))
+}
+
+/// The URL can contain a password.
+fn describe(url: &Url, error: reqwest::Error) -> String {
+    let error = error.without_url();
+    let causes = std::iter::successors(Some(&error as &dyn Error), |it| (*it).source());
+    let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+    let hint = if cause.contains("corrupt message") {
+        "; if it has no TLS, use http://"
+    } else {
+        ""
+    };
+    let origin = url.origin().ascii_serialization();
+    format!("the schema registry at {origin} cannot be reached: {cause}{hint}")
+}

@@ -1,0 +1,107 @@
+//! The listener whose TLS and logins the schema registry uses.
+
+use super::broker_keys::BrokerConfig;
+use super::error::ConfigError;
+use super::listeners::SecurityProtocol;
+
+const OPTION: &str = "schema.registry.listener.name";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RegistryListener {
+    pub name: String,
+    pub protocol: SecurityProtocol,
+    /// Whether clients log in there, by SASL or by a certificate.
+    pub needs_login: bool,
+}
+
+impl BrokerConfig {
+    /// The registry is never more open than a listener with logins, if the broker has one.
+    pub fn registry_listener(&self) -> Result<RegistryListener, ConfigError> {
+        let listeners = self.endpoints.listeners.iter().filter_map(|it| {
+            let protocol = self.endpoints.protocol(&it.listener)?;
+            let mut without_certificates = self.tls_listeners_without_client_auth();
+            let has_certificates =
+                protocol.uses_tls() && !without_certificates.any(|name| name == it.listener);
+            Some(RegistryListener {
+                name: it.listener.clone(),
+                protocol,
+                needs_login: protocol.uses_sasl() || has_certificates,
+            })
+        });
+        let listeners: Vec<_> = listeners.collect();
+        let rank = |it: &&RegistryListener| {
+            (
+                it.needs_login,
+                it.name != self.endpoints.inter_broker,
+                it.protocol.uses_tls(),
+            )
+        };
+        let (best, given) = (
+            listeners.iter().rev().max_by_key(rank),
+            self.schema_registry_listener_name.trim(),
+        );
+        let chosen = match given {
+            "" => best,
+            name => listeners
+                .iter()
+                .find(|it| it.name.eq_ignore_ascii_case(name)),
+        };
+        let refuse = |why: &str| Err(ConfigError::invalid_value(OPTION, given, why));
+        match chosen.zip(best) {
+            Some((chosen, best)) if best.needs_login && !chosen.needs_login => refuse(&format!(
+                "this listener has no login, so the registry of a secured broker would be open; name {}",
+                best.name
+            )),
+            Some((chosen, _)) => Ok(chosen.clone()),
+            None => refuse("the broker has no such listener"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn chosen(listeners: &str, further: &[(&str, &str)]) -> Result<(String, bool), String> {
+        let map = "OPEN:PLAINTEXT,TLS:SSL,USERS:SASL_PLAINTEXT,BOTH:SASL_SSL";
+        let listeners = listeners
+            .split(' ')
+            .zip(9000..)
+            .map(|(name, port)| format!("{name}://localhost:{port}"));
+        let listeners = Vec::from_iter(listeners).join(",");
+        let options = [
+            ("listeners", listeners.as_str()),
+            ("listener.security.protocol.map", map),
+            ("inter.broker.listener.name", "OPEN"),
+        ];
+        let options = options
+            .iter()
+            .chain(further)
+            .map(|it| (it.0.to_owned(), it.1.to_owned()));
+        let (config, _) = BrokerConfig::from_properties(&Vec::from_iter(options)).unwrap();
+        let listener = config.registry_listener().map_err(|why| why.message)?;
+        Ok((listener.name, listener.needs_login))
+    }
+
+    #[test]
+    fn a_listener_with_logins_is_preferred_and_cannot_be_avoided() {
+        assert_eq!(chosen("OPEN", &[]), Ok(("OPEN".into(), false)));
+        assert_eq!(chosen("OPEN TLS", &[]), Ok(("TLS".into(), false)));
+        assert_eq!(
+            chosen("OPEN TLS", &[("ssl.client.auth", "requested")]),
+            Ok(("TLS".into(), true))
+        );
+        assert_eq!(chosen("OPEN TLS USERS", &[]), Ok(("USERS".into(), true)));
+        assert_eq!(chosen("OPEN USERS BOTH", &[]), Ok(("BOTH".into(), true)));
+        assert_eq!(
+            chosen("OPEN USERS BOTH", &[(OPTION, "users")]),
+            Ok(("USERS".into(), true))
+        );
+        assert!(
+            chosen("OPEN USERS", &[(OPTION, "OPEN")])
+                .unwrap_err()
+                .contains("would be open; name USERS")
+        );
+        assert!(chosen("OPEN", &[(OPTION, "USERS")]).is_err());
+    }
+}

@@ -1,0 +1,11 @@
+//! What the registry stores.
+//!
+//! - `content`: a schema with all that belongs to its identity.
+//! - `annotations`: the metadata and the rules of a schema, which only clients interpret.
+//! - `record`: the keys and values in the topic.
+//! - `state`: subjects, ids and settings.
+
+pub(crate) mod annotations;
+pub(crate) mod content;
+pub(crate) mod record;
+pub(crate) mod state;

@@ -1,0 +1,212 @@
+//! Executes a request on the leader of `_schemas`, or on any broker while that topic does not exist.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use crate::data::record::Record;
+use crate::error::Error;
+use crate::machine::{Advance, Outdated, Snapshot};
+use crate::routes::{self, Done, Environment, Permissions, Request, Response};
+use crate::service::{Attempt, Caller, Registry, Setback};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::topics::Topic;
+use barnabas_metadata::names::SCHEMAS_TOPIC;
+use barnabas_os::tasks;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_security::acl::{self, Operation, Resource};
+use barnabas_security::audit;
+use barnabas_security::authorizer::{Action, Authorizer};
+use barnabas_security::session::{ListenerKind, Session};
+
+/// The name of the API in the logs of denials and changes.
+const API: &str = "SchemaRegistry";
+/// What a batch adds to its record, and a soft deletion to that.
+const RECORD_OVERHEAD: usize = 128;
+
+fn not_yet(why: &str) -> Setback {
+    Setback::NotExecuted(Error::timed_out(why))
+}
+
+impl Registry {
+    pub(crate) async fn execute(self: &Arc<Self>, caller: &Caller, request: &Request) -> Attempt {
+        let image = self.image();
+        let topic = image.topics.topic_by_name(SCHEMAS_TOPIC);
+        // Most registrations find their schema, and so need not wait for their turn.
+        let (mut snapshot, mut result) = self.run(topic, caller, request).await?;
+        let mut _turn = None;
+        if result.as_ref().is_ok_and(|it| !it.records.is_empty()) {
+            _turn = Some(self.turn.lock().await);
+            if !self.snapshot(topic).await?.is_same(&snapshot) {
+                (snapshot, result) = self.run(topic, caller, request).await?;
+            }
+        }
+        let done = match (result, topic) {
+            (Ok(done), Some(topic)) if !done.records.is_empty() => {
+                self.write(topic, snapshot, done, caller).await?
+            }
+            (Ok(done), None) if !done.records.is_empty() => return Err(self.create_topic().await),
+            (result, _) => {
+                // A refusal may be due to schemas that this broker does not know yet.
+                if topic.is_none() || result.is_err() {
+                    self.confirm_view(&image).await?;
+                }
+                result
+            }
+        };
+        Ok(done.map_or_else(Response::from, |it| Response {
+            status: 200,
+            body: it.body.into(),
+        }))
+    }
+
+    async fn snapshot(&self, topic: Option<&Arc<Topic>>) -> Result<Snapshot, Setback> {
+        let Some(topic) = topic else {
+            return Ok(Snapshot::default());
+        };
+        self.is_used.store(true, Ordering::Relaxed);
+        let sent = self.shards.send_to_partition(0, Advance(None)).await;
+        let response = sent.map_err(|code| match code == ErrorCode::NotCoordinator {
+            true => Setback::NotExecuted(Error::no_leader()),
+            false => not_yet("the topic _schemas is being loaded, or waits for its replicas"),
+        });
+        response?.map_err(|outdated| self.renew(topic, &outdated))
+    }
+
+    fn renew(&self, topic: &Topic, outdated: &Outdated) -> Setback {
+        if matches!(outdated, Outdated::Machine) {
+            self.shards.remove_topic(topic.id);
+        }
+        not_yet("another program keeps writing to the topic _schemas")
+    }
+
+    async fn run(
+        self: &Arc<Self>,
+        topic: Option<&Arc<Topic>>,
+        caller: &Caller,
+        request: &Request,
+    ) -> Result<(Snapshot, Result<Done, Error>), Setback> {
+        let thread = self.threads[usize::from(!request.body.is_empty())]
+            .clone()
+            .acquire_owned()
+            .await;
+        let (snapshot, this) = (self.snapshot(topic).await?, self.clone());
+        let (caller, request) = (caller.clone(), request.clone());
+        let executed = tasks::spawn_blocking(move || {
+            let (_thread, image) = (thread, this.image());
+            let acls = Acls {
+                authorizer: this.links.authorizer.as_deref(),
+                image: &image,
+                caller: &caller,
+            };
+            let state = snapshot.state();
+            let environment = Environment {
+                state: &state,
+                permissions: &acls,
+                cluster_id: &this.links.cluster_id,
+            };
+            (snapshot.clone(), routes::execute(environment, &request))
+        });
+        let crashed = |_| {
+            (
+                Snapshot::default(),
+                Err(Error::store("the request has crashed, which is a bug")),
+            )
+        };
+        Ok(executed.await.unwrap_or_else(crashed))
+    }
+
+    async fn create_topic(&self) -> Setback {
+        let why = match (self.links.create_topic)().await {
+            Ok(()) => "the topic _schemas is new".to_owned(),
+            Err(why) => format!(
+                "the topic _schemas cannot be created with offsets.topic.replication.factor: {why}"
+            ),
+        };
+        Setback::NotExecuted(Error::store(why))
+    }
+
+    async fn write(
+        &self,
+        topic: &Arc<Topic>,
+        basis: Snapshot,
+        mut done: Done,
+        caller: &Caller,
+    ) -> Result<Result<Done, Error>, Setback> {
+        if let Err(error) = self.check_topic(topic, &done.records) {
+            return Ok(Err(error));
+        }
+        if self.has_other_registry().await? {
+            return Ok(Err(Error::store(
+                "the group schema-registry has members, so another registry may write to _schemas; stop it first",
+            )));
+        }
+        let write = Advance(Some((basis, std::mem::take(&mut done.records))));
+        let committed = self.shards.send_to_partition(0, write).await.map_err(|_| {
+            Setback::Uncertain(Error::store(
+                "the topic _schemas has too few replicas in sync, a full disk or a new leader",
+            ))
+        });
+        let committed = committed?.map_err(|outdated| self.renew(topic, &outdated))?;
+        let mut session =
+            Session::without_connection("", ListenerKind::Broker, caller.principal.clone());
+        session.peer.set_ip(caller.host);
+        audit::Requester::new(&session, None, API).log(done.change.take());
+        // The metrics then show the change.
+        let _ = tasks::spawn_blocking(move || drop(committed.state())).await;
+        Ok(Ok(done))
+    }
+
+    /// Retention would delete schemas, and other registries read only one partition.
+    fn check_topic(&self, topic: &Topic, records: &[Record]) -> Result<(), Error> {
+        let Some(partition) = self.links.replicas.partition(topic.id, 0) else {
+            return Ok(());
+        };
+        let config = partition.reader().config();
+        if config.delete || !config.compact {
+            return Err(Error::store(
+                "the topic _schemas would lose schemas: set its cleanup.policy to compact",
+            ));
+        }
+        if topic.partitions.len() > 1 {
+            return Err(Error::store("the topic _schemas must have one partition"));
+        }
+        let limit = config
+            .max_message_bytes
+            .min(config.segment_bytes.try_into().unwrap_or(usize::MAX));
+        let size =
+            |it: &Record| it.key.len() + it.value.as_ref().map_or(0, Vec::len) + RECORD_OVERHEAD;
+        match records.iter().map(size).find(|it| *it > limit) {
+            Some(size) => Err(Error::too_large(format_args!(
+                "it has {size} bytes, and max.message.bytes of _schemas allows {limit}"
+            ))),
+            None => Ok(()),
+        }
+    }
+}
+
+struct Acls<'a> {
+    authorizer: Option<&'a Authorizer>,
+    image: &'a MetadataImage,
+    caller: &'a Caller,
+}
+
+impl Permissions for Acls<'_> {
+    fn allow(&self, operation: Operation, topic: &str, is_quiet: bool) -> bool {
+        self.authorizer.is_none_or(|authorizer| {
+            let requester = acl::Requester {
+                principal: &self.caller.principal,
+                host: self.caller.host,
+            };
+            let action = Action {
+                requester,
+                operation,
+                resource: Resource::Topic(topic),
+            };
+            let decision = authorizer.decide(Some(&self.image.acls), action);
+            if !is_quiet {
+                authorizer.log(action, API, decision);
+            }
+            decision.is_ok()
+        })
+    }
+}

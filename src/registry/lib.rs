@@ -1,0 +1,27 @@
+//! A schema registry with the REST API of Confluent's, stored in the topic `_schemas` in its format.
+//!
+//! The leader of that topic executes all requests, and the other brokers forward theirs to it. Its
+//! leader epoch keeps a second writer out, and a response waits for the commit of its records.
+//!
+//! - `data`: the records, and the state that results from them; without I/O.
+//! - `routes`: turns a request into a response and records; without I/O.
+//! - `error`: the error codes.
+//! - `machine`: loads the topic and appends to it.
+//! - `leader`: executes a request on the leader.
+//! - `service`: finds the leader, and repeats a request while that changes.
+//! - `peers`: the messages between brokers.
+//!
+//! `http/registry.rs` has the port and the login, and the crate `schemas` the three formats.
+
+mod data;
+mod error;
+mod leader;
+mod machine;
+mod peers;
+mod routes;
+mod service;
+
+pub use self::error::Error;
+pub use self::machine::Counts;
+pub use self::routes::{Request, Response};
+pub use self::service::{BrokerLinks, Caller, Registry};

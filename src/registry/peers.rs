@@ -1,0 +1,233 @@
+//! The messages between the registries of two brokers. They use the listener between brokers, since the
+//! metadata has no HTTP addresses. A message is a line of JSON, which the body of a request follows.
+
+use std::sync::Arc;
+
+use bytes::{Buf, Bytes};
+use futures_util::future::{BoxFuture, try_join_all};
+
+use crate::error::Error;
+use crate::routes::{Request, Response};
+use crate::service::{Attempt, Caller, Registry, Setback};
+use barnabas_base::NodeId;
+use barnabas_coordinator::group::requests::DescribeGroups;
+use barnabas_coordinator::shards::leader_of;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::names::{GROUP_METADATA_TOPIC, SCHEMAS_TOPIC};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::private_apis::RegistryMessageRequest;
+use barnabas_schemas::json::Json;
+use barnabas_security::principal::Principal;
+
+/// The group in which Confluent's registry and Karapace elect their writer.
+const GROUP: &str = "schema-registry";
+
+impl Registry {
+    /// Returns the line and the body of the answer.
+    async fn ask(
+        &self,
+        node: NodeId,
+        mut line: Json,
+        body: &[u8],
+    ) -> Result<(Json, Bytes), Setback> {
+        line.set("node", node.0);
+        let response = self
+            .peers
+            .call(node, &RegistryMessageRequest(join(&line, body)))
+            .await;
+        let response = response.ok_or_else(|| Setback::Uncertain(Error::forwarding(node)))?;
+        if response.error_code != 0 {
+            self.peers.record_refusal(node);
+            let why = String::from_utf8_lossy(&response.content);
+            return Err(Setback::NotExecuted(Error::store(format_args!(
+                "broker {node} refuses this one: {why}"
+            ))));
+        }
+        // The answer of a broker that has stopped in the middle is empty.
+        split(response.content).ok_or_else(|| Setback::Uncertain(Error::forwarding(node)))
+    }
+
+    /// Asks for one number, which changes nothing.
+    async fn ask_number(&self, node: NodeId, question: &str) -> Result<i64, Setback> {
+        let answer = self
+            .ask(node, Json::object([("ask", question.into())]), &[])
+            .await;
+        let (line, _) = answer.map_err(|(Setback::Uncertain(it) | Setback::NotExecuted(it))| {
+            Setback::NotExecuted(it)
+        })?;
+        let number = line.get("number").and_then(Json::as_number);
+        number.ok_or_else(|| Setback::NotExecuted(Error::forwarding(node)))
+    }
+
+    pub(crate) async fn forward(
+        &self,
+        leader: NodeId,
+        caller: &Caller,
+        request: &Request,
+    ) -> Attempt {
+        let line = Json::object([
+            ("ask", "execute".into()),
+            ("kind", caller.principal.kind().into()),
+            ("name", caller.principal.name().into()),
+            ("isToken", caller.principal.is_token_authenticated().into()),
+            ("host", caller.host.to_string().into()),
+            ("method", request.method.as_str().into()),
+            ("target", request.target.as_str().into()),
+        ]);
+        let (line, body) = self.ask(leader, line, &request.body).await?;
+        if let Some(status) = line.get("status").and_then(Json::as_number) {
+            return Ok(Response { status, body });
+        }
+        let error = Error {
+            code: line
+                .get("error_code")
+                .and_then(Json::as_number)
+                .unwrap_or(50003),
+            message: line.text_at("message").unwrap_or_default().to_owned(),
+        };
+        match line.get("isUncertain").and_then(Json::as_bool) {
+            Some(false) => Err(Setback::NotExecuted(error)),
+            Some(true) | None => Err(Setback::Uncertain(error)),
+        }
+    }
+
+    /// Fails unless `image` still tells who leads the topic, or that it does not exist.
+    ///
+    /// Any broker that has acknowledged a schema knows the metadata that made it the leader, and so do
+    /// its followers. This broker therefore catches up with all that could be one of them.
+    pub(crate) async fn confirm_view(&self, image: &MetadataImage) -> Result<(), Setback> {
+        let partition = image.partition(SCHEMAS_TOPIC, 0);
+        let brokers = image
+            .alive_brokers()
+            .map(|it| it.id)
+            .filter(|it| *it != self.links.node);
+        let brokers: Vec<_> = brokers
+            .filter(|id| partition.is_none_or(|it| it.replicas.contains(id)))
+            .collect();
+        let offsets = try_join_all(
+            brokers
+                .into_iter()
+                .map(|id| self.ask_number(id, "metadataOffset")),
+        )
+        .await?;
+        let (newest, mut metadata) = (
+            offsets.into_iter().max().unwrap_or(0),
+            self.links.metadata.clone(),
+        );
+        let current = metadata
+            .wait_for(|it| it.end_offset >= newest)
+            .await
+            .map(|it| it.image.clone());
+        let leadership = |image: &MetadataImage| {
+            let topic = image.topics.topic_id(SCHEMAS_TOPIC);
+            (
+                topic,
+                image.partition(SCHEMAS_TOPIC, 0).map(|it| it.leader_epoch),
+            )
+        };
+        match current.is_ok_and(|it| leadership(&it) == leadership(image)) {
+            true => Ok(()),
+            false => Err(Setback::NotExecuted(Error::no_leader())),
+        }
+    }
+
+    pub(crate) async fn has_other_registry(&self) -> Result<bool, Setback> {
+        let image = self.image();
+        if image.topics.topic_id(GROUP_METADATA_TOPIC).is_none() {
+            return Ok(false);
+        }
+        let members = match leader_of(&image, GROUP_METADATA_TOPIC, GROUP) {
+            Some(node) if node != self.links.node => Some(self.ask_number(node, "members").await?),
+            Some(_) | None => self.members().await,
+        };
+        let unknown = || {
+            Setback::NotExecuted(Error::timed_out(
+                "the group schema-registry has no coordinator",
+            ))
+        };
+        Ok(members.ok_or_else(unknown)? > 0)
+    }
+
+    async fn members(&self) -> Option<i64> {
+        let describe = DescribeGroups {
+            groups: vec![GROUP.into()],
+        };
+        match self.links.groups.send(GROUP, describe).await.ok()?.pop()? {
+            Ok(group) => group.members.len().try_into().ok(),
+            Err(refusal) => (refusal.code == ErrorCode::GroupIdNotFound).then_some(0),
+        }
+    }
+
+    /// Answers the message of another broker, which must have been authorized as one.
+    #[inline(never)]
+    pub fn answer(self: &Arc<Self>, message: Bytes) -> BoxFuture<'_, Result<Bytes, &'static str>> {
+        const MALFORMED: &str = "the message is malformed";
+        Box::pin(async move {
+            let (line, body) = split(message).ok_or(MALFORMED)?;
+            if line.get("node").and_then(Json::as_number) != Some(self.links.node.0) {
+                return Err("the message is for another broker");
+            }
+            let number = match line.text_at("ask") {
+                Some("metadataOffset") => Some(self.links.metadata.borrow().end_offset),
+                Some("members") => self.members().await,
+                Some("execute") => {
+                    let (caller, request) = read_request(&line, body).ok_or(MALFORMED)?;
+                    return Ok(write_attempt(self.execute(&caller, &request).await));
+                }
+                _ => return Err(MALFORMED),
+            };
+            Ok(join(&Json::object([("number", number.into())]), &[]))
+        })
+    }
+}
+
+fn join(line: &Json, body: &[u8]) -> Bytes {
+    [line.to_string().as_bytes(), b"\n", body].concat().into()
+}
+
+fn split(mut message: Bytes) -> Option<(Json, Bytes)> {
+    const LINE_BYTES_MAX: usize = 64 << 10;
+    let end = message
+        .iter()
+        .take(LINE_BYTES_MAX)
+        .position(|it| *it == b'\n')?;
+    let line = Json::parse(str::from_utf8(&message[..end]).ok()?).ok()?;
+    message.advance(end + 1);
+    Some((line, message))
+}
+
+fn read_request(line: &Json, body: Bytes) -> Option<(Caller, Request)> {
+    let text = |key| line.text_at(key).map(str::to_owned);
+    let mut principal = Principal::new(text("kind")?, text("name")?);
+    if line.get("isToken")?.as_bool()? {
+        principal = principal.authenticated_by_token();
+    }
+    let caller = Caller {
+        principal,
+        host: line.text_at("host")?.parse().ok()?,
+    };
+    Some((
+        caller,
+        Request {
+            method: text("method")?,
+            target: text("target")?,
+            body,
+        },
+    ))
+}
+
+fn write_attempt(attempt: Attempt) -> Bytes {
+    let (error, is_uncertain) = match attempt {
+        Ok(response) => {
+            return join(
+                &Json::object([("status", i32::from(response.status).into())]),
+                &response.body,
+            );
+        }
+        Err(Setback::NotExecuted(error)) => (error, false),
+        Err(Setback::Uncertain(error)) => (error, true),
+    };
+    let mut line = error.to_json();
+    line.set("isUncertain", is_uncertain);
+    join(&line, &[])
+}

@@ -1,0 +1,203 @@
+//! One request with what it may use, and its result.
+
+use std::str::FromStr;
+
+use bytes::Bytes;
+use url::form_urlencoded;
+
+use crate::data::record::Record;
+use crate::data::state::State;
+use crate::error::{Error, Result};
+use barnabas_metadata::names::{SCHEMAS_TOPIC, validate_topic_name};
+use barnabas_schemas::json::Json;
+use barnabas_schemas::limits::Budget;
+use barnabas_security::acl::Operation;
+use barnabas_security::audit::Change;
+
+#[derive(Clone, Debug)]
+pub struct Request {
+    pub method: String,
+    /// The path with the query.
+    pub target: String,
+    pub body: Bytes,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Response {
+    pub status: u16,
+    pub body: Bytes,
+}
+
+impl From<Error> for Response {
+    fn from(error: Error) -> Self {
+        Self {
+            status: error.status(),
+            body: error.to_json().to_string().into(),
+        }
+    }
+}
+
+/// The ACLs of the caller on topics.
+pub(crate) trait Permissions {
+    /// A denial is logged unless `is_quiet`.
+    fn allow(&self, operation: Operation, topic: &str, is_quiet: bool) -> bool;
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Environment<'a> {
+    pub(crate) state: &'a State,
+    pub(crate) permissions: &'a dyn Permissions,
+    pub(crate) cluster_id: &'a str,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Done {
+    pub(crate) body: String,
+    pub(crate) records: Vec<Record>,
+    /// The line for the audit log.
+    pub(crate) change: Option<Change>,
+}
+
+impl From<Json> for Done {
+    fn from(body: Json) -> Self {
+        Self::text(body.to_string())
+    }
+}
+
+impl Done {
+    pub(super) fn text(body: String) -> Self {
+        Self {
+            body,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn changing(body: Json, records: Vec<Record>, change: Change) -> Self {
+        Self {
+            records,
+            change: Some(change),
+            ..body.into()
+        }
+    }
+}
+
+pub(super) struct Call<'a> {
+    pub(super) state: &'a State,
+    pub(super) budget: Budget,
+    permissions: &'a dyn Permissions,
+    query: Vec<(String, String)>,
+    body: &'a [u8],
+}
+
+impl<'a> Call<'a> {
+    pub(super) fn new(environment: Environment<'a>, query: &str, body: &'a [u8]) -> Self {
+        Self {
+            state: environment.state,
+            budget: Budget::new(),
+            permissions: environment.permissions,
+            query: form_urlencoded::parse(query.as_bytes())
+                .into_owned()
+                .collect(),
+            body,
+        }
+    }
+
+    pub(super) fn parameters(&self, name: &'static str) -> impl Iterator<Item = &str> {
+        self.query
+            .iter()
+            .filter(move |it| it.0 == name)
+            .map(|it| it.1.as_str())
+    }
+
+    pub(super) fn parameter(&self, name: &'static str) -> Option<&str> {
+        self.parameters(name).next().filter(|it| !it.is_empty())
+    }
+
+    pub(super) fn flag(&self, name: &'static str) -> bool {
+        self.parameter(name)
+            .is_some_and(|it| it.eq_ignore_ascii_case("true"))
+    }
+
+    /// The part of a list that `offset` and `limit` select.
+    pub(super) fn page<T>(&self, items: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
+        let number = |name| self.parameter(name).and_then(|it| it.parse::<usize>().ok());
+        let limit = number("limit").filter(|it| *it > 0).unwrap_or(usize::MAX);
+        items
+            .into_iter()
+            .skip(number("offset").unwrap_or(0))
+            .take(limit)
+    }
+
+    pub(super) fn body(&self) -> Result<Json> {
+        let text =
+            str::from_utf8(self.body).map_err(|_| Error::bad_request("The body is not UTF-8"))?;
+        if text.trim().is_empty() {
+            return Err(Error::no_body());
+        }
+        let json = Json::parse(text)
+            .map_err(|why| Error::bad_request(format_args!("The body is invalid: {why}")))?;
+        Some(json)
+            .filter(|it| it.as_object().is_some())
+            .ok_or_else(Error::no_body)
+    }
+
+    /// Whether a list may contain the subject.
+    pub(super) fn sees(&self, subject: &str) -> bool {
+        self.permissions
+            .allow(Operation::Describe, topic_of(Some(subject)), true)
+    }
+
+    /// Without a subject, the operation concerns the whole registry.
+    pub(super) fn authorize(&self, operation: Operation, subject: Option<&str>) -> Result<()> {
+        let topic = topic_of(subject);
+        if self.permissions.allow(operation, topic, false) {
+            return Ok(());
+        }
+        let operation = operation.code();
+        Err(Error::forbidden(format_args!(
+            "User is denied operation {operation} on topic {topic}"
+        )))
+    }
+}
+
+/// Kafka's ACLs know no subjects, so each subject has those of a topic.
+fn topic_of(subject: Option<&str>) -> &str {
+    let topic = subject.and_then(|it| {
+        it.strip_suffix("-value")
+            .or_else(|| it.strip_suffix("-key"))
+    });
+    topic
+        .filter(|it| validate_topic_name(it).is_ok())
+        .unwrap_or(SCHEMAS_TOPIC)
+}
+
+/// An integer of a body. Some clients send it as a string.
+pub(super) fn number_at<T: FromStr>(body: &Json, key: &str) -> Result<Option<T>> {
+    let read = |it: &Json| it.as_number().or_else(|| it.as_str()?.parse().ok());
+    let number = body
+        .get(key)
+        .map(|it| read(it).ok_or_else(|| Error::wrong_field(key, "an integer")));
+    number.transpose()
+}
+
+/// A version in a path; `None` for the latest.
+pub(super) fn parse_version(text: &str) -> Result<Option<i32>> {
+    match text.trim().parse() {
+        Ok(number @ 1..) => Ok(Some(number)),
+        Ok(-1) => Ok(None),
+        _ if text.trim().eq_ignore_ascii_case("latest") => Ok(None),
+        _ => Err(Error::invalid_version(text)),
+    }
+}
+
+/// Removes the name of the default context. Other contexts would have ids of their own.
+pub(super) fn unqualified(subject: &str) -> Result<&str> {
+    match subject.strip_prefix(":.:").unwrap_or(subject) {
+        ":." => Ok(""),
+        rest if rest.starts_with(":.") => Err(Error::invalid_subject(
+            subject,
+            "contexts are not supported",
+        )),
+        rest => Ok(rest),
+    }
+}

@@ -1,0 +1,124 @@
+//! Checks a new schema against the versions of its subject.
+
+use std::collections::BTreeSet;
+
+use super::call::{Call, Done};
+use super::draft::Draft;
+use super::settings::Config;
+use super::stored;
+use crate::data::annotations::Annotations;
+use crate::data::state::{State, Version};
+use crate::error::{Error, Result};
+use barnabas_schemas::json::Json;
+use barnabas_schemas::limits::Budget;
+use barnabas_schemas::schema::Schema;
+
+/// A check against many versions may take as long as so many single ones at their limit.
+const BUDGETS_MAX: usize = 8;
+
+/// `version` is the one in the path, if there is one; `None` within it stands for the latest.
+pub(super) fn test(call: &Call<'_>, subject: &str, version: Option<Option<i32>>) -> Result<Done> {
+    let (state, is_verbose) = (call.state, call.flag("verbose"));
+    let earlier = match version {
+        None => state.newest_first(subject, false).collect(),
+        Some(None) => Vec::from_iter(state.latest(subject)),
+        Some(Some(number)) => {
+            let found = state.version(subject, number).filter(|it| !it.is_deleted);
+            vec![found.ok_or_else(|| Error::no_version(number))?]
+        }
+    };
+    let (draft, config) = (Draft::read(call)?, Config::of(state, Some(subject)));
+    let parsed = draft
+        .parse(call, &config, false)
+        .and_then(|mut it| it.flaw.take().map_or(Ok(it), Err));
+    let problems = match parsed {
+        Ok(parsed) => problems(
+            state,
+            (&parsed.schema, &draft.annotations),
+            earlier,
+            &config,
+        )?,
+        Err(error) if is_verbose => vec![error.message],
+        Err(error) => return Err(error),
+    };
+    let is_compatible = problems.is_empty().into();
+    let messages = is_verbose.then(|| Json::from_iter(problems)).into();
+    Ok(Json::object([("is_compatible", is_compatible), ("messages", messages)]).into())
+}
+
+/// The problems with the first of the `earlier` versions that has any.
+pub(super) fn problems(
+    state: &State,
+    (schema, annotations): (&Schema, &Annotations),
+    mut earlier: Vec<&Version>,
+    config: &Config,
+) -> Result<Vec<String>> {
+    let (level, checks_fields) = (config.level(), config.flag("validateFields") == Some(true));
+    let mut problems = match checks_fields {
+        true => of_reserved_fields(schema, annotations, earlier.first().copied()),
+        false => Vec::new(),
+    };
+    if let Some(group) = config.text("compatibilityGroup") {
+        earlier.retain(|it| it.content.annotations.property(group) == annotations.property(group));
+    }
+    earlier.truncate(level.versions_compared());
+    let budget = Budget::times(earlier.len().min(BUDGETS_MAX));
+    for Version {
+        number, content, ..
+    } in earlier
+    {
+        let too_costly = |why| {
+            Error::invalid_schema(format_args!("in a comparison with version {number}, {why}"))
+        };
+        let found = match stored::parse(state, content, &budget) {
+            Ok(old) => schema
+                .problems_after(&old, (level, config.policy()), &budget)
+                .map_err(too_costly)?,
+            Err(why) if budget.is_spent() => return Err(too_costly(why)),
+            Err(why) => vec![format!(
+                "Version {number} cannot be parsed, because {why}; delete it, or set the level NONE"
+            )],
+        };
+        if !found.is_empty() {
+            problems.extend(found);
+            problems.push(format!("{{oldSchemaVersion: {number}}}"));
+            problems.push(format!("{{oldSchema: '{}'}}", content.text));
+            break;
+        }
+    }
+    if !problems.is_empty() {
+        problems.push(format!(
+            "{{validateFields: '{checks_fields}', compatibility: '{}'}}",
+            level.name()
+        ));
+    }
+    Ok(problems)
+}
+
+/// The metadata can list names that no field may have, now and in later versions.
+fn of_reserved_fields(
+    schema: &Schema,
+    annotations: &Annotations,
+    latest: Option<&Version>,
+) -> Vec<String> {
+    fn reserved(annotations: &Annotations) -> BTreeSet<&str> {
+        let names = annotations
+            .property("confluent:reserved")
+            .unwrap_or_default()
+            .split(',');
+        names.map(str::trim).filter(|it| !it.is_empty()).collect()
+    }
+    let (now, before) = (
+        reserved(annotations),
+        latest.map(|it| reserved(&it.content.annotations)),
+    );
+    let dropped = before.iter().flat_map(|it| it.difference(&now));
+    let dropped = dropped.map(|it| format!("The reserved field {it} is no longer in the metadata"));
+    let used = schema
+        .top_level_fields()
+        .into_iter()
+        .filter(|it| now.contains(it));
+    dropped
+        .chain(used.map(|it| format!("The field {it} has a reserved name")))
+        .collect()
+}

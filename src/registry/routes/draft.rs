@@ -1,0 +1,195 @@
+//! The schema in the body of a request.
+
+use super::call::{Call, number_at, unqualified};
+use super::settings::Config;
+use super::stored;
+use crate::data::annotations::{self, Annotations};
+use crate::data::content::{ANNOTATION_KEYS, Content, Printed, Reference};
+use crate::error::{Error, Result};
+use barnabas_schemas::json::Json;
+use barnabas_schemas::limits::{Budget, Invalid, shortened};
+use barnabas_schemas::schema::{Age, Format, Schema};
+use barnabas_security::acl::Operation;
+
+pub(super) struct Draft {
+    format: Format,
+    /// Empty if the request only changes the annotations of the latest version.
+    text: String,
+    references: Vec<Reference>,
+    pub(super) annotations: Annotations,
+    pub(super) id: Option<i32>,
+    /// With -1, only the latest version counts as an existing one.
+    pub(super) version: Option<i32>,
+}
+
+/// A draft in the form in which it would be stored.
+pub(super) struct Parsed {
+    pub(super) schema: Schema,
+    format: Format,
+    references: Vec<Reference>,
+    printed: Printed,
+    /// Why only a version that exists already may have this schema.
+    pub(super) flaw: Option<Error>,
+}
+
+impl Draft {
+    pub(super) fn read(call: &Call<'_>) -> Result<Self> {
+        let body = call.body()?;
+        let text = |key| {
+            let text = body.get(key).map_or(Some(""), Json::as_str);
+            text.ok_or_else(|| Error::wrong_field(key, "a string"))
+        };
+        let format = match text("schemaType")? {
+            "" => Format::Avro,
+            name => Format::parse(name).ok_or_else(|| {
+                Error::invalid_schema(format_args!(
+                    "Invalid schema type {}: it is AVRO, JSON or PROTOBUF",
+                    shortened(name)
+                ))
+            })?,
+        };
+        annotations::check(&body, ANNOTATION_KEYS)?;
+        for key in ["schemaTagsToAdd", "schemaTagsToRemove"] {
+            if body
+                .get(key)
+                .and_then(Json::as_array)
+                .is_some_and(|it| !it.is_empty())
+            {
+                return Err(Error::invalid_schema(format_args!(
+                    "{key} is not supported"
+                )));
+            }
+        }
+        let references = body.get("references").map_or(Some(&[][..]), Json::as_array);
+        let references = references.ok_or_else(|| Error::wrong_field("references", "an array"))?;
+        Ok(Self {
+            format,
+            text: text("schema")?.trim().to_owned(),
+            references: references
+                .iter()
+                .map(|it| read_reference(call, it))
+                .collect::<Result<_>>()?,
+            annotations: Annotations::read(&body, ANNOTATION_KEYS),
+            id: number_at(&body, "id")?.filter(|it| *it >= 0),
+            version: number_at(&body, "version")?.filter(|it| *it != 0),
+        })
+    }
+
+    pub(super) fn has_text(&self) -> bool {
+        !self.text.is_empty()
+    }
+
+    pub(super) fn take_schema_of(&mut self, content: &Content) {
+        self.format = content.format().unwrap_or_default();
+        self.text.clone_from(&content.text);
+        self.references.clone_from(&content.references);
+    }
+
+    /// An import keeps the schema as it is, and has no rules for new ones.
+    pub(super) fn parse(
+        &self,
+        call: &Call<'_>,
+        config: &Config,
+        is_import: bool,
+    ) -> Result<Parsed> {
+        if !self.has_text() {
+            return Err(Error::invalid_schema(
+                "Empty schema; the member \"schema\" must have its text as a string",
+            ));
+        }
+        let is_strict = !is_import && config.flag("validateNewSchemas") != Some(false);
+        let normalizes =
+            !is_import && (call.flag("normalize") || config.flag("normalize") == Some(true));
+        let parsed = self.try_parse(call, is_strict, normalizes);
+        parsed.map_err(|why| self.refusal(&why))
+    }
+
+    fn refusal(&self, why: &Invalid) -> Error {
+        Error::invalid_schema(format_args!(
+            "with the schemaType {}, {why}",
+            self.format.name()
+        ))
+    }
+
+    fn try_parse(
+        &self,
+        call: &Call<'_>,
+        is_strict: bool,
+        normalizes: bool,
+    ) -> std::result::Result<Parsed, Invalid> {
+        let mut references = self.references.clone();
+        let imports = stored::imports(call.state, &self.references)?;
+        let parse =
+            |text: &str, age| Schema::parse(self.format, text, &imports, age, &Budget::new());
+        let (mut schema, mut flaw) =
+            match parse(&self.text, if is_strict { Age::New } else { Age::Stored }) {
+                Ok(schema) => (schema, None),
+                Err(why) if is_strict && self.format != Format::Protobuf => {
+                    (parse(&self.text, Age::Stored)?, Some(why))
+                }
+                Err(why) => return Err(why),
+            };
+        let is_deleted = |it: &&Reference| {
+            call.state
+                .version(&it.subject, it.version)
+                .is_some_and(|it| it.is_deleted)
+        };
+        if is_strict && let Some(deleted) = references.iter().find(is_deleted) {
+            flaw = Some(stored::missing(&deleted.subject, deleted.version));
+        }
+        if normalizes {
+            schema = parse(&schema.normalized(&call.budget)?, Age::Stored)?;
+            // The order of Avro's references counts where one needs another without naming it.
+            let mut sorted = references.clone();
+            sorted.sort();
+            sorted.dedup();
+            let imports = stored::imports(call.state, &sorted)?;
+            if sorted == references
+                || Schema::parse(
+                    self.format,
+                    schema.canonical(),
+                    &imports,
+                    Age::Stored,
+                    &Budget::new(),
+                )
+                .is_ok()
+            {
+                references = sorted.clone();
+            }
+        }
+        Ok(Parsed {
+            printed: stored::printed_of(&schema, &call.budget)?,
+            schema,
+            format: self.format,
+            references,
+            flaw: flaw.map(|why| self.refusal(&why)),
+        })
+    }
+}
+
+impl Parsed {
+    pub(super) fn content(&self, annotations: Annotations) -> Content {
+        let text = self.schema.canonical().to_owned();
+        let content = Content::new(
+            self.format.name(),
+            text,
+            self.references.clone(),
+            annotations,
+        );
+        content.printed.get_or_init(|| Some(self.printed));
+        content
+    }
+}
+
+fn read_reference(call: &Call<'_>, json: &Json) -> Result<Reference> {
+    let incomplete = || Error::invalid_schema("a reference needs a name, a subject and a version");
+    let mut reference = Reference::read(json).ok_or_else(incomplete)?;
+    reference.subject = unqualified(&reference.subject)?.to_owned();
+    call.authorize(Operation::Describe, Some(&reference.subject))?;
+    if reference.version == -1
+        && let Some(latest) = call.state.latest(&reference.subject)
+    {
+        reference.version = latest.number;
+    }
+    Ok(reference)
+}

@@ -1,0 +1,28 @@
+//! Executes one request on a state. A request that changes something returns its records, and its
+//! response counts only once they are committed.
+//!
+//! - `table`: the paths and methods.
+//! - `call`: the parameters, the body and the permissions of a request.
+//! - `reads`: subjects, versions and ids.
+//! - `draft`: the schema in a request; `stored`: parses and finds those in the state.
+//! - `register`: new versions; `compatibility`: their check.
+//! - `delete`: both kinds of deletion.
+//! - `settings`: configs and modes; `mode`: what a mode allows.
+
+mod call;
+mod compatibility;
+mod delete;
+mod draft;
+mod mode;
+mod reads;
+mod register;
+mod settings;
+mod stored;
+mod table;
+
+#[cfg(test)]
+mod routes_test;
+
+pub(crate) use self::call::{Done, Environment, Permissions};
+pub use self::call::{Request, Response};
+pub(crate) use self::table::{execute, without_state};

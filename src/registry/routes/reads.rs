@@ -1,0 +1,290 @@
+//! Requests for subjects, versions and ids. A list omits what the caller may not see.
+
+use std::ops::Bound;
+
+use uuid::Uuid;
+
+use super::call::{Call, Done};
+use super::stored;
+use crate::data::content::Content;
+use crate::data::state::Version;
+use crate::error::{Error, Result};
+use barnabas_schemas::json::Json;
+use barnabas_security::acl::Operation;
+
+/// As in Confluent's registry, further schemas need an offset.
+const LISTED_SCHEMAS_MAX: usize = 1000;
+const LIST_BYTES_MAX: usize = 32 << 20;
+
+/// The text in the format that the request asks for.
+fn text_of(call: &Call<'_>, content: &Content) -> Result<String> {
+    let Some(format) = call.parameter("format") else {
+        return Ok(content.text.clone());
+    };
+    // A schema that cannot be parsed here is still served, as it is.
+    let Ok(schema) = stored::parse(call.state, content, &call.budget) else {
+        return match call.budget.is_spent() {
+            true => Err(Error::too_many()),
+            false => Ok(content.text.clone()),
+        };
+    };
+    let formatted = schema
+        .formatted(format, &call.budget)
+        .map_err(Error::invalid_schema)?;
+    Ok(formatted.unwrap_or_else(|| content.text.clone()))
+}
+
+fn with_content(call: &Call<'_>, mut json: Json, content: &Content) -> Result<Json> {
+    json.set("guid", Uuid::from_bytes(content.guid).to_string());
+    json.set("schemaType", content.type_name.as_str());
+    content.add_to(&mut json, &text_of(call, content)?);
+    Ok(json)
+}
+
+pub(super) fn describe(call: &Call<'_>, subject: Option<&str>, version: &Version) -> Result<Json> {
+    let head = [
+        ("subject", subject.into()),
+        ("version", version.number.into()),
+        ("id", version.id.into()),
+    ];
+    let mut json = with_content(call, Json::object(head), &version.content)?;
+    json.set("deleted", version.is_deleted.then_some(true));
+    Ok(json)
+}
+
+/// Whether the parameters `deleted` and `deletedOnly` let something into a list.
+fn is_listed(call: &Call<'_>, is_deleted: bool) -> bool {
+    match call.flag("deletedOnly") {
+        true => is_deleted,
+        false => !is_deleted || call.flag("deleted"),
+    }
+}
+
+fn with_prefix<'a>(call: &'a Call<'_>) -> impl Iterator<Item = (&'a String, &'a Vec<Version>)> {
+    let prefix = call.parameter("subjectPrefix").unwrap_or_default();
+    let prefix = [":*:", ":.:"]
+        .iter()
+        .find_map(|it| prefix.strip_prefix(it))
+        .unwrap_or(prefix);
+    let from = call
+        .state
+        .subjects
+        .range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
+    from.take_while(move |it| it.0.starts_with(prefix))
+        .filter(|it| call.sees(it.0))
+}
+
+pub(super) fn subjects(call: &Call<'_>) -> Result<Done> {
+    let listed =
+        with_prefix(call).filter(|it| is_listed(call, it.1.iter().all(|it| it.is_deleted)));
+    Ok(Json::from_iter(call.page(listed).map(|it| it.0.as_str())).into())
+}
+
+pub(super) fn schemas(call: &Call<'_>) -> Result<Done> {
+    let (per_subject, rule_type) = (
+        if call.flag("latestOnly") {
+            1
+        } else {
+            usize::MAX
+        },
+        call.parameter("ruleType"),
+    );
+    let listed = with_prefix(call).flat_map(|(subject, _)| {
+        let versions: Vec<_> = call
+            .state
+            .newest_first(subject, call.flag("deleted"))
+            .take(per_subject)
+            .collect();
+        versions.into_iter().rev().map(move |it| (subject, it))
+    });
+    let listed = listed.filter(|it| {
+        rule_type.is_none_or(|wanted| it.1.content.annotations.has_rule_of_type(wanted))
+    });
+    let (mut items, mut bytes) = (Vec::new(), 0);
+    for (subject, version) in call.page(listed).take(LISTED_SCHEMAS_MAX) {
+        let item = describe(call, Some(subject), version)?.to_string();
+        bytes += item.len();
+        if bytes > LIST_BYTES_MAX {
+            return Err(Error::too_many());
+        }
+        items.push(item);
+    }
+    Ok(Done::text(format!("[{}]", items.join(","))))
+}
+
+pub(super) fn versions(call: &Call<'_>, subject: &str) -> Result<Done> {
+    let is_signed = call.flag("deletedAsNegative");
+    require_subject(
+        call,
+        subject,
+        call.flag("deleted") || call.flag("deletedOnly"),
+    )?;
+    let listed = call
+        .state
+        .versions(subject)
+        .iter()
+        .filter(|it| is_signed || is_listed(call, it.is_deleted));
+    let numbers = listed.map(|it| {
+        if is_signed && it.is_deleted {
+            -it.number
+        } else {
+            it.number
+        }
+    });
+    Ok(Json::from_iter(call.page(numbers)).into())
+}
+
+pub(super) fn require_subject(call: &Call<'_>, subject: &str, with_deleted: bool) -> Result<()> {
+    let any = call.state.newest_first(subject, with_deleted).next();
+    any.map(drop).ok_or_else(|| Error::no_subject(subject))
+}
+
+/// The latest version is never a deleted one.
+pub(super) fn find<'a>(
+    call: &Call<'a>,
+    subject: &str,
+    number: Option<i32>,
+    with_deleted: bool,
+) -> Result<&'a Version> {
+    require_subject(call, subject, with_deleted)?;
+    let found = match number {
+        Some(number) => call
+            .state
+            .version(subject, number)
+            .filter(|it| with_deleted || !it.is_deleted),
+        None => call.state.latest(subject),
+    };
+    found.ok_or_else(|| Error::no_version(number.unwrap_or(-1)))
+}
+
+pub(super) fn version(call: &Call<'_>, subject: &str, number: Option<i32>) -> Result<Done> {
+    let found = find(call, subject, number, call.flag("deleted"))?;
+    describe(call, Some(subject), found).map(Done::from)
+}
+
+pub(super) fn text(call: &Call<'_>, subject: &str, number: Option<i32>) -> Result<Done> {
+    text_of(
+        call,
+        &find(call, subject, number, call.flag("deleted"))?.content,
+    )
+    .map(Done::text)
+}
+
+pub(super) fn referrers(call: &Call<'_>, subject: &str, number: Option<i32>) -> Result<Done> {
+    let referrers = call
+        .state
+        .referrers(subject, find(call, subject, number, true)?.number);
+    let listed = referrers.filter(|id| {
+        call.state
+            .uses(*id, call.flag("deleted"))
+            .any(|it| call.sees(it.0))
+    });
+    Ok(Json::from_iter(call.page(listed)).into())
+}
+
+pub(super) fn by_metadata(call: &Call<'_>, subject: &str) -> Result<Done> {
+    require_subject(call, subject, call.flag("deleted"))?;
+    let matches = |version: &&Version| {
+        let mut wanted = call.parameters("key").zip(call.parameters("value"));
+        wanted.all(|(key, value)| version.content.annotations.property(key) == Some(value))
+    };
+    let found = call
+        .state
+        .newest_first(subject, call.flag("deleted"))
+        .find(matches);
+    describe(
+        call,
+        Some(subject),
+        found.ok_or_else(Error::no_equal_schema)?,
+    )
+    .map(Done::from)
+}
+
+/// The caller must be allowed to see one of the subjects that have the schema.
+fn visible<'a>(call: &Call<'a>, id: i32) -> Result<&'a Content> {
+    let registered = call
+        .state
+        .ids
+        .get(&id)
+        .ok_or_else(|| Error::no_schema(id))?;
+    if !registered.uses.iter().any(|it| call.sees(&it.0)) {
+        // This logs the denial. The response must not name a subject.
+        let first = registered.uses.first().map(|it| it.0.as_str());
+        let denial =
+            format_args!("User is denied operation DESCRIBE on all subjects of schema {id}");
+        call.authorize(Operation::Describe, first)
+            .map_err(|_| Error::forbidden(denial))?;
+    }
+    Ok(&registered.content)
+}
+
+pub(super) fn by_id(call: &Call<'_>, id: i32) -> Result<Done> {
+    let subject = call.parameter("subject").filter(|it| call.sees(it));
+    let used =
+        subject.and_then(|subject| Some((subject, call.state.uses_in(id, subject).next()?.number)));
+    let head = Json::object([
+        ("subject", used.map(|it| it.0).into()),
+        ("version", used.map(|it| it.1).into()),
+    ]);
+    let mut json = with_content(call, head, visible(call, id)?)?;
+    json.set(
+        "maxId",
+        call.flag("fetchMaxId").then_some(call.state.highest_id),
+    );
+    Ok(json.into())
+}
+
+pub(super) fn text_by_id(call: &Call<'_>, id: i32) -> Result<Done> {
+    text_of(call, visible(call, id)?).map(Done::text)
+}
+
+fn visible_uses<'a>(call: &Call<'a>, id: i32) -> Result<Vec<(&'a str, &'a Version)>> {
+    visible(call, id)?;
+    Ok(call
+        .state
+        .uses(id, call.flag("deleted"))
+        .filter(|it| call.sees(it.0))
+        .collect())
+}
+
+pub(super) fn subjects_of_id(call: &Call<'_>, id: i32) -> Result<Done> {
+    let mut subjects: Vec<_> = visible_uses(call, id)?.iter().map(|it| it.0).collect();
+    subjects.dedup();
+    Ok(Json::from_iter(call.page(subjects)).into())
+}
+
+pub(super) fn versions_of_id(call: &Call<'_>, id: i32) -> Result<Done> {
+    let uses = call.page(visible_uses(call, id)?);
+    let items =
+        uses.map(|it| Json::object([("subject", it.0.into()), ("version", it.1.number.into())]));
+    Ok(Json::from_iter(items).into())
+}
+
+/// An import can give one schema several ids. Those that the caller may see are first.
+fn ids_with(call: &Call<'_>, guid: &str) -> Vec<(bool, i32)> {
+    let ids = Uuid::try_parse(guid)
+        .into_iter()
+        .flat_map(|it| call.state.ids_with_guid(it.into_bytes()));
+    let mut ids: Vec<_> = ids
+        .map(|id| (!call.state.uses(id, true).any(|it| call.sees(it.0)), id))
+        .collect();
+    ids.sort_unstable();
+    ids
+}
+
+pub(super) fn by_guid(call: &Call<'_>, guid: &str) -> Result<Done> {
+    let (_, id) = *ids_with(call, guid)
+        .first()
+        .ok_or_else(|| Error::no_schema(guid))?;
+    with_content(call, Json::object([]), visible(call, id)?).map(Done::from)
+}
+
+pub(super) fn ids_of_guid(call: &Call<'_>, guid: &str) -> Result<Done> {
+    let ids = ids_with(call, guid)
+        .into_iter()
+        .filter(|(is_hidden, _)| !is_hidden);
+    Ok(
+        Json::from_iter(ids.map(|it| Json::object([("context", ".".into()), ("id", it.1.into())])))
+            .into(),
+    )
+}

@@ -1,0 +1,226 @@
+//! Registers a schema under a subject, or finds it there.
+
+use std::sync::Arc;
+
+use super::call::{Call, Done};
+use super::draft::{Draft, Parsed};
+use super::mode::Mode;
+use super::settings::Config;
+use super::{compatibility, reads, stored};
+use crate::data::annotations::Annotations;
+use crate::data::content::Content;
+use crate::data::record::Key;
+use crate::data::state::{State, Version};
+use crate::error::{Error, Result};
+use barnabas_security::acl::Operation;
+use barnabas_security::audit::Change;
+
+pub(super) fn look_up(call: &Call<'_>, subject: &str) -> Result<Done> {
+    let (state, with_deleted) = (call.state, call.flag("deleted"));
+    let (draft, config) = (Draft::read(call)?, Config::of(state, Some(subject)));
+    reads::require_subject(call, subject, with_deleted)?;
+    if !draft.has_text() {
+        return Err(Error::no_equal_schema());
+    }
+    let parsed = draft.parse(
+        call,
+        &config,
+        Mode::of(state, Some(subject)) == Mode::Import,
+    )?;
+    let candidates = [
+        draft.annotations.clone(),
+        inherited(state, subject, &draft, &config),
+    ];
+    let found = candidates
+        .into_iter()
+        .find_map(|it| stored::find_in(state, subject, &parsed.content(it), with_deleted));
+    reads::describe(
+        call,
+        Some(subject),
+        found.ok_or_else(Error::no_equal_schema)?,
+    )
+    .map(Done::from)
+}
+
+/// A new version takes over the annotations of the latest one and of the config.
+fn inherited(state: &State, subject: &str, draft: &Draft, config: &Config) -> Annotations {
+    let own = match state.latest(subject) {
+        Some(latest) => draft.annotations.or(&latest.content.annotations),
+        None => draft.annotations.clone(),
+    };
+    config.defaults().merged(&own).merged(&config.overrides())
+}
+
+pub(super) fn register(call: &Call<'_>, subject: &str) -> Result<Done> {
+    let state = call.state;
+    let (mut draft, config, mode) = (
+        Draft::read(call)?,
+        Config::of(state, Some(subject)),
+        Mode::of(state, Some(subject)),
+    );
+    let is_import = mode == Mode::Import;
+    // Some clients send 0 for no id.
+    draft.id = draft.id.filter(|it| is_import || *it != 0);
+    if !draft.has_text()
+        && !is_import
+        && let Some(latest) = state.latest(subject)
+    {
+        draft.take_schema_of(&latest.content);
+    }
+    let parsed = draft.parse(call, &config, is_import)?;
+    let has_settings = (config.defaults(), config.overrides()) != Default::default();
+    // A serializer gets the id of its schema in any mode.
+    if !has_settings
+        && let Some(found) = existing(
+            state,
+            subject,
+            &draft,
+            &parsed.content(draft.annotations.clone()),
+        )
+    {
+        return reads::describe(call, None, found).map(Done::from);
+    }
+    let next = state
+        .versions(subject)
+        .last()
+        .map_or(Some(1), |it| it.number.checked_add(1));
+    let next =
+        next.ok_or_else(|| Error::not_permitted("The subject has the highest possible version"))?;
+    let mut annotations = match is_import {
+        true => draft.annotations.clone(),
+        false => inherited(state, subject, &draft, &config),
+    };
+    let is_numbered = !is_import && (draft.version.is_some() || annotations.version().is_some());
+    let unnumbered = parsed.content(if is_numbered {
+        annotations.with_version(None)
+    } else {
+        annotations.clone()
+    });
+    if let Some(found) = existing(state, subject, &draft, &unnumbered)
+        .filter(|_| draft.annotations.version().is_none())
+    {
+        return reads::describe(call, None, found).map(Done::from);
+    }
+    if is_numbered {
+        annotations = annotations.with_version(Some(next));
+    }
+    check_mode(call, subject, mode, &draft)?;
+    let number = draft.version.filter(|it| *it > 0).unwrap_or(next);
+    if number != next && !is_import {
+        return Err(Error::invalid_schema(
+            "Version is not one more than previous version",
+        ));
+    }
+    let content = checked(call, subject, &parsed, annotations, (&config, is_import))?;
+    add(call, subject, (number, draft.id), content)
+}
+
+fn existing<'a>(
+    state: &'a State,
+    subject: &'a str,
+    draft: &Draft,
+    content: &Content,
+) -> Option<&'a Version> {
+    let found = match draft.version {
+        None => stored::find_in(state, subject, content, false),
+        Some(-1) => state
+            .latest(subject)
+            .filter(|it| stored::is_equivalent(state, it, content)),
+        Some(number) => (state.version(subject, number))
+            .filter(|it| !it.is_deleted && stored::is_equivalent(state, it, content)),
+    };
+    found.filter(|it| draft.id.is_none_or(|id| id == it.id))
+}
+
+fn check_mode(call: &Call<'_>, subject: &str, mode: Mode, draft: &Draft) -> Result<()> {
+    mode.check_writable(Some(subject))?;
+    match (mode == Mode::Import, draft.id) {
+        // All subjects share the ids.
+        (true, Some(_)) => call.authorize(Operation::AlterConfigs, None),
+        (true, None) => Err(Error::not_permitted(format_args!(
+            "Subject {subject} is not in read-write mode: an import needs an id"
+        ))),
+        (false, Some(_)) => Err(Error::not_permitted(format_args!(
+            "Subject {subject} is not in import mode"
+        ))),
+        (false, None) => Ok(()),
+    }
+}
+
+fn checked(
+    call: &Call<'_>,
+    subject: &str,
+    parsed: &Parsed,
+    annotations: Annotations,
+    (config, is_import): (&Config, bool),
+) -> Result<Content> {
+    if let Some(flaw) = &parsed.flaw {
+        return Err(flaw.clone());
+    }
+    if call.flag("force") {
+        // That is the permission with which the caller could set the level NONE.
+        call.authorize(Operation::AlterConfigs, Some(subject))?;
+    } else if !is_import {
+        let earlier = call.state.newest_first(subject, false).collect();
+        let problems =
+            compatibility::problems(call.state, (&parsed.schema, &annotations), earlier, config)?;
+        if !problems.is_empty() {
+            return Err(Error::incompatible(subject, problems.join(", ")));
+        }
+    }
+    Ok(parsed.content(annotations))
+}
+
+fn add(
+    call: &Call<'_>,
+    subject: &str,
+    (number, id): (i32, Option<i32>),
+    content: Content,
+) -> Result<Done> {
+    let state = call.state;
+    let id = id
+        .or_else(|| stored::ids_of(state, &content).next())
+        .or_else(|| state.highest_id.checked_add(1));
+    let id = id.ok_or_else(|| Error::not_permitted("The highest possible id is taken"))?;
+    let content = match state.ids.get(&id) {
+        None => Arc::new(content),
+        // The id keeps its text, in the way in which it was first printed.
+        Some(known) if stored::is_identical(state, &known.content, &content) => {
+            known.content.clone()
+        }
+        Some(_) => {
+            return Err(Error::not_permitted(format_args!(
+                "Overwrite new schema with id {id} is not permitted."
+            )));
+        }
+    };
+    if state.version(subject, number).is_some_and(|it| it.id != id) {
+        return Err(Error::not_permitted(format_args!(
+            "Version {number} of subject {subject} has another id, and must be deleted permanently first"
+        )));
+    }
+    let version = Version {
+        number,
+        id,
+        content,
+        is_deleted: false,
+        other_fields: Vec::new(),
+    };
+    let mut records = vec![version.to_record(subject)];
+    // A schema that returns replaces its soft-deleted versions.
+    for replaced in state
+        .uses_in(id, subject)
+        .filter(|it| it.is_deleted && it.number < number)
+    {
+        if state.referrers(subject, replaced.number).next().is_none() {
+            records.extend(state.tombstones(&Key::Schema(subject.to_owned(), replaced.number)));
+        }
+    }
+    let change = Change::new("registered a schema", subject)
+        .with_new(Some(format_args!("version {number}, id {id}")));
+    Ok(Done::changing(
+        reads::describe(call, None, &version)?,
+        records,
+        change,
+    ))
+}

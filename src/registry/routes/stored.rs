@@ -1,0 +1,149 @@
+//! Parses stored schemas with their references, and finds those that equal a new one.
+
+use std::collections::HashSet;
+
+use crate::data::content::{Content, Printed, Reference, hash};
+use crate::data::state::{State, Version};
+use barnabas_schemas::limits::{Budget, Invalid, shortened};
+use barnabas_schemas::schema::{Age, Format, Import, Schema};
+
+const IMPORTS_MAX: usize = 1000;
+
+/// All schemas that these references lead to, each after those that it needs. Of two with the same
+/// name, the first counts, which also ends a circle.
+pub(super) fn imports<'a>(
+    state: &'a State,
+    references: &'a [Reference],
+) -> Result<Vec<Import<'a>>, Invalid> {
+    let (mut imports, mut names) = (Vec::new(), HashSet::new());
+    let mut open = vec![(None, references.iter())];
+    while let Some((_, unvisited)) = open.last_mut() {
+        let Some(Reference {
+            name,
+            subject,
+            version,
+        }) = unvisited.next()
+        else {
+            imports.extend(open.pop().and_then(|it| it.0));
+            continue;
+        };
+        if !names.insert(name) {
+            continue;
+        }
+        if names.len() > IMPORTS_MAX {
+            return Err(Invalid(format!(
+                "it has more than {IMPORTS_MAX} references"
+            )));
+        }
+        let found = state
+            .version(subject, *version)
+            .ok_or_else(|| missing(subject, *version))?;
+        let import = Import {
+            name,
+            text: &found.content.text,
+        };
+        open.push((Some(import), found.content.references.iter()));
+    }
+    Ok(imports)
+}
+
+pub(super) fn missing(subject: &str, version: i32) -> Invalid {
+    let version = match version {
+        -1 => "latest".to_owned(),
+        number => number.to_string(),
+    };
+    Invalid(format!(
+        "No schema reference found for subject \"{}\" and version {version}",
+        shortened(subject)
+    ))
+}
+
+pub(super) fn parse(state: &State, content: &Content, budget: &Budget) -> Result<Schema, Invalid> {
+    let unknown = || {
+        Invalid(format!(
+            "its type {} is unknown",
+            shortened(&content.type_name)
+        ))
+    };
+    let format = content.format().ok_or_else(unknown)?;
+    Schema::parse(
+        format,
+        &content.text,
+        &imports(state, &content.references)?,
+        Age::Stored,
+        budget,
+    )
+}
+
+pub(super) fn printed_of(schema: &Schema, budget: &Budget) -> Result<Printed, Invalid> {
+    Ok(Printed {
+        canonical: hash(schema.canonical()),
+        essence: hash(&schema.essence(budget)?),
+    })
+}
+
+fn printed(state: &State, content: &Content) -> Option<Printed> {
+    // A reference may still be imported, so its absence is not remembered.
+    if content.printed.get().is_none() {
+        imports(state, &content.references).ok()?;
+    }
+    *content.printed.get_or_init(|| {
+        let budget = Budget::new();
+        printed_of(&parse(state, content, &budget).ok()?, &budget).ok()
+    })
+}
+
+/// Whether a stored schema is `new`, even if another registry has printed it in another way.
+pub(super) fn is_identical(state: &State, stored: &Content, new: &Content) -> bool {
+    stored.is_same(new)
+        || (stored.has_context_of(new)
+            && printed(state, stored).is_some_and(|it| it.canonical == hash(&new.text)))
+}
+
+/// The ids that `new` has in any subject.
+pub(super) fn ids_of<'a>(state: &'a State, new: &'a Content) -> impl Iterator<Item = i32> + 'a {
+    let candidates = state
+        .ids_with_guid(new.guid)
+        .chain(state.ids_with_fingerprint(new.fingerprint));
+    candidates.filter(move |id| is_identical(state, &state.ids[id].content, new))
+}
+
+/// Whether a subject with this version needs no further one for `new`.
+pub(super) fn is_equivalent(state: &State, version: &Version, new: &Content) -> bool {
+    let stored = &*version.content;
+    let has_same_annotations = || match (new.annotations.version(), stored.annotations.version()) {
+        (Some(_), Some(_)) | (None, None) => new.annotations == stored.annotations,
+        (wanted, _) => {
+            wanted.is_none_or(|it| it == version.number)
+                && new.annotations.with_version(None) == stored.annotations.with_version(None)
+        }
+    };
+    // Without references, equal JSON has equal words. That spares the parsing of most versions.
+    let has_other_words = stored.references.is_empty()
+        && stored.format() != Some(Format::Protobuf)
+        && stored.fingerprint != new.fingerprint;
+    stored.type_name == new.type_name
+        && (stored.references == new.references || new.references.is_empty())
+        && !has_other_words
+        && has_same_annotations()
+        && (printed(state, stored).zip(printed(state, new)))
+            .is_some_and(|it| it.0.essence == it.1.essence)
+}
+
+pub(super) fn find_in<'a>(
+    state: &'a State,
+    subject: &'a str,
+    new: &Content,
+    with_deleted: bool,
+) -> Option<&'a Version> {
+    let same = state
+        .ids_with_guid(new.guid)
+        .flat_map(|id| state.uses_in(id, subject));
+    let same = same.filter(|it| (with_deleted || !it.is_deleted) && it.content.is_same(new));
+    let equivalent = || {
+        state
+            .newest_first(subject, with_deleted)
+            .find(|it| is_equivalent(state, it, new))
+    };
+    same.max_by_key(|it| it.number).or_else(equivalent)
+}

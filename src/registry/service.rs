@@ -1,0 +1,209 @@
+//! The registry of one broker. It finds the leader of `_schemas`, and repeats a request until one has
+//! executed it.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, watch};
+
+use crate::error::Error;
+use crate::machine::{Counts, RegistryMachine, Store};
+use crate::routes::{self, Request, Response};
+use barnabas_base::NodeId;
+use barnabas_client::{ConnectionPool, NodeConnector};
+use barnabas_coordinator::group_coordinator::GroupCoordinator;
+use barnabas_coordinator::leaders::LeaderConnections;
+use barnabas_coordinator::shards::{ShardOptions, Shards};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::changes::Changes;
+use barnabas_metadata::names::SCHEMAS_TOPIC;
+use barnabas_os::clock;
+use barnabas_os::tasks::Tasks;
+use barnabas_quorum::PublishedImage;
+use barnabas_replica::manager::ReplicaManager;
+use barnabas_security::authorizer::Authorizer;
+use barnabas_security::principal::Principal;
+
+/// How long a request is repeated. It covers the detection of a failed broker.
+const PATIENCE: Duration = Duration::from_secs(15);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
+/// The threads for requests without a body, and those for the others, which may take a second.
+const THREADS: usize = 2;
+
+/// The parts of a broker that its registry uses.
+pub struct BrokerLinks {
+    pub node: NodeId,
+    pub cluster_id: String,
+    pub replicas: Arc<ReplicaManager>,
+    pub groups: Arc<GroupCoordinator>,
+    pub brokers: NodeConnector,
+    /// What the partitions of this broker have applied.
+    pub metadata: watch::Receiver<PublishedImage>,
+    pub authorizer: Option<Arc<Authorizer>>,
+    pub create_topic: Box<dyn Fn() -> BoxFuture<'static, Result<(), String>> + Send + Sync>,
+    pub tasks: Tasks,
+}
+
+#[derive(Clone, Debug)]
+pub struct Caller {
+    pub principal: Principal,
+    pub host: IpAddr,
+}
+
+/// Every broker has one, since any may come to lead the topic. It does nothing before its first use.
+pub struct Registry {
+    pub(crate) links: BrokerLinks,
+    pub(crate) shards: Shards<RegistryMachine>,
+    pub(crate) peers: LeaderConnections,
+    /// Held from the snapshot of a request that may write until its commit.
+    pub(crate) turn: tokio::sync::Mutex<()>,
+    pub(crate) threads: [Arc<Semaphore>; 2],
+    pub(crate) is_used: AtomicBool,
+    store: Arc<Mutex<Weak<Store>>>,
+    responses: Mutex<BTreeMap<u16, u64>>,
+}
+
+/// Why an attempt has given no response.
+pub(crate) enum Setback {
+    /// Nothing has changed. The error counts if no later attempt succeeds.
+    NotExecuted(Error),
+    /// The request may have had its effect.
+    Uncertain(Error),
+}
+
+pub(crate) type Attempt = Result<Response, Setback>;
+
+impl Registry {
+    pub fn new(links: BrokerLinks) -> Arc<Self> {
+        let metadata = links.metadata.clone();
+        let image = move || metadata.borrow().image.clone();
+        let store = Arc::new(Mutex::new(Weak::new()));
+        let newest = store.clone();
+        let shards = Shards {
+            node: links.node,
+            options: ShardOptions {
+                compression: Default::default(),
+                load_buffer_bytes: 1 << 20,
+                commit_timeout: COMMIT_TIMEOUT,
+            },
+            replicas: links.replicas.clone(),
+            image: Box::new(image.clone()),
+            new_machine: Box::new(move |partition| {
+                let store = Arc::<Store>::default();
+                *newest.lock() = Arc::downgrade(&store);
+                RegistryMachine::new(store, partition.offsets().log_end_offset)
+            }),
+            tasks: links.tasks.clone(),
+            effect_context: (),
+            shards: Default::default(),
+        };
+        let pool = ConnectionPool::new(
+            links.brokers.clone(),
+            format!("broker-{}-schema-registry", links.node),
+        );
+        Arc::new(Self {
+            peers: LeaderConnections::new(pool, Arc::new(image), PATIENCE),
+            links,
+            shards,
+            turn: Default::default(),
+            threads: [(); 2].map(|()| Arc::new(Semaphore::new(THREADS))),
+            is_used: AtomicBool::new(false),
+            store,
+            responses: Mutex::default(),
+        })
+    }
+
+    /// Loads the topic now if this broker leads it, and whenever it comes to lead it.
+    pub fn start(&self) {
+        self.is_used.store(true, Ordering::Relaxed);
+        self.shards.start(&self.image());
+    }
+
+    /// Follows a change of the metadata that the replicas have applied.
+    pub fn apply_metadata_change(&self, image: &MetadataImage, changes: &Changes) {
+        if self.is_used.load(Ordering::Relaxed) {
+            self.shards.apply_metadata_change(image, changes);
+        }
+    }
+
+    pub fn remove_topics(&self, removals: &Changes) {
+        removals
+            .removed_topics
+            .keys()
+            .for_each(|id| self.shards.remove_topic(*id));
+    }
+
+    /// `None` unless this broker has loaded the topic as its leader.
+    pub fn counts(&self) -> Option<Counts> {
+        let store = self.store.lock().upgrade()?;
+        Some(*store.counts.lock())
+    }
+
+    /// Counts a response to a client by its status.
+    pub fn count_response(&self, status: u16) {
+        *self.responses.lock().entry(status).or_default() += 1;
+    }
+
+    pub fn responses(&self) -> BTreeMap<u16, u64> {
+        self.responses.lock().clone()
+    }
+
+    pub(crate) fn image(&self) -> Arc<MetadataImage> {
+        self.links.metadata.borrow().image.clone()
+    }
+
+    /// The future is boxed, so that only this crate compiles it.
+    #[inline(never)]
+    pub fn serve<'a>(
+        self: &'a Arc<Self>,
+        caller: &'a Caller,
+        request: &'a Request,
+    ) -> BoxFuture<'a, Response> {
+        Box::pin(async move {
+            if let Some(result) = routes::without_state(request, &self.links.cluster_id) {
+                return result.map_or_else(Response::from, |it| Response {
+                    status: 200,
+                    body: it.body.into(),
+                });
+            }
+            let mut error = Error::timed_out("the registry is busy");
+            let served = clock::timeout(PATIENCE, self.repeat(caller, request, &mut error)).await;
+            served.unwrap_or_else(|_| error.into())
+        })
+    }
+
+    async fn repeat(
+        self: &Arc<Self>,
+        caller: &Caller,
+        request: &Request,
+        last_error: &mut Error,
+    ) -> Response {
+        let mut delay = Duration::from_millis(2);
+        loop {
+            let image = self.image();
+            let attempt = match image.partition(SCHEMAS_TOPIC, 0) {
+                Some(it) if !it.has_leader() => Err(Setback::NotExecuted(Error::no_leader())),
+                Some(it) if it.leader != self.links.node => {
+                    self.forward(it.leader, caller, request).await
+                }
+                Some(_) | None => self.execute(caller, request).await,
+            };
+            *last_error = match attempt {
+                Ok(response) => return response,
+                // A second deletion would fail, or take the next version. All else can be repeated.
+                Err(Setback::Uncertain(error)) if request.method == "DELETE" => {
+                    return error.into();
+                }
+                Err(Setback::Uncertain(error) | Setback::NotExecuted(error)) => error,
+            };
+            clock::sleep(delay).await;
+            delay = RETRY_DELAY_MAX.min(2 * delay);
+        }
+    }
+}

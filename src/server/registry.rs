@@ -1,0 +1,190 @@
+//! Creates the schema registry of a broker, registers the declared schemas, and opens its port.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use tokio::sync::oneshot;
+
+use super::credentials::MetadataCredentials;
+use super::fault::Fault;
+use super::parts::NodeParts;
+use barnabas_api::auto_creation;
+use barnabas_api::context::NodeServices;
+use barnabas_base::logging::{error, info, warn};
+use barnabas_client::{ControllerRoute, NodeConnector};
+use barnabas_config::BrokerConfig;
+use barnabas_config::listeners::HttpAddress;
+use barnabas_config::registry::RegistryListener;
+use barnabas_coordinator::group_coordinator::GroupCoordinator;
+use barnabas_declared::resources::Resources;
+use barnabas_declared::schemas::{self, RegistryApi};
+use barnabas_http::{HttpServer, RegistryPort};
+use barnabas_net::authenticate::Authentication;
+use barnabas_os::clock;
+use barnabas_os::net::BoundSocket;
+use barnabas_registry::{BrokerLinks, Caller, Registry, Request};
+use barnabas_replica::manager::ReplicaManager;
+use barnabas_security::principal::Principal;
+
+const LOGGER: &str = "barnabas::server::registry";
+
+/// How long the start waits for declared schemas. They may need brokers that start later.
+const DECLARED_WAIT: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+
+pub(super) fn create(
+    node: &NodeParts,
+    (services, route): (&Arc<NodeServices>, &ControllerRoute),
+    (replicas, groups): (&Arc<ReplicaManager>, &Arc<GroupCoordinator>),
+    brokers: &NodeConnector,
+) -> Arc<Registry> {
+    let creator = Arc::new((services.clone(), route.channel()));
+    Registry::new(BrokerLinks {
+        node: node.id,
+        cluster_id: node.cluster_id.clone(),
+        replicas: replicas.clone(),
+        groups: groups.clone(),
+        brokers: brokers.clone(),
+        metadata: node.applied.subscribe(),
+        authorizer: node.authorizer.clone(),
+        create_topic: Box::new(move || {
+            let creator = creator.clone();
+            Box::pin(async move {
+                let created = auto_creation::create_schemas_topic(&creator.0, &creator.1).await;
+                created.map_err(|refusal| refusal.message_or_default().to_owned())
+            })
+        }),
+        tasks: node.tasks.on_workers(&node.workers),
+    })
+}
+
+/// The port of the registry, which is taken and still closed.
+pub(super) struct BoundPort {
+    address: HttpAddress,
+    socket: BoundSocket,
+    listener: RegistryListener,
+}
+
+impl BoundPort {
+    pub(super) async fn bind(config: &BrokerConfig) -> Result<Option<Self>, Fault> {
+        let Some(address) = config.registry.clone().filter(|_| config.roles.broker) else {
+            return Ok(None);
+        };
+        let listener = config
+            .registry_listener()
+            .map_err(|why| Fault::Option(why.message))?;
+        match HttpServer::bind(&address).await {
+            Ok(socket) => Ok(Some(Self {
+                address,
+                socket,
+                listener,
+            })),
+            Err(source) => Err(Fault::Registry { address, source }),
+        }
+    }
+
+    pub(super) async fn open(
+        self,
+        node: &NodeParts,
+        registry: &Arc<Registry>,
+        declared: Option<Arc<Resources>>,
+    ) -> Result<HttpServer, Fault> {
+        let Self {
+            address,
+            socket,
+            listener,
+        } = self;
+        registry.start();
+        if let Some(resources) = declared {
+            let (done, has_ended) = oneshot::channel::<()>();
+            let api = LocalRegistry(registry.clone());
+            node.tasks
+                .spawn_until_stopped("declared-schemas", async move {
+                    register_declared(&api, &resources).await;
+                    drop(done);
+                });
+            let _ = clock::timeout(DECLARED_WAIT, has_ended).await;
+        }
+        let stored = Arc::new(MetadataCredentials {
+            metadata: node.applied.subscribe(),
+            options: node.options.clone(),
+            cluster_id: node.cluster_id.clone(),
+            before_election: None,
+        });
+        let sasl = node.sasl.listener(&listener.name).cloned();
+        if listener.protocol.uses_sasl() && sasl.is_none() {
+            return Err(Fault::Option(format!(
+                "the schema registry has no logins of {}",
+                listener.name
+            )));
+        }
+        let scheme = if listener.protocol.uses_tls() {
+            "https"
+        } else {
+            "http"
+        };
+        let (name, login) = (listener.name.clone(), listener.needs_login);
+        let port = RegistryPort {
+            registry: registry.clone(),
+            options: node.options.clone(),
+            tls: node.tls.clone(),
+            sasl: sasl.map(|sasl| Authentication { sasl, stored }),
+            listener,
+            log_limit: Default::default(),
+        };
+        let opened = socket
+            .local_addr()
+            .and_then(|bound| Ok((bound, port.serve(socket)?)));
+        let (bound, server) = opened.map_err(|source| Fault::Registry { address, source })?;
+        info!(
+            listener = name,
+            login, "serving the schema registry at {scheme}://{bound}"
+        );
+        Ok(server)
+    }
+}
+
+/// A refused schema is only logged: a client may have registered a version that it does not fit.
+async fn register_declared(api: &LocalRegistry, resources: &Resources) {
+    loop {
+        let outcome = schemas::apply(api, resources, false).await;
+        let Some(why) = outcome.unavailable else {
+            outcome.refusals.iter().for_each(|it| error!("{it}"));
+            return info!(
+                changes = outcome.changes.len(),
+                "compared the declared schemas with the registry"
+            );
+        };
+        warn!("declared schemas follow later: {why}");
+        clock::sleep(RETRY_DELAY).await;
+    }
+}
+
+struct LocalRegistry(Arc<Registry>);
+
+impl RegistryApi for LocalRegistry {
+    fn call(
+        &self,
+        method: &'static str,
+        target: String,
+        body: String,
+    ) -> BoxFuture<'_, Result<(u16, String), String>> {
+        Box::pin(async move {
+            let caller = Caller {
+                principal: Principal::DECLARED,
+                host: [127, 0, 0, 1].into(),
+            };
+            let request = Request {
+                method: method.to_owned(),
+                target,
+                body: body.into(),
+            };
+            let response = self.0.serve(&caller, &request).await;
+            Ok((
+                response.status,
+                String::from_utf8_lossy(&response.body).into_owned(),
+            ))
+        })
+    }
+}
