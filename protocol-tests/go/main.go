@@ -88,6 +88,9 @@ func main() {
 		write(ctx, bootstrap)
 	case "transactions":
 		transactions(ctx, bootstrap, os.Args[3])
+	case "schemas":
+		schemas(ctx, bootstrap, os.Args[3], os.Args[4], os.Args[5], os.Args[6])
+		return
 	case "faults":
 		injectedFaults(ctx, bootstrap)
 	default:

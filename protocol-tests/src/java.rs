@@ -97,12 +97,15 @@ fn virtual_machine(
     command
 }
 
-/// The jars of a release, followed by Kafka Streams where these do not include it.
+/// The jars of a release, followed by Kafka Streams for 4.4, and otherwise by Avro.
 fn libraries_of_programs(release: KafkaRelease) -> OsString {
     let mut class_path = release.jars().join("*").into_os_string();
     if release == KafkaRelease::V4_4 {
         class_path.push(":");
         class_path.push(tools_dir().join("streams-4.4/*"));
+    } else {
+        class_path.push(":");
+        class_path.push(tools_dir().join("avro/*"));
     }
     class_path
 }

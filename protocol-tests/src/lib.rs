@@ -44,6 +44,7 @@ pub mod racks;
 pub mod random;
 pub mod recording;
 pub mod recording_proxy;
+pub mod registry;
 mod release;
 pub mod replicas;
 pub mod runner;

@@ -15,6 +15,7 @@ mod newer;
 mod operations;
 mod procedures;
 mod queues;
+mod registry;
 mod remote_operations;
 mod remote_s3;
 mod requests;

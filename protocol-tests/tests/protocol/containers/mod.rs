@@ -10,4 +10,5 @@ mod monitored_nodes_serve_metrics;
 mod node;
 mod project;
 mod testcontainers_modules_start_the_image;
+mod the_registry_profile_serves_schemas;
 mod tiered_nodes_share_a_store;

@@ -1,0 +1,10 @@
+//! The schema registry. Its unit tests have the rules of the formats and of the routes.
+
+mod acknowledged_ids_keep_their_schemas;
+mod formats_match_their_libraries;
+mod logins_and_acls_apply;
+mod records;
+mod schemas_are_declared_and_decoded;
+mod stock_clients_read_each_other;
+mod the_registry_is_quick;
+mod the_topic_has_confluents_format;
