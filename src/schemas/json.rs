@@ -7,7 +7,7 @@ use indexmap::IndexMap;
 
 use crate::limits::{Invalid, PARTS_MAX, deeper, invalid};
 
-pub type Object = IndexMap<String, Json>;
+pub type Object = IndexMap<String, Json, foldhash::fast::RandomState>;
 
 /// Objects are equal in any order of their keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -102,7 +102,8 @@ impl Json {
                 .map(|it| it.rewritten(sorts_keys, number))
                 .collect(),
             Self::Object(members) => {
-                let mut object = Object::with_capacity(members.len());
+                let mut object =
+                    Object::with_capacity_and_hasher(members.len(), Default::default());
                 for (key, value) in members.iter() {
                     object.insert(key.clone(), value.rewritten(sorts_keys, number));
                 }
@@ -303,7 +304,7 @@ impl<'a> Parser<'a> {
 
     fn object(&mut self, depth: usize) -> Result<Json, Invalid> {
         self.at += 1;
-        let mut members = Object::new();
+        let mut members = Object::default();
         while !self.skip(b'}') {
             if !members.is_empty() && !self.skip(b',') {
                 return self.expected("a comma or }");

@@ -218,7 +218,7 @@ fn tidy(json: &Json, key: &str) -> Json {
     match json {
         Json::Object(members) => {
             let is_map = matches!(key, "tags" | "properties" | "params");
-            let mut tidied = Object::new();
+            let mut tidied = Object::default();
             for (name, value) in members.iter() {
                 let value = match value {
                     Json::Number(_) | Json::Bool(_) if is_map => value.to_string().into(),

@@ -74,7 +74,7 @@ fn own_config(state: &State, subject: Option<&str>) -> Option<Json> {
     let own = state
         .config(subject)
         .cloned()
-        .or_else(|| subject.is_none().then(Object::new));
+        .or_else(|| subject.is_none().then(Object::default));
     let mut own = Json::from(own?);
     own.set(LEVEL, Config::of(state, subject).level().name());
     Some(own)

@@ -102,7 +102,7 @@ impl Parser<'_> {
 
     fn find(&mut self, name: &str, namespace: &str) -> Result<TypeId, Invalid> {
         if let Some(kind) = primitive(name) {
-            return Ok(self.add(kind, Object::new()));
+            return Ok(self.add(kind, Object::default()));
         }
         let full = self.name(name, namespace)?.0;
         let known = (self.defined.get(&full))
@@ -111,7 +111,7 @@ impl Parser<'_> {
         if let Some(id) = known {
             return Ok(*id);
         }
-        let id = self.add(Kind::Primitive("null"), Object::new());
+        let id = self.add(Kind::Primitive("null"), Object::default());
         self.awaited.insert(full, id);
         Ok(id)
     }

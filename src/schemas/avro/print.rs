@@ -42,7 +42,7 @@ struct Printer<'a> {
 impl Printer<'_> {
     /// `depth` is that of the JSON, so that the result can be parsed again.
     fn any(&mut self, id: TypeId, namespace: &str, depth: usize) -> Result<Json, Invalid> {
-        let (it, mut object) = (&self.avro.types[id], Object::new());
+        let (it, mut object) = (&self.avro.types[id], Object::default());
         self.budget.spend_on(it.full_name())?;
         put(&mut object, "type", it.keyword());
         match &it.kind {
@@ -120,7 +120,7 @@ impl Printer<'_> {
     }
 
     fn field(&self, name: &str, field: &Field, of: Json) -> Json {
-        let mut object = Object::new();
+        let mut object = Object::default();
         put(&mut object, "name", name);
         put(&mut object, "type", of);
         put(&mut object, "doc", field.doc.as_deref());
