@@ -5,6 +5,7 @@
 //!
 //! - `schema`: one type for the three formats.
 //! - `avro`, `protobuf`, `json_schema`: the parser, the printer and the rules of each format.
+//! - `context`: what a parser needs beside the text.
 //! - `level`: the levels of compatibility.
 //! - `comparison`: what the rules of all formats share while they compare two schemas.
 //! - `json`: JSON that keeps the order of keys and the text of numbers.
@@ -12,6 +13,7 @@
 
 mod avro;
 mod comparison;
+mod context;
 pub mod framing;
 pub mod json;
 mod json_schema;

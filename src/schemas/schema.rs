@@ -4,6 +4,7 @@ use std::hash::{DefaultHasher, Hasher};
 
 use crate::avro::{self, Avro};
 use crate::comparison::Comparison;
+pub use crate::context::{Age, Import};
 use crate::json::Json;
 use crate::json_schema::{self, JsonSchema};
 use crate::level::{Level, Policy};
@@ -32,20 +33,6 @@ impl Format {
             Self::Protobuf => "PROTOBUF",
         }
     }
-}
-
-/// A schema that another one refers to by this name.
-#[derive(Clone, Copy, Debug)]
-pub struct Import<'a> {
-    pub name: &'a str,
-    pub text: &'a str,
-}
-
-/// A stored schema may be older than some rules, such as those for names and defaults.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Age {
-    New,
-    Stored,
 }
 
 pub struct Schema {

@@ -6,9 +6,9 @@ use std::collections::{HashMap, HashSet};
 use indexmap::{IndexMap, IndexSet};
 
 use super::model::{Avro, Body, Field, Kind, Name, Named, PRIMITIVES, Type, TypeId};
+use crate::context::{Age, Import};
 use crate::json::{Json, Object};
 use crate::limits::{Budget, Invalid, check_name_length, deeper, invalid, shortened};
-use crate::schema::{Age, Import};
 
 const OF_TYPES: [&str; 10] = [
     "type",

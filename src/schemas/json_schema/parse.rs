@@ -7,9 +7,9 @@ use super::documents::{Documents, Draft, Place};
 use super::model::{
     ArrayRules, Criterion, JsonSchema, Kind, ObjectRules, Openness, Others, Part, PartId,
 };
+use crate::context::{Age, Import};
 use crate::json::{Json, Object};
 use crate::limits::{Budget, Invalid, invalid, shortened};
-use crate::schema::{Age, Import};
 
 /// Each type with its bounds and its other keywords, any of which makes a schema one of this type.
 const TYPED_KEYWORDS: [(&str, &[Keyword], &[&str]); 4] = [

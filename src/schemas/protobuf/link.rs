@@ -11,9 +11,9 @@ use prost_types::{DescriptorProto, FileDescriptorProto};
 
 use super::print::{Style, for_each_options, print};
 use super::{binary, guard, normalize};
+use crate::context::Import;
 use crate::json::position;
 use crate::limits::{Budget, Invalid, invalid, shortened};
-use crate::schema::Import;
 
 /// The name that Confluent's registry gives to the file of a schema.
 const ROOT: &str = "default";
