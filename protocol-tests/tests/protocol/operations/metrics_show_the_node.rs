@@ -8,6 +8,7 @@ use kafka_protocol::messages::SaslHandshakeRequest;
 use kafka_protocol::records::Record;
 use protocol_tests::metrics::{MetricsEndpoint, commit};
 use protocol_tests::quotas::set_quota;
+use protocol_tests::registry::Registry;
 use protocol_tests::share::{Member, QUICK_GROUPS, Session};
 use protocol_tests::tools::{kcat, kcat_with_input, start_python_script_at};
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer, wait_for_state};
@@ -58,8 +59,14 @@ fn a_used_node_has_the_names_of_strimzi_and_of_the_manual() {
 
     let served = samples.iter().filter_map(|it| it.split(' ').nth(1));
     let served: BTreeSet<_> = served.map(|it| it.trim_end_matches("_bucket")).collect();
-    // These need a client that is connected, an issuer, a store, or the share group of the next test.
-    let elsewhere = ["barnabas_client_", "barnabas_oauth_", "remote", "share"];
+    // These need a client that is connected, an issuer, a store, or what the next two tests use.
+    let elsewhere = [
+        "barnabas_client_",
+        "barnabas_oauth_",
+        "barnabas_registry_",
+        "remote",
+        "share",
+    ];
     let is_expected = |name: &&str| !elsewhere.iter().any(|it| name.contains(it));
     let listed = names_in_manual().filter(is_expected);
     let missing: Vec<_> = listed.filter(|name| !served.contains(name)).collect();
@@ -92,6 +99,24 @@ fn a_node_with_a_share_group_has_their_names_of_the_manual() {
     let listed = names_in_manual().filter(|name| name.contains("share"));
     let missing: Vec<_> = listed.filter(|name| !served.contains(name)).collect();
     assert_eq!(missing, [""; 0]);
+}
+
+#[test]
+fn a_node_with_a_registry_has_its_names_of_the_manual() {
+    skip_unless_barnabas!();
+    let mut broker = Broker::prepare(&[]);
+    let endpoint = MetricsEndpoint::enable(&mut broker);
+    let registry = Registry::enable(&mut broker);
+    broker.restart();
+    registry.wait_until_open();
+    registry.register("s", r#""int""#);
+
+    let samples = read_with_python(endpoint);
+    let is_of_registry = |name: &&str| name.starts_with("barnabas_registry_");
+    let served = samples.iter().filter_map(|it| it.split(' ').nth(1));
+    let served: BTreeSet<_> = served.filter(is_of_registry).collect();
+    assert!(!served.is_empty());
+    assert_eq!(served, names_in_manual().filter(is_of_registry).collect());
 }
 
 fn names_in_manual() -> impl Iterator<Item = &'static str> {
