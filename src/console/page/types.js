@@ -1,0 +1,79 @@
+// The responses of the broker. Offsets and timestamps of records are decimal strings, because a number of JavaScript
+// rounds them. Null stands for a value that is not known.
+
+/** @typedef {{time: number, warnings: string[]}} Sample `time` is monotonic, in milliseconds. */
+/**
+ * @typedef {{user: string?, login: "none" | "password" | "certificate", readOnly: boolean, hasControls: boolean,
+ *   hasRegistry: boolean, node: number?, clusterId: string?, version: string}} Session
+ */
+/** @typedef {{id: number, rack: string?, state: "running" | "unreachable" | "fenced"}} Broker */
+/** @typedef {{path: string, totalBytes: number, usedBytes: number}} Disk */
+/** @typedef {{index: number, leader: number?, replicas: number[], isr: number[]}} Placement */
+/**
+ * @typedef {Sample & {controller: number?, topics: number, partitions: number, groups: number, offline: number,
+ *   underReplicated: number, troubled: (Placement & {topic: string})[],
+ *   brokers: (Broker & {address: string?, replicas: number, leaders: number, disks: Disk[]})[]}} Cluster
+ */
+/**
+ * @typedef {{name: string, internal: boolean, partitions: number, replicas: number, records: number?, bytes: number?,
+ *   written: number?, offline: number, underReplicated: number}} TopicRow
+ */
+/** @typedef {Placement & {start: string?, end: string?, bytes: number?, remoteBytes: number?}} Partition */
+/** @typedef {{id: string, kind: string, state: string, lag: number?}} GroupRow */
+/**
+ * @typedef {Sample & {name: string, id: string, internal: boolean, compacted: boolean, tiered: boolean,
+ *   brokers: Broker[], partitions: Partition[], groups: GroupRow[]}} Topic
+ */
+/** @typedef {{name: string, value: string?, own: boolean, sensitive: boolean}} Option */
+/** @typedef {{topic: string, index: number}} TopicPartition */
+/** @typedef {{id: string, clientId: string, host: string}} Member */
+/**
+ * @typedef {{at: number, durationMs: number?, epoch: number?, reason: string, member: Member?,
+ *   late: (Member & {waitedMs: number, removed: boolean})[]}} Rebalance
+ */
+/**
+ * @typedef {Sample & GroupRow & {protocol: string, assignor: string?, rebalances: Rebalance[],
+ *   members: (Member & {instanceId: string?, assignment: TopicPartition[]})[] | null,
+ *   partitions: (TopicPartition & {committed: string?, start: string?, end: string?, lag: number?})[]}} Group
+ */
+/** @typedef {TopicPartition & {from: string?, to: string, end: string}} OffsetChange */
+/** @typedef {{index: number, next: string, end: string}} Range */
+/** @typedef {{size: number, base64: string, schema?: string, decoded?: string, undecoded?: string}} Data */
+/**
+ * @typedef {{partition: number, offset: string, timestamp: string, key: Data?, value: Data?,
+ *   headers: {name: string, value: Data?}[], cut: boolean}} KafkaRecord
+ */
+/** @typedef {{cursor: Range[], warnings: string[]}} Position */
+/**
+ * @typedef {{node: number, host: string, user: string, listener: string, clientId: string?, library: string?,
+ *   libraryVersion: string?, connections: number, since: number?}} Client
+ */
+/**
+ * @typedef {{node: number, at: number, count: number, api: string?, error: string?, reason: string, host: string,
+ *   user: string, clientId: string?, topic: string?, group: string?}} Refusal
+ */
+/**
+ * @typedef {{versions: number[], version: number, id: number | string, type: string, schema: string,
+ *   references: {name: string, subject: string, version: number}[], compatibility: string?}} Subject
+ */
+/**
+ * @typedef {{id: number, match: Record<string, string | number>, hits: number, count?: number, skip?: number,
+ *   error?: string, delay_ms?: number, throttle_ms?: number, disconnect?: string}} Fault
+ */
+/**
+ * The response of each call.
+ * @typedef {{
+ *   session: Session, login: {session: string}, logout: {}, cluster: Cluster,
+ *   topics: Sample & {topics: TopicRow[]}, topic: Topic, "topic-options": {options: Option[]},
+ *   "set-topic-options": {}, "create-topic": {}, "empty-topic": {}, "delete-topic": {},
+ *   groups: Sample & {groups: (GroupRow & {protocol: string, topics: number})[]}, group: Group,
+ *   "plan-reset": {hasMembers: boolean, changes: OffsetChange[]}, "reset-offsets": {}, "delete-group": {},
+ *   newest: Position & {records: KafkaRecord[]}, seek: Position,
+ *   records: Position & {records: KafkaRecord[], scannedBytes: number, scannedRecords: number},
+ *   produce: {partition: number, offset: string}, subjects: {subjects: string[]}, subject: Subject,
+ *   clients: {warnings: string[], omitted: number, clients: Client[]},
+ *   refusals: {warnings: string[], refusals: Refusal[]},
+ * }} Calls
+ */
+
+export {};

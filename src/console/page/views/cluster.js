@@ -1,0 +1,66 @@
+// The brokers in their racks, and the partitions that need attention.
+
+/** @import { Cluster, Disk, Session } from "../types.js" */
+import { component, h } from "../libraries.js";
+import { badge, bar, heading, largest, legend, link, stateBadge, stats } from "../parts/layout.js";
+import { empty, loaded } from "../parts/states.js";
+import { Table, numberColumn } from "../parts/table.js";
+import { useCall } from "../polling.js";
+import { UNKNOWN, count, counted, size } from "../text.js";
+import { byRack, replicaBadges } from "./partitions.js";
+
+export const ClusterView = component((/** @type {{session: Session}} */ { session }) => [
+  heading("Cluster", { badges: h("span.muted.mono", session.clusterId) }),
+  loaded(useCall("cluster"), (cluster) => {
+    const { brokers, controller, offline, underReplicated, troubled } = cluster;
+    const running = brokers.filter(({ state }) => state === "running").length;
+    return [
+      stats([
+        ["Running brokers", `${running} of ${brokers.length}`, running < brokers.length ? "bad" : ""],
+        ["Controller", controller === null ? UNKNOWN : `Node ${controller}`],
+        ["Topics", count(cluster.topics)],
+        ["Partitions", count(cluster.partitions)],
+        ["Groups", count(cluster.groups)],
+        ["Without a leader", count(offline), offline > 0 ? "bad" : ""],
+        ["Out of sync", count(underReplicated), underReplicated > 0 ? "warning" : ""],
+      ]),
+      h("h2", "Brokers"),
+      h("div.racks", byRack(brokers).map(({ title, brokers }) => h("div", { style: { flexGrow: brokers.length } },
+        title && h("h3", title),
+        h("div.brokers", brokers.map((broker) => brokerCard(broker, cluster)))))),
+      legend(["leader", "leaders"], ["follower", "followers"], ["remote", "used disk space"]),
+      h("h2", "Partitions that need attention"),
+      troubled.length < Math.max(offline, underReplicated)
+        && h("p.muted", `These are the first ${troubled.length}. The list of topics marks all.`),
+      Table({
+        label: "Partitions that need attention", rows: troubled, isMain: true,
+        none: empty("Every partition has a leader, and all replicas are in sync.", "There is nothing to do."),
+        columns: [
+          { title: "Topic", value: ({ topic }) => topic, cell: ({ topic }) => link("topics", topic, "partitions"), style: "wraps" },
+          numberColumn("Partition", ({ index }) => index),
+          { title: "Replicas", cell: replicaBadges },
+        ],
+      }),
+    ];
+  }),
+]);
+
+/** @param {Cluster["brokers"][0]} broker @param {Cluster} cluster */
+function brokerCard({ id, state, address, replicas, leaders, disks }, { brokers, controller }) {
+  return h("section.card.broker", { "aria-label": `Broker ${id}` },
+    h("div.tools", h("strong", `Broker ${id}`), stateBadge(state), id === controller && badge("controller", "accent")),
+    h("p.muted.mono", address ?? UNKNOWN),
+    h("div",
+      h("p", `Leads ${count(leaders)} of its ${counted(replicas, "replica")}`),
+      bar(largest(brokers.map((broker) => broker.replicas)), [leaders, "leader"], [replicas - leaders, "follower"])),
+    disks.map(disk));
+}
+
+/** @param {Disk} disk */
+function disk({ path, totalBytes, usedBytes }) {
+  const isNearlyFull = usedBytes > 0.9 * totalBytes;
+  return h("div",
+    h("p", `${size(usedBytes)} of ${size(totalBytes)} used `, isNearlyFull && badge("nearly full", "warning")),
+    bar(totalBytes, [usedBytes, isNearlyFull ? "hot" : "remote"]),
+    h("p.muted.mono.path", { title: path }, path));
+}

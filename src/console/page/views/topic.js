@@ -1,0 +1,141 @@
+// One topic: its figures, its tabs, and the dialogs that empty and delete it.
+
+/** @import { Partition, Session, Topic } from "../types.js" */
+import { call } from "../api.js";
+import { component, h, useState } from "../libraries.js";
+import { ActionDialog } from "../parts/dialog.js";
+import { button } from "../parts/forms.js";
+import { badge, heading, stats, tabs } from "../parts/layout.js";
+import { empty, loaded } from "../parts/states.js";
+import { Table, numberColumn, offsetColumn } from "../parts/table.js";
+import { useCall } from "../polling.js";
+import { sum } from "../rates.js";
+import { go, href } from "../route.js";
+import { count, counted, named, rate, size } from "../text.js";
+import { groupColumns } from "./groups.js";
+import { Options } from "./options.js";
+import { partitionsTab, recordsOf, useTraffic } from "./partitions.js";
+import { Produce } from "./produce.js";
+import { Records } from "./records.js";
+import { health } from "./topics.js";
+
+const TABS = { records: "Records", partitions: "Partitions", groups: "Groups", options: "Options" };
+
+export const TopicView = component((/** @type {{session: Session, name: string, tab?: string}} */ properties) => {
+  const { session, name } = properties;
+  const tab = Object.keys(TABS).find((tab) => tab === properties.tab) ?? "records";
+  const polled = useCall("topic", { name });
+  const traffic = useTraffic(polled.data);
+  const [dialog, setDialog] = useState("");
+  const [changes, setChanges] = useState(0);
+  const close = () => setDialog("");
+  function changed() {
+    polled.reload();
+    setChanges((last) => last + 1);
+  }
+  const topic = polled.data;
+  const mayWrite = !session.readOnly && topic !== null && !topic.internal;
+  return [
+    heading(name, {
+      parent: ["topics", "Topics"],
+      badges: topic && badges(topic),
+      actions: mayWrite && [
+        button("Produce", () => setDialog("produce"), { class: "primary" }),
+        button("Empty", () => setDialog("empty")),
+        button("Delete", () => setDialog("delete")),
+      ],
+    }),
+    loaded(polled, (topic) => [
+      stats([
+        ["Partitions", count(topic.partitions.length)],
+        ["Records", count(sum(topic.partitions.map(recordsOf)))],
+        [topic.tiered ? "Local size" : "Size", size(sum(topic.partitions.map(({ bytes }) => bytes)))],
+        topic.tiered && ["Remote size", size(sum(topic.partitions.map(({ remoteBytes }) => remoteBytes)))],
+        ["Written", rate(sum([...traffic.rates.values()]))],
+      ]),
+      tabs(["topics", name], TABS, tab),
+      tab === "records" && Records({ topic, mayWrite, changes, changed }),
+      tab === "partitions" && partitionsTab(topic, traffic),
+      tab === "options" && Options({ name, mayWrite: !session.readOnly }),
+      tab === "groups" && Table({
+        label: "Groups", rows: topic.groups, columns: groupColumns(), isMain: true, order: "-Lag",
+        none: empty("No group reads this topic.", "A group appears here when it commits an offset of the topic."),
+      }),
+      dialog === "produce" && Produce({ topic, close, changed }),
+    ]),
+    dialog === "empty" && EmptyTopic({ name, close, changed }),
+    dialog === "delete" && DeleteTopic({ name, close }),
+  ];
+});
+
+/** @param {Topic} topic */
+function badges({ internal, compacted, tiered, partitions }) {
+  const offline = partitions.filter(({ leader }) => leader === null).length;
+  const underReplicated = partitions.filter(({ isr, replicas }) => isr.length < replicas.length).length;
+  return [
+    internal && badge("internal"), compacted && badge("compacted"), tiered && badge("tiered"),
+    health({ offline, underReplicated }),
+  ];
+}
+
+// Both dialogs load the topic once, so that the effect on the screen is the one that the button has.
+
+const EmptyTopic = component((/** @type {{name: string, close: () => void, changed: () => void}} */ properties) => {
+  const { name, close, changed } = properties;
+  const polled = useCall("topic", { name }, Infinity);
+  const known = polled.data?.partitions.filter(({ end }) => end !== null) ?? [];
+  const records = counted(sum(known.map(recordsOf)), "record");
+  async function act() {
+    await call("empty-topic", { name, id: polled.data?.id, ends: known.map(({ index, end }) => ({ index, end })) });
+    changed();
+    return `Deleted ${records} of ${name}.`;
+  }
+  return ActionDialog({
+    title: `Empty ${name}`, verb: "Delete the records", destroys: true, isBlocked: known.length === 0, act, close,
+    content: loaded(polled, (topic) => [
+      h("p", "This deletes ", h("strong", records), " for good. The topic, its options and later records stay."),
+      known.length < topic.partitions.length
+        && h("p", `The records of ${counted(topic.partitions.length - known.length, "partition")} without a leader stay.`),
+      readers(topic, "Unread records are lost to"),
+      Table({
+        label: "Records to delete", rows: known, pageRows: 8,
+        columns: [
+          numberColumn("Partition", (/** @type {Partition} */ { index }) => index),
+          offsetColumn("From offset", ({ start }) => start),
+          offsetColumn("Below offset", ({ end }) => end),
+          numberColumn("Records", recordsOf),
+        ],
+      }),
+    ]),
+  });
+});
+
+const DeleteTopic = component((/** @type {{name: string, close: () => void}} */ { name, close }) => {
+  const polled = useCall("topic", { name }, Infinity);
+  async function act() {
+    await call("delete-topic", { name, id: polled.data?.id });
+    go(href(["topics"]));
+    return `Deleted the topic ${name}.`;
+  }
+  return ActionDialog({
+    title: `Delete ${name}`, verb: "Delete the topic", destroys: true, isBlocked: !polled.data, act, close,
+    content: loaded(polled, (topic) => {
+      const { partitions } = topic;
+      const bytes = sum(partitions.map(({ bytes }) => bytes));
+      return [
+        h("p", "This deletes the topic for good, with its options and ",
+          h("strong", counted(sum(partitions.map(recordsOf)), "record")),
+          ` in ${counted(partitions.length, "partition")}`, bytes !== null && ` (${size(bytes)})`, "."),
+        topic.tiered && h("p", `The remote segments (${size(sum(partitions.map((row) => row.remoteBytes)))}) go too.`),
+        readers(topic, "The committed offsets of the topic are deleted in"),
+      ];
+    }),
+  });
+});
+
+/** @param {Topic} topic @param {string} effect */
+function readers({ groups }, effect) {
+  if (groups.length === 0) return h("p", "No group that you may see reads this topic.");
+  const names = groups.slice(0, 10).map(({ id, lag }) => `${named(id)} (lag ${count(lag)})`);
+  return h("p", `${effect} ${counted(groups.length, "group")}: ${names.join(", ")}${groups.length > 10 ? ", …" : "."}`);
+}
