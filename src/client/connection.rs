@@ -13,13 +13,13 @@ use kafka_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 use kafka_protocol::protocol::{Request, StrBytes, VersionRange};
-use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio_rustls::TlsConnector;
 
 use super::call::{AnyCall, Call, Callable};
 use super::error::ClientError;
+use super::relay::RelayedStream;
 use super::security::{Renewal, Security};
 use barnabas_authentication::sasl::login::{Login, LoginError};
 use barnabas_os::{clock, net};
@@ -84,8 +84,7 @@ impl Connection {
         timeout_after: Duration,
     ) -> Result<Self, ClientError> {
         let address = format!("{host}:{port}");
-        let connected =
-            clock::timeout(timeout_after, connect(host, port, security.tls.as_ref())).await;
+        let connected = clock::timeout(timeout_after, connect(host, port, security)).await;
         let (stream, ends) = match connected {
             Ok(Ok(connected)) => connected,
             Ok(Err(source)) if is_tls_error(&source) => {
@@ -422,11 +421,15 @@ pub fn api_versions_request() -> ApiVersionsRequest {
 async fn connect(
     host: &str,
     port: u16,
-    tls: Option<&Arc<ClientConfig>>,
+    security: &Security,
 ) -> io::Result<(Box<dyn Stream>, Box<[SocketAddr; 2]>)> {
+    if let Some(relay) = &security.relay {
+        let stream = RelayedStream::new(relay.clone(), host, port);
+        return Ok((Box::new(stream), Box::new([([0; 4], 0).into(); 2])));
+    }
     let stream = net::connect(host, port).await?;
     let ends = Box::new([stream.local_addr()?, stream.peer_addr()?]);
-    let Some(config) = tls else {
+    let Some(config) = &security.tls else {
         // With a buffer, one read returns both the size and the body of a small response.
         return Ok((
             Box::new(BufReader::with_capacity(READ_BUFFER_BYTES, stream)),

@@ -3,6 +3,7 @@
 //!
 //! - `connection`: one connection to one broker.
 //! - `security`: its TLS and SASL.
+//! - `relay`: a connection without a socket.
 //! - `call`: a request of any API with its response.
 //! - `names`: names in requests.
 //! - `offsets`: offsets in requests.
@@ -23,6 +24,7 @@ pub mod names;
 mod node;
 mod offsets;
 mod pool;
+mod relay;
 mod security;
 
 pub use call::Callable;
@@ -33,4 +35,5 @@ pub use error::ClientError;
 pub use node::{HostAndPort, NodeConnector, TlsSource};
 pub use offsets::{EARLIEST, LATEST, NextOffset};
 pub use pool::ConnectionPool;
+pub use relay::Relay;
 pub use security::Security;

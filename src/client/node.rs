@@ -54,7 +54,11 @@ impl NodeConnector {
             ClientError::TlsFailed { address, source }
         })?;
         let login = self.login.clone();
-        let security = Security { tls, login };
+        let security = Security {
+            tls,
+            login,
+            relay: None,
+        };
         // The state of a TLS handshake would enlarge the future of every caller.
         let opening = Connection::open((host, port), &security, client_id, timeout);
         Box::pin(opening).await

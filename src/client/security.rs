@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::relay::Relay;
 use barnabas_authentication::sasl::login::Login;
 
 /// How a connection protects itself and proves its identity.
@@ -10,6 +11,8 @@ use barnabas_authentication::sasl::login::Login;
 pub struct Security {
     pub tls: Option<Arc<rustls::ClientConfig>>,
     pub login: Option<Arc<Login>>,
+    /// Takes the place of the socket, and supplies the identity.
+    pub relay: Option<Arc<dyn Relay>>,
 }
 
 /// A session that the broker ends unless the connection logs in again.

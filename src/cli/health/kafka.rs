@@ -77,6 +77,7 @@ async fn check(
         login: (needs_login && !is_response_enough)
             .then(|| login(config, &endpoint.listener))
             .flatten(),
+        relay: None,
     };
     let host = match endpoint.is_wildcard() {
         true => "localhost",
