@@ -1,19 +1,15 @@
 //! Turns keys and values with the id of a schema into JSON. Their schemas come from a registry.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::io;
 
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-
 use barnabas_command::registry_client::RegistryClient;
-use barnabas_consumer::ReceivedRecord;
+use barnabas_consumer::{Found, ReceivedRecord, look_up_schema};
 use barnabas_schemas::framing::{self, KEY_HEADER, SchemaId, VALUE_HEADER};
 use barnabas_schemas::json::Json;
-use barnabas_schemas::limits::Budget;
-use barnabas_schemas::schema::{Age, Format, Import, Schema};
+use barnabas_schemas::schema::Schema;
 
 const SCHEMAS_MAX: usize = 1000;
-const REFERENCES_MAX: usize = 1000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Side {
@@ -55,7 +51,7 @@ impl Decoder {
         }
         for (id, _) in sides.iter().filter_map(|side| framed(record, *side)) {
             if !self.schemas.contains_key(&id) {
-                let schema = self.fetch(id).await?;
+                let schema = look_up_schema(id, &|target| Box::pin(self.get(target))).await?;
                 self.schemas.insert(id, schema);
             }
         }
@@ -91,7 +87,7 @@ impl Decoder {
         )
     }
 
-    async fn get(&self, target: String) -> Result<Option<Json>, String> {
+    async fn get(&self, target: String) -> Found<Json> {
         let (status, text) = self
             .client
             .call("GET", target.clone(), String::new())
@@ -113,70 +109,4 @@ impl Decoder {
             }
         }
     }
-
-    async fn fetch(&self, id: SchemaId) -> Result<Option<Result<Schema, String>>, String> {
-        let kind = if matches!(id, SchemaId::Id(_)) {
-            "ids"
-        } else {
-            "guids"
-        };
-        let Some(root) = self.get(format!("/schemas/{kind}/{id}")).await? else {
-            return Ok(None);
-        };
-        // Each open schema has its name and the number of its references that were looked at.
-        let (mut open, mut done, mut names) =
-            (vec![(String::new(), root, 0)], Vec::new(), HashSet::new());
-        while let Some((name, json, seen)) = open.pop() {
-            let Some(reference) = json
-                .get("references")
-                .and_then(|it| it.as_array()?.get(seen))
-                .cloned()
-            else {
-                done.push((name, json));
-                continue;
-            };
-            open.push((name, json, seen + 1));
-            let text = |key| reference.text_at(key).unwrap_or_default();
-            if names.len() < REFERENCES_MAX && names.insert(text("name").to_owned()) {
-                let subject = utf8_percent_encode(text("subject"), NON_ALPHANUMERIC);
-                let version = reference
-                    .get("version")
-                    .and_then(Json::as_number)
-                    .unwrap_or(-1);
-                let found = self
-                    .get(format!(
-                        "/subjects/{subject}/versions/{version}?deleted=true"
-                    ))
-                    .await?;
-                open.extend(found.map(|json| (text("name").to_owned(), json, 0)));
-            }
-        }
-        Ok(done
-            .split_last()
-            .map(|((_, root), imports)| parse(root, imports)))
-    }
-}
-
-fn parse(root: &Json, imports: &[(String, Json)]) -> Result<Schema, String> {
-    fn text(json: &Json) -> &str {
-        json.text_at("schema").unwrap_or_default()
-    }
-    let format = root
-        .text_at("schemaType")
-        .map_or(Some(Format::Avro), Format::parse);
-    let imports: Vec<_> = imports
-        .iter()
-        .map(|(name, json)| Import {
-            name,
-            text: text(json),
-        })
-        .collect();
-    let parsed = Schema::parse(
-        format.ok_or("its type is unknown")?,
-        text(root),
-        &imports,
-        Age::Stored,
-        &Budget::new(),
-    );
-    parsed.map_err(|why| why.0)
 }

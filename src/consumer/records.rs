@@ -10,7 +10,7 @@ use barnabas_base::order::CollectTree;
 use barnabas_protocol::records::any_batch::{AnyBatch, AnyBatches};
 use barnabas_protocol::records::batch::{Batch, TimestampType};
 use barnabas_protocol::records::control::ControlRecord;
-use barnabas_protocol::records::record::Records;
+use barnabas_protocol::records::record::{Record, Records};
 
 /// Maximum size in bytes of the decompressed records of a batch.
 const DECOMPRESSED_BYTES_MAX: u64 = 1 << 31;
@@ -107,74 +107,106 @@ pub(crate) fn decode(
     mut transactions: AbortedTransactions,
     out: &mut VecDeque<ReceivedRecord>,
 ) -> Result<(), String> {
-    let received = |offset, timestamp, timestamp_type, key: Option<&[u8]>, value: Option<&[u8]>| {
-        ReceivedRecord {
-            topic: topic.clone(),
-            partition: *partition,
-            offset,
-            leader_epoch: -1,
-            timestamp,
-            timestamp_type,
-            key: key.map(<[u8]>::to_vec),
-            value: value.map(<[u8]>::to_vec),
-            headers: Vec::new(),
-            delivery_count: None,
-        }
-    };
     for batch in AnyBatches::new(bytes) {
-        match batch.map_err(|bad| bad.to_string())? {
-            AnyBatch::Current(batch) => {
-                batch.check_crc().map_err(|bad| bad.to_string())?;
-                let is_aborted = transactions.contains(&batch);
-                let records = Records::decompress(&batch, DECOMPRESSED_BYTES_MAX);
-                let records = records.map_err(|bad| bad.to_string())?;
-                for record in records.iter() {
-                    let record = record.map_err(|bad| bad.to_string())?;
-                    let offset = batch.header.base_offset + i64::from(record.offset_delta);
-                    if batch.header.is_control() {
-                        let control = ControlRecord::read(
-                            record.key.unwrap_or_default(),
-                            record.value.unwrap_or_default(),
-                        );
-                        if let Ok(ControlRecord::EndTransaction {
-                            committed: false, ..
-                        }) = control
-                        {
-                            transactions.open.remove(&batch.header.producer_id);
-                        }
-                    } else if offset >= *next && !is_aborted {
-                        let timestamp = batch.header.record_timestamp(record.timestamp_delta);
-                        let kind = Some(batch.header.timestamp_type());
-                        let mut read = received(offset, timestamp, kind, record.key, record.value);
-                        read.leader_epoch = batch.header.partition_leader_epoch;
-                        let headers = record.headers();
-                        read.headers = headers
-                            .map(|(key, value)| (key.to_vec(), value.map(<[u8]>::to_vec)))
-                            .collect();
-                        out.push_back(read);
-                    }
-                }
-                *next = (*next).max(batch.header.next_offset());
+        let batch = batch.map_err(|bad| bad.to_string())?;
+        visit_batch(&batch, &mut transactions, DECOMPRESSED_BYTES_MAX, |it| {
+            if it.offset >= *next {
+                let headers = it.headers();
+                let headers = headers.map(|(key, value)| (key.to_vec(), value.map(<[u8]>::to_vec)));
+                out.push_back(ReceivedRecord {
+                    topic: topic.clone(),
+                    partition: *partition,
+                    offset: it.offset,
+                    leader_epoch: it.leader_epoch,
+                    timestamp: it.timestamp,
+                    timestamp_type: it.timestamp_type,
+                    key: it.key.map(<[u8]>::to_vec),
+                    value: it.value.map(<[u8]>::to_vec),
+                    headers: headers.collect(),
+                    delivery_count: None,
+                });
             }
-            AnyBatch::Legacy(batch) => {
-                let messages = batch.messages(DECOMPRESSED_BYTES_MAX);
-                let messages = messages.map_err(|bad| bad.to_string())?;
-                for message in messages.iter() {
-                    let message = message.map_err(|bad| bad.to_string())?;
-                    if message.offset >= *next {
-                        let kind = (message.timestamp >= 0).then(|| batch.timestamp_type());
-                        let key = message.key().map_err(|bad| bad.to_string())?;
-                        let value = message.value().map_err(|bad| bad.to_string())?;
-                        out.push_back(received(
-                            message.offset,
-                            message.timestamp,
-                            kind,
-                            key,
-                            value,
-                        ));
+        })?;
+        *next = (*next).max(batch.last_offset() + 1);
+    }
+    Ok(())
+}
+
+/// A record within its batch. The fields are those of [`ReceivedRecord`].
+pub struct RecordView<'a> {
+    pub offset: i64,
+    leader_epoch: i32,
+    pub timestamp: i64,
+    timestamp_type: Option<TimestampType>,
+    pub key: Option<&'a [u8]>,
+    pub value: Option<&'a [u8]>,
+    /// `None` before Kafka 0.11, which had no headers.
+    record: Option<Record<'a>>,
+}
+
+impl<'a> RecordView<'a> {
+    pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + use<'a> {
+        self.record.into_iter().flat_map(|it| it.headers())
+    }
+
+    /// The bytes of key, value and headers.
+    pub(crate) fn size(&self) -> usize {
+        let headers = self.record.map_or(0, |it| it.headers_bytes().len());
+        self.key.map_or(0, <[u8]>::len) + self.value.map_or(0, <[u8]>::len) + headers
+    }
+}
+
+/// Visits the records of a batch, unless it is a control batch or was aborted.
+pub(crate) fn visit_batch(
+    batch: &AnyBatch<'_>,
+    transactions: &mut AbortedTransactions,
+    decompressed_bytes_max: u64,
+    mut visit: impl FnMut(RecordView<'_>),
+) -> Result<(), String> {
+    match batch {
+        AnyBatch::Current(batch) => {
+            batch.check_crc().map_err(|bad| bad.to_string())?;
+            let (header, is_aborted) = (&batch.header, transactions.contains(batch));
+            let records = Records::decompress(batch, decompressed_bytes_max);
+            for record in records.map_err(|bad| bad.to_string())?.iter() {
+                let record = record.map_err(|bad| bad.to_string())?;
+                if header.is_control() {
+                    let control = ControlRecord::read(
+                        record.key.unwrap_or_default(),
+                        record.value.unwrap_or_default(),
+                    );
+                    if let Ok(ControlRecord::EndTransaction {
+                        committed: false, ..
+                    }) = control
+                    {
+                        transactions.open.remove(&header.producer_id);
                     }
+                } else if !is_aborted {
+                    visit(RecordView {
+                        offset: header.base_offset + i64::from(record.offset_delta),
+                        leader_epoch: header.partition_leader_epoch,
+                        timestamp: header.record_timestamp(record.timestamp_delta),
+                        timestamp_type: Some(header.timestamp_type()),
+                        key: record.key,
+                        value: record.value,
+                        record: Some(record),
+                    });
                 }
-                *next = (*next).max(batch.last_offset() + 1);
+            }
+        }
+        AnyBatch::Legacy(batch) => {
+            let messages = batch.messages(decompressed_bytes_max);
+            for message in messages.map_err(|bad| bad.to_string())?.iter() {
+                let message = message.map_err(|bad| bad.to_string())?;
+                visit(RecordView {
+                    offset: message.offset,
+                    leader_epoch: -1,
+                    timestamp: message.timestamp,
+                    timestamp_type: (message.timestamp >= 0).then(|| batch.timestamp_type()),
+                    key: message.key().map_err(|bad| bad.to_string())?,
+                    value: message.value().map_err(|bad| bad.to_string())?,
+                    record: None,
+                });
             }
         }
     }

@@ -442,7 +442,7 @@ impl<'a> Record<'a> {
     }
 
     /// The encoded record headers, without their count.
-    pub(crate) fn headers_bytes(&self) -> &'a [u8] {
+    pub fn headers_bytes(&self) -> &'a [u8] {
         self.headers
     }
 }

@@ -1,0 +1,85 @@
+//! Loads a schema with all its references through the routes of a registry.
+
+use std::collections::HashSet;
+
+use futures_util::future::BoxFuture;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+
+use barnabas_schemas::framing::SchemaId;
+use barnabas_schemas::json::Json;
+use barnabas_schemas::limits::Budget;
+use barnabas_schemas::schema::{Age, Format, Import, Schema};
+
+const REFERENCES_MAX: usize = 1000;
+
+/// `None` for what the registry does not have. An error means that the registry cannot be used.
+pub type Found<T> = Result<Option<T>, String>;
+
+/// `get` requests a path. The inner error says why the schema cannot be used.
+pub async fn look_up_schema<'a>(
+    id: SchemaId,
+    get: &(dyn Fn(String) -> BoxFuture<'a, Found<Json>> + Sync),
+) -> Found<Result<Schema, String>> {
+    let kind = if matches!(id, SchemaId::Id(_)) {
+        "ids"
+    } else {
+        "guids"
+    };
+    let Some(root) = get(format!("/schemas/{kind}/{id}")).await? else {
+        return Ok(None);
+    };
+    // Each open schema has its name and the number of its references that were looked at.
+    let (mut open, mut done, mut names) =
+        (vec![(String::new(), root, 0)], Vec::new(), HashSet::new());
+    while let Some((name, json, seen)) = open.pop() {
+        let Some(reference) = json
+            .get("references")
+            .and_then(|it| it.as_array()?.get(seen))
+            .cloned()
+        else {
+            done.push((name, json));
+            continue;
+        };
+        open.push((name, json, seen + 1));
+        let text = |key| reference.text_at(key).unwrap_or_default();
+        if names.len() < REFERENCES_MAX && names.insert(text("name").to_owned()) {
+            let subject = utf8_percent_encode(text("subject"), NON_ALPHANUMERIC);
+            let version = reference
+                .get("version")
+                .and_then(Json::as_number)
+                .unwrap_or(-1);
+            let found = get(format!(
+                "/subjects/{subject}/versions/{version}?deleted=true"
+            ))
+            .await?;
+            open.extend(found.map(|json| (text("name").to_owned(), json, 0)));
+        }
+    }
+    Ok(done
+        .split_last()
+        .map(|((_, root), imports)| parse(root, imports)))
+}
+
+fn parse(root: &Json, imports: &[(String, Json)]) -> Result<Schema, String> {
+    fn text(json: &Json) -> &str {
+        json.text_at("schema").unwrap_or_default()
+    }
+    let format = root
+        .text_at("schemaType")
+        .map_or(Some(Format::Avro), Format::parse);
+    let imports: Vec<_> = imports
+        .iter()
+        .map(|(name, json)| Import {
+            name,
+            text: text(json),
+        })
+        .collect();
+    let parsed = Schema::parse(
+        format.ok_or("its type is unknown")?,
+        text(root),
+        &imports,
+        Age::Stored,
+        &Budget::new(),
+    );
+    parsed.map_err(|why| why.0)
+}
