@@ -1,4 +1,4 @@
-//! Finds the offsets of records, reads their batches, and deletes them.
+//! Finds the offsets of records, reads and writes their batches, and deletes them.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +8,14 @@ use kafka_protocol::messages::delete_records_request::{
 };
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
     BrokerId, DeleteRecordsRequest, DeleteRecordsResponse, FetchRequest, ListOffsetsRequest,
+    ProduceRequest,
 };
 
 use super::client::Admin;
-use super::outcome::{Results, check, complete, outcome};
+use super::outcome::{Results, check, complete, only, outcome};
 use super::partitions::{Partition, by_topic};
 use super::retry::Role;
 use super::transport::Transport;
@@ -24,8 +26,9 @@ use barnabas_protocol::newer::list_offsets as newer;
 /// The id that clients send in place of a replica's.
 const NO_REPLICA: BrokerId = BrokerId(-1);
 
-/// The last version of Fetch with the names of topics.
+/// The last versions of Fetch and Produce with the names of topics.
 const FETCH_WITH_NAMES: i16 = 12;
+const PRODUCE_WITH_NAMES: i16 = 12;
 
 /// The most bytes of one response, and of each partition in it. A first batch may exceed them.
 #[derive(Clone, Copy, Debug)]
@@ -79,6 +82,30 @@ impl<T: Transport> Admin<T> {
             }
         }
         Ok(results)
+    }
+
+    /// Writes a batch with acks=all, and returns its first offset. The request is never repeated, since
+    /// a leader without a response may have written the batch.
+    pub async fn produce_at(
+        &mut self,
+        leader: Target,
+        (topic, index): &Partition,
+        batch: Bytes,
+    ) -> Result<i64, ClientError> {
+        let partition = PartitionProduceData::default()
+            .with_index(*index)
+            .with_records(Some(batch));
+        let topic = TopicProduceData::default()
+            .with_name(topic_name(topic))
+            .with_partition_data(vec![partition]);
+        let request = ProduceRequest::default()
+            .with_acks(-1)
+            .with_timeout_ms(self.timeout_ms())
+            .with_topic_data(vec![topic]);
+        let sent = self.transport.send(leader, &request, PRODUCE_WITH_NAMES);
+        let result = only(only(sent.await?.responses)?.partition_responses)?;
+        check(result.error_code, result.error_message.as_deref())?;
+        Ok(result.base_offset)
     }
 
     /// Deletes the records of partitions below an offset, or all for -1. Returns the new starts.

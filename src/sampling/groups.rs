@@ -22,6 +22,7 @@ pub(super) struct GroupsQuery;
 pub(super) struct Groups {
     /// Whether the broker has listed all its groups.
     listing: Outcome,
+    listed: Vec<ListedGroup>,
     groups: Vec<(ListedGroup, GroupKind, Outcome<Results<Position>>)>,
     read_at: Instant,
 }
@@ -33,7 +34,7 @@ impl Query for GroupsQuery {
         let read_at = clock::now();
         let (listed, listing) = client.list_groups_at(Target::Any).await?;
         let (mut shares, mut others) = (Vec::new(), Vec::new());
-        for group in listed {
+        for group in listed.iter().cloned() {
             match kind_of(&group) {
                 Some(kind @ GroupKind::Share) => shares.push((group, kind)),
                 Some(kind @ (GroupKind::Consumer | GroupKind::Streams)) => {
@@ -61,6 +62,7 @@ impl Query for GroupsQuery {
         }
         Ok(Groups {
             listing,
+            listed,
             groups,
             read_at,
         })
@@ -95,6 +97,9 @@ impl Groups {
             let name = format!("broker {broker}");
             sample.gaps.add_error(Subject::Groups, refusal.code, &name);
             sample.lacks_groups = true;
+        }
+        for listed in self.listed {
+            sample.listed_groups.insert(listed.id.clone(), listed);
         }
         for (listed, kind, positions) in self.groups {
             let positions = positions.map_err(|refusal| {
@@ -158,6 +163,7 @@ mod tests {
         };
         let groups = Groups {
             listing: Ok(()),
+            listed: Vec::new(),
             groups: vec![(listed, GroupKind::Share, Ok(positions.collect()))],
             read_at: clock::now(),
         };

@@ -7,6 +7,7 @@ use uuid::Uuid;
 
 use super::figure::Figure;
 use super::gaps::Gaps;
+use barnabas_admin::groups::ListedGroup;
 
 /// The state of a cluster. Names are as clients have chosen them, and not safe to print.
 #[derive(Clone, Debug, Default)]
@@ -24,7 +25,10 @@ pub struct Sample {
     pub is_restricted: bool,
     /// Whether the controller has not listed the reassignments.
     pub lacks_reassignments: bool,
+    /// The groups that have offsets.
     pub groups: BTreeMap<String, Group>,
+    /// All groups, also those of other protocols such as Kafka Connect's.
+    pub listed_groups: BTreeMap<String, ListedGroup>,
     /// Whether a coordinator has not listed its groups.
     pub lacks_groups: bool,
     pub disks: Vec<Disk>,

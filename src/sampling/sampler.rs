@@ -74,7 +74,10 @@ struct BrokerLinks {
 impl Sampler {
     /// Checks the addresses and reads the properties, but does not connect yet.
     pub fn new(access: &Access<'_>) -> Result<Self, String> {
-        let options = access.options()?;
+        Self::with_options(access.options()?)
+    }
+
+    pub fn with_options(options: ClusterOptions) -> Result<Self, String> {
         let bootstrap = options.bootstrap_addresses();
         let bootstrap = bootstrap.map_err(|why| format!("--bootstrap-server: {why}"))?;
         if bootstrap.is_empty() {
