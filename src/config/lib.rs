@@ -24,7 +24,7 @@
 //! - [`broker`]: values that follow from several options of a broker
 //! - [`replica_selector`]: the classes that choose the replica for a consumer
 //! - [`remote_store`]: the store of tiered topics
-//! - [`registry`]: the listener whose logins the schema registry uses
+//! - [`login_listener`]: the listener whose logins the schema registry or the console uses
 //! - [`roles`]: the roles of a node and its place in the cluster
 //! - [`consistency`]: conditions among several options, without which a node does not start
 //! - [`cordoned`]: the log directories that get no new replicas
@@ -71,6 +71,7 @@ pub mod listener_changes;
 mod listener_options;
 pub mod listeners;
 mod lists;
+pub mod login_listener;
 pub mod markdown;
 pub mod options;
 pub mod order;
@@ -80,7 +81,6 @@ mod origin_test;
 pub mod properties;
 pub mod quota;
 pub mod raw_options;
-pub mod registry;
 pub mod release;
 pub mod remote_store;
 mod replica_selector;

@@ -8,11 +8,13 @@
 //! - `view`: the parts of the node that handlers read.
 //! - `health`: the health checks.
 //! - `metrics`: metrics for Prometheus.
+//! - `logins`: checks the users of the registry and of the console.
 //! - `registry`: the port of the schema registry, which is a second server.
 
 mod client_connection;
 mod deadline;
 mod health;
+mod logins;
 mod metrics;
 mod registry;
 mod routes;
@@ -21,7 +23,8 @@ mod view;
 
 pub use self::client_connection::ClientConnection;
 pub use self::health::{ACCEPT_UNAVOIDABLE, Answer, FREE_BYTES_MIN, Question};
+pub use self::logins::{Credentials, Logins};
 pub use self::metrics::metrics_as_markdown;
 pub use self::registry::RegistryPort;
-pub use self::server::HttpServer;
+pub use self::server::{HttpServer, Peer};
 pub use self::view::NodeView;

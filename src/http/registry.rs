@@ -11,58 +11,35 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use tokio::sync::Semaphore;
 
-use super::server::{HttpServer, Peer, Settings};
-use barnabas_authentication::sasl::step::Rejection;
-use barnabas_authentication::tls::TlsListeners;
+use super::logins::{Credentials, Logins};
+use super::server::{HttpServer, Peer};
 use barnabas_base::logging::warn;
-use barnabas_config::options::Options;
-use barnabas_config::registry::RegistryListener;
-use barnabas_net::authenticate::Authentication;
 use barnabas_os::log_limit::LogLimit;
 use barnabas_os::net::BoundSocket;
-use barnabas_os::{clock, tasks};
-use barnabas_registry::{Caller, Error, Registry, Request, Response};
+use barnabas_registry::{Error, Registry, Request, Response};
 use barnabas_security::principal::Principal;
+use barnabas_security::session::Caller;
 
 const LOGGER: &str = "barnabas::http::registry";
 
 const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const CONNECTIONS_MAX: usize = 512;
-/// A signed token can be several kilobytes long.
-const HEAD_BYTES_MAX: usize = 32 << 10;
 const TARGET_BYTES_MAX: usize = 8 << 10;
 const BODY_BYTES_MAX: usize = 4 << 20;
-/// The check of a password takes milliseconds of a processor, and anyone can ask for one.
-static PASSWORD_CHECKS: Semaphore = Semaphore::const_new(2);
 
 /// What the port of the registry needs of its node.
 pub struct RegistryPort {
     pub registry: Arc<Registry>,
-    pub options: Arc<Options>,
-    pub listener: RegistryListener,
-    pub tls: TlsListeners,
-    /// Set if the listener uses SASL.
-    pub sasl: Option<Authentication>,
+    pub logins: Logins,
     pub log_limit: LogLimit,
 }
 
 impl RegistryPort {
     pub fn serve(self, socket: BoundSocket) -> io::Result<HttpServer> {
-        let settings = Settings {
-            shares_sockets: false,
-            keeps_alive: true,
-            connections_max: CONNECTIONS_MAX,
-            head_bytes_max: HEAD_BYTES_MAX,
-            tls: (self.listener.protocol.uses_tls())
-                .then(|| (self.tls.clone(), self.listener.name.clone())),
-        };
-        HttpServer::listen(
-            socket,
-            Router::new().fallback(handle).with_state(Arc::new(self)),
-            settings,
-        )
+        let tls = self.logins.tls();
+        let router = Router::new().fallback(handle).with_state(Arc::new(self));
+        HttpServer::serve_users(socket, router, tls, CONNECTIONS_MAX)
     }
 
     async fn respond(&self, head: &Parts, body: Body, peer: &Peer) -> Result<Response, Error> {
@@ -100,51 +77,24 @@ impl RegistryPort {
     }
 
     async fn log_in(&self, head: &Parts, peer: &Peer) -> Result<Principal, Error> {
-        // Listeners can be added and changed while the node runs, and may then secure it.
-        let current = self.options.current().config.registry_listener();
-        let is_secured = current.as_ref().is_ok_and(|it| it.needs_login);
-        if current.is_err() || (is_secured && !self.listener.needs_login) {
-            return Err(Error::store(
-                "the listeners of the broker have changed; put them in its file, and restart it",
-            ));
+        self.logins.check_listeners().map_err(Error::store)?;
+        if !self.logins.takes_credentials() {
+            return self
+                .logins
+                .without_credentials(peer)
+                .map_err(Error::unauthorized);
         }
-        let Some(Authentication { sasl, stored }) = &self.sasl else {
-            return match self.listener.needs_login && peer.principal == Principal::ANONYMOUS {
-                true => Err(Error::unauthorized("a client certificate is needed")),
-                false => Ok(peer.principal.clone()),
-            };
-        };
-        let (scheme, credentials) = text_of(head, header::AUTHORIZATION)
+        let (scheme, text) = text_of(head, header::AUTHORIZATION)
             .split_once(' ')
             .unwrap_or_default();
-        let checked = if scheme.eq_ignore_ascii_case("Bearer") {
-            sasl.check_token(credentials.trim()).await
-        } else if let Some((name, password)) =
-            basic(credentials).filter(|_| scheme.eq_ignore_ascii_case("Basic"))
-        {
-            let (sasl, stored, turn) = (
-                sasl.clone(),
-                stored.clone(),
-                PASSWORD_CHECKS.acquire().await,
-            );
-            let check = move || (sasl.check_password(&*stored, &name, &password), drop(turn)).0;
-            tasks::spawn_blocking(check)
-                .await
-                .unwrap_or_else(|_| Err(Rejection::default()))
-        } else {
-            return Err(Error::unauthorized(
-                "log in with a user and a password, or with a token",
-            ));
+        let credentials = match scheme.to_ascii_lowercase().as_str() {
+            "bearer" => Some(Credentials::Token(text.trim().to_owned())),
+            "basic" => basic(text),
+            _ => None,
         };
-        let Rejection { user, cause, .. } = match checked {
-            Ok(identity) => return Ok(identity.principal),
-            Err(rejection) => rejection,
-        };
-        if let Some(line) = self.log_limit.admit() {
-            warn!(peer = %peer.address, user, cause = &*cause, omitted = line.omitted, "a login at the schema registry has failed");
-        }
-        clock::sleep(sasl.failure_delay).await;
-        Err(Error::unauthorized("the credentials are invalid"))
+        let missing = || Error::unauthorized("log in with a user and a password, or with a token");
+        let checked = self.logins.check(credentials.ok_or_else(missing)?, peer);
+        checked.await.map_err(Error::unauthorized)
     }
 
     /// Clients ask for what does not exist, and try without a login, in their normal work.
@@ -166,10 +116,10 @@ fn text_of(head: &Parts, name: HeaderName) -> &str {
         .unwrap_or_default()
 }
 
-fn basic(credentials: &str) -> Option<(String, String)> {
+fn basic(credentials: &str) -> Option<Credentials> {
     let text = String::from_utf8(BASE64_STANDARD.decode(credentials.trim()).ok()?).ok()?;
-    text.split_once(':')
-        .map(|it| (it.0.to_owned(), it.1.to_owned()))
+    let (user, password) = text.split_once(':')?;
+    Some(Credentials::Password(user.to_owned(), password.to_owned()))
 }
 
 async fn handle(
@@ -205,7 +155,7 @@ async fn handle(
         },
     );
     set(header::X_CONTENT_TYPE_OPTIONS, "nosniff");
-    if response.status == 401 && port.sasl.is_some() {
+    if response.status == 401 && port.logins.takes_credentials() {
         set(
             header::WWW_AUTHENTICATE,
             "Basic realm=\"schema registry\", charset=\"UTF-8\"",

@@ -49,15 +49,15 @@ const SOCKET_OPTIONS: SocketOptions = SocketOptions {
     receive_buffer: None,
 };
 
-pub(super) struct Settings {
+struct Settings {
     /// Whether handlers get a [`ClientConnection`], which takes a file descriptor.
-    pub(super) shares_sockets: bool,
-    pub(super) keeps_alive: bool,
-    pub(super) connections_max: usize,
+    shares_sockets: bool,
+    keeps_alive: bool,
+    connections_max: usize,
     /// The largest request line with headers.
-    pub(super) head_bytes_max: usize,
+    head_bytes_max: usize,
     /// The listener whose certificates the server uses.
-    pub(super) tls: Option<(TlsListeners, String)>,
+    tls: Option<(TlsListeners, String)>,
 }
 
 impl Settings {
@@ -75,8 +75,8 @@ impl Settings {
 
 /// The client of a request, as its extension.
 #[derive(Clone)]
-pub(super) struct Peer {
-    pub(super) address: SocketAddr,
+pub struct Peer {
+    pub address: SocketAddr,
     /// That of its certificate, if it has one.
     pub(super) principal: Principal,
 }
@@ -112,11 +112,25 @@ impl HttpServer {
         Self::listen(socket, router, Settings::plain(true))
     }
 
-    pub(super) fn listen(
+    /// Opens a port for users, with the TLS of their listener. Each request has its [`Peer`].
+    pub fn serve_users(
         socket: BoundSocket,
         router: Router,
-        settings: Settings,
+        tls: Option<(TlsListeners, String)>,
+        connections_max: usize,
     ) -> io::Result<Self> {
+        let settings = Settings {
+            shares_sockets: false,
+            keeps_alive: true,
+            connections_max,
+            // A signed token can be several kilobytes long.
+            head_bytes_max: 32 << 10,
+            tls,
+        };
+        Self::listen(socket, router, settings)
+    }
+
+    fn listen(socket: BoundSocket, router: Router, settings: Settings) -> io::Result<Self> {
         let listener = socket.listen()?;
         let connections = Arc::new(Connections {
             router,

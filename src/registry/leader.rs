@@ -7,7 +7,7 @@ use crate::data::record::Record;
 use crate::error::Error;
 use crate::machine::{Advance, Outdated, Snapshot};
 use crate::routes::{self, Done, Environment, Permissions, Request, Response};
-use crate::service::{Attempt, Caller, Registry, Setback};
+use crate::service::{Attempt, Registry, Setback};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::topics::Topic;
 use barnabas_metadata::names::SCHEMAS_TOPIC;
@@ -16,6 +16,7 @@ use barnabas_protocol::error::ErrorCode;
 use barnabas_security::acl::{self, Operation, Resource};
 use barnabas_security::audit;
 use barnabas_security::authorizer::{Action, Authorizer};
+use barnabas_security::session::Caller;
 use barnabas_security::session::{ListenerKind, Session};
 
 /// The name of the API in the logs of denials and changes.

@@ -24,4 +24,4 @@ mod service;
 pub use self::error::Error;
 pub use self::machine::Counts;
 pub use self::routes::{Request, Response};
-pub use self::service::{BrokerLinks, Caller, Registry};
+pub use self::service::{BrokerLinks, Registry};

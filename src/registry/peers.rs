@@ -8,7 +8,7 @@ use futures_util::future::{BoxFuture, try_join_all};
 
 use crate::error::Error;
 use crate::routes::{Request, Response};
-use crate::service::{Attempt, Caller, Registry, Setback};
+use crate::service::{Attempt, Registry, Setback};
 use barnabas_base::NodeId;
 use barnabas_coordinator::group::requests::DescribeGroups;
 use barnabas_coordinator::shards::leader_of;
@@ -18,6 +18,7 @@ use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::private_apis::RegistryMessageRequest;
 use barnabas_schemas::json::Json;
 use barnabas_security::principal::Principal;
+use barnabas_security::session::Caller;
 
 /// The group in which Confluent's registry and Karapace elect their writer.
 const GROUP: &str = "schema-registry";

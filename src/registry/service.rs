@@ -2,7 +2,6 @@
 //! executed it.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -27,7 +26,7 @@ use barnabas_os::tasks::Tasks;
 use barnabas_quorum::PublishedImage;
 use barnabas_replica::manager::ReplicaManager;
 use barnabas_security::authorizer::Authorizer;
-use barnabas_security::principal::Principal;
+use barnabas_security::session::Caller;
 
 /// How long a request is repeated. It covers the detection of a failed broker.
 const PATIENCE: Duration = Duration::from_secs(15);
@@ -48,12 +47,6 @@ pub struct BrokerLinks {
     pub authorizer: Option<Arc<Authorizer>>,
     pub create_topic: Box<dyn Fn() -> BoxFuture<'static, Result<(), String>> + Send + Sync>,
     pub tasks: Tasks,
-}
-
-#[derive(Clone, Debug)]
-pub struct Caller {
-    pub principal: Principal,
-    pub host: IpAddr,
 }
 
 /// Every broker has one, since any may come to lead the topic. It does nothing before its first use.

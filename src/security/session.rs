@@ -1,6 +1,6 @@
 //! The session of a connection: its listener, the addresses of both ends and the principal.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -20,6 +20,13 @@ pub enum ListenerKind {
     Broker,
     /// A controller's listener (`controller.listener.names`).
     Controller,
+}
+
+/// A user of an HTTP port, on whose behalf brokers act.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Caller {
+    pub principal: Principal,
+    pub host: IpAddr,
 }
 
 /// What a node knows about the client of one connection.

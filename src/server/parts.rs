@@ -5,16 +5,19 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use super::authentication::NodeSasl;
-use super::credentials::UsersOnDisk;
+use super::credentials::{MetadataCredentials, UsersOnDisk};
+use super::fault::Fault;
 use barnabas_api::context::NodeServices;
 use barnabas_api::state::advertised::AdvertisedAddresses;
 use barnabas_api::state::budgets::Budgets;
 use barnabas_api::stats::RequestStats;
 use barnabas_authentication::tls::TlsListeners;
 use barnabas_base::{LockId, NodeId, ProducerId, Uuid};
-use barnabas_config::Membership;
+use barnabas_config::login_listener::LoginListener;
 use barnabas_config::options::Options;
-use barnabas_http::NodeView;
+use barnabas_config::{BrokerConfig, ConfigError, Membership};
+use barnabas_http::{Logins, NodeView};
+use barnabas_net::authenticate::Authentication;
 use barnabas_os::tasks::Tasks;
 use barnabas_os::workers::WorkerPool;
 use barnabas_quorum::{PublishedImage, QuorumView};
@@ -59,6 +62,38 @@ pub(super) struct NodeParts {
 }
 
 impl NodeParts {
+    /// The logins of the HTTP port of a service, which are those of the listener that `select` returns.
+    pub(super) fn logins(
+        &self,
+        service: &'static str,
+        select: fn(&BrokerConfig) -> Result<LoginListener, ConfigError>,
+    ) -> Result<Logins, Fault> {
+        let listener =
+            select(self.options.startup_config()).map_err(|why| Fault::Option(why.message))?;
+        let stored = Arc::new(MetadataCredentials {
+            metadata: self.applied.subscribe(),
+            options: self.options.clone(),
+            cluster_id: self.cluster_id.clone(),
+            before_election: None,
+        });
+        let sasl = self.sasl.listener(&listener.name).cloned();
+        if listener.protocol.uses_sasl() && sasl.is_none() {
+            let name = listener.name;
+            return Err(Fault::Option(format!(
+                "the {service} has no logins of {name}"
+            )));
+        }
+        Ok(Logins {
+            service,
+            options: self.options.clone(),
+            listener,
+            select,
+            tls: self.tls.clone(),
+            sasl: sasl.map(|sasl| Authentication { sasl, stored }),
+            log_limit: Default::default(),
+        })
+    }
+
     /// The services for the request handlers of one role.
     pub(super) fn services(
         &self,

@@ -6,7 +6,6 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use tokio::sync::oneshot;
 
-use super::credentials::MetadataCredentials;
 use super::fault::Fault;
 use super::parts::NodeParts;
 use barnabas_api::auto_creation;
@@ -15,17 +14,16 @@ use barnabas_base::logging::{error, info, warn};
 use barnabas_client::{ControllerRoute, NodeConnector};
 use barnabas_config::BrokerConfig;
 use barnabas_config::listeners::HttpAddress;
-use barnabas_config::registry::RegistryListener;
 use barnabas_coordinator::group_coordinator::GroupCoordinator;
 use barnabas_declared::resources::Resources;
 use barnabas_declared::schemas::{self, RegistryApi};
 use barnabas_http::{HttpServer, RegistryPort};
-use barnabas_net::authenticate::Authentication;
 use barnabas_os::clock;
 use barnabas_os::net::BoundSocket;
-use barnabas_registry::{BrokerLinks, Caller, Registry, Request};
+use barnabas_registry::{BrokerLinks, Registry, Request};
 use barnabas_replica::manager::ReplicaManager;
 use barnabas_security::principal::Principal;
+use barnabas_security::session::Caller;
 
 const LOGGER: &str = "barnabas::server::registry";
 
@@ -63,7 +61,6 @@ pub(super) fn create(
 pub(super) struct BoundPort {
     address: HttpAddress,
     socket: BoundSocket,
-    listener: RegistryListener,
 }
 
 impl BoundPort {
@@ -71,15 +68,11 @@ impl BoundPort {
         let Some(address) = config.registry.clone().filter(|_| config.roles.broker) else {
             return Ok(None);
         };
-        let listener = config
+        config
             .registry_listener()
             .map_err(|why| Fault::Option(why.message))?;
         match HttpServer::bind(&address).await {
-            Ok(socket) => Ok(Some(Self {
-                address,
-                socket,
-                listener,
-            })),
+            Ok(socket) => Ok(Some(Self { address, socket })),
             Err(source) => Err(Fault::Registry { address, source }),
         }
     }
@@ -90,11 +83,7 @@ impl BoundPort {
         registry: &Arc<Registry>,
         declared: Option<Arc<Resources>>,
     ) -> Result<HttpServer, Fault> {
-        let Self {
-            address,
-            socket,
-            listener,
-        } = self;
+        let Self { address, socket } = self;
         registry.start();
         if let Some(resources) = declared {
             let (done, has_ended) = oneshot::channel::<()>();
@@ -106,19 +95,8 @@ impl BoundPort {
                 });
             let _ = clock::timeout(DECLARED_WAIT, has_ended).await;
         }
-        let stored = Arc::new(MetadataCredentials {
-            metadata: node.applied.subscribe(),
-            options: node.options.clone(),
-            cluster_id: node.cluster_id.clone(),
-            before_election: None,
-        });
-        let sasl = node.sasl.listener(&listener.name).cloned();
-        if listener.protocol.uses_sasl() && sasl.is_none() {
-            return Err(Fault::Option(format!(
-                "the schema registry has no logins of {}",
-                listener.name
-            )));
-        }
+        let logins = node.logins("schema registry", BrokerConfig::registry_listener)?;
+        let listener = &logins.listener;
         let scheme = if listener.protocol.uses_tls() {
             "https"
         } else {
@@ -127,10 +105,7 @@ impl BoundPort {
         let (name, login) = (listener.name.clone(), listener.needs_login);
         let port = RegistryPort {
             registry: registry.clone(),
-            options: node.options.clone(),
-            tls: node.tls.clone(),
-            sasl: sasl.map(|sasl| Authentication { sasl, stored }),
-            listener,
+            logins,
             log_limit: Default::default(),
         };
         let opened = socket

@@ -42,6 +42,18 @@ macro_rules! node_keys {
     "schema.registry.address" schema_registry_address: String = "", Any, ReadOnly, Own;
     /// The listener whose TLS and logins the schema registry uses; by default the most secure one.
     "schema.registry.listener.name" schema_registry_listener_name: String = "", Any, ReadOnly, Own;
+    /// The address of the [console](../monitor/console.md) on a broker, as `host:port`; without a host,
+    /// every interface. If it is empty, the node serves no console.
+    "console.address" console_address: String = "", Any, ReadOnly, Own;
+    /// The listener whose TLS and logins the console uses; by default the most secure one.
+    "console.listener.name" console_listener_name: String = "", Any, ReadOnly, Own;
+    /// Whether a console without logins may listen on other addresses than loopback.
+    "console.allow.anonymous" console_allow_anonymous: bool = "false", Any, ReadOnly, Own;
+    /// Whether the console refuses all changes.
+    "console.read.only" console_read_only: bool = "false", Any, ReadOnly, Own;
+    /// The host names by which browsers reach the console, besides `localhost`, the advertised hosts of
+    /// this node, and the host in `console.address`.
+    "console.allowed.hosts" console_allowed_hosts: Vec<String> = "", Any, ReadOnly, Own;
     /// A YAML file with topics, users, ACLs, quotas and schemas, which a broker creates or adjusts before it
     /// serves clients.
     "declared.resources.file" declared_resources_file: String = "", Any, ReadOnly, Own;

@@ -1,13 +1,13 @@
-//! The listener whose TLS and logins the schema registry uses.
+//! The listener whose TLS and logins an HTTP port uses: that of the schema registry or of the console.
 
 use super::broker_keys::BrokerConfig;
 use super::error::ConfigError;
 use super::listeners::SecurityProtocol;
 
-const OPTION: &str = "schema.registry.listener.name";
+const REGISTRY_OPTION: &str = "schema.registry.listener.name";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RegistryListener {
+pub struct LoginListener {
     pub name: String,
     pub protocol: SecurityProtocol,
     /// Whether clients log in there, by SASL or by a certificate.
@@ -15,41 +15,59 @@ pub struct RegistryListener {
 }
 
 impl BrokerConfig {
-    /// The registry is never more open than a listener with logins, if the broker has one.
-    pub fn registry_listener(&self) -> Result<RegistryListener, ConfigError> {
+    pub fn registry_listener(&self) -> Result<LoginListener, ConfigError> {
+        self.login_listener(
+            "registry",
+            REGISTRY_OPTION,
+            &self.schema_registry_listener_name,
+        )
+    }
+
+    pub fn console_listener(&self) -> Result<LoginListener, ConfigError> {
+        self.login_listener(
+            "console",
+            "console.listener.name",
+            &self.console_listener_name,
+        )
+    }
+
+    /// A port is never more open than a listener with logins, if the broker has one.
+    fn login_listener(
+        &self,
+        port: &str,
+        option: &str,
+        given: &str,
+    ) -> Result<LoginListener, ConfigError> {
         let listeners = self.endpoints.listeners.iter().filter_map(|it| {
             let protocol = self.endpoints.protocol(&it.listener)?;
             let mut without_certificates = self.tls_listeners_without_client_auth();
             let has_certificates =
                 protocol.uses_tls() && !without_certificates.any(|name| name == it.listener);
-            Some(RegistryListener {
+            Some(LoginListener {
                 name: it.listener.clone(),
                 protocol,
                 needs_login: protocol.uses_sasl() || has_certificates,
             })
         });
         let listeners: Vec<_> = listeners.collect();
-        let rank = |it: &&RegistryListener| {
+        let rank = |it: &&LoginListener| {
             (
                 it.needs_login,
                 it.name != self.endpoints.inter_broker,
                 it.protocol.uses_tls(),
             )
         };
-        let (best, given) = (
-            listeners.iter().rev().max_by_key(rank),
-            self.schema_registry_listener_name.trim(),
-        );
+        let (best, given) = (listeners.iter().rev().max_by_key(rank), given.trim());
         let chosen = match given {
             "" => best,
             name => listeners
                 .iter()
                 .find(|it| it.name.eq_ignore_ascii_case(name)),
         };
-        let refuse = |why: &str| Err(ConfigError::invalid_value(OPTION, given, why));
+        let refuse = |why: &str| Err(ConfigError::invalid_value(option, given, why));
         match chosen.zip(best) {
             Some((chosen, best)) if best.needs_login && !chosen.needs_login => refuse(&format!(
-                "this listener has no login, so the registry of a secured broker would be open; name {}",
+                "this listener has no login, so the {port} of a secured broker would be open; name {}",
                 best.name
             )),
             Some((chosen, _)) => Ok(chosen.clone()),
@@ -94,14 +112,14 @@ mod tests {
         assert_eq!(chosen("OPEN TLS USERS", &[]), Ok(("USERS".into(), true)));
         assert_eq!(chosen("OPEN USERS BOTH", &[]), Ok(("BOTH".into(), true)));
         assert_eq!(
-            chosen("OPEN USERS BOTH", &[(OPTION, "users")]),
+            chosen("OPEN USERS BOTH", &[(REGISTRY_OPTION, "users")]),
             Ok(("USERS".into(), true))
         );
         assert!(
-            chosen("OPEN USERS", &[(OPTION, "OPEN")])
+            chosen("OPEN USERS", &[(REGISTRY_OPTION, "OPEN")])
                 .unwrap_err()
                 .contains("would be open; name USERS")
         );
-        assert!(chosen("OPEN", &[(OPTION, "USERS")]).is_err());
+        assert!(chosen("OPEN", &[(REGISTRY_OPTION, "USERS")]).is_err());
     }
 }
