@@ -101,6 +101,23 @@ fn enter_broker(
     })
 }
 
+/// Executes a request with the session and the metadata of `outer`, which is none of a listener.
+pub(crate) fn call_broker_without_connection(
+    apis: &'static [Api],
+    outer: RequestContext,
+    frame: Bytes,
+) -> ReplyFuture {
+    let RequestContext { broker, common } = outer;
+    let (node, origin) = ((common.node, common.metadata), RequestOrigin::Connection);
+    let select = |api: &Api| api.handlers.broker;
+    match accept_request(apis, node, &common.session, &origin, frame, select) {
+        Ok((handler, common, call, demand)) => admit(demand, common, move |common| {
+            handler(RequestContext { broker, common }, call)
+        }),
+        Err(reply) => Box::pin(std::future::ready(reply)),
+    }
+}
+
 /// Executes leading Produce or Fetch requests of the simple form, and returns the bytes of their
 /// frames.
 pub(crate) fn call_broker_immediately(

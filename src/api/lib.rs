@@ -19,6 +19,7 @@
 //! - `versions`: ApiVersions.
 //! - `forward`: a broker passes a request to the active controller.
 //! - `local_client`: a broker sends such requests on its own behalf.
+//! - `console`: a broker acts for the user of a console.
 //! - `envelope`: the controller executes a forwarded request.
 //!
 //! What all handlers share:
@@ -42,6 +43,7 @@ pub mod admin;
 mod admission;
 pub mod auto_creation;
 pub mod cluster;
+pub mod console;
 pub mod context;
 pub mod controller;
 pub mod data;

@@ -336,16 +336,21 @@ impl<T: EncodeResponse + ThrottledResponse + ResponseErrors> AnyResponse for Opt
 /// Executes a request that has no connection. Returns the header and the body of its response, or
 /// the reason why there is none.
 pub(crate) async fn response_bytes(reply: ReplyFuture) -> Result<Bytes, String> {
+    match &response_chunks(reply).await?[..] {
+        [Chunk::Bytes(frame)] => Ok(frame.slice(SIZE_LEN..)),
+        _ => Err("the request needs a connection".to_owned()),
+    }
+}
+
+/// The same for a response that may contain parts of files. It begins with its size.
+pub(crate) async fn response_chunks(reply: ReplyFuture) -> Result<Chunks, String> {
     let chunks = match reply.await {
         Ok(EncodedReply::Now(chunks)) => Ok(chunks),
         Ok(EncodedReply::Pending { response, .. }) => response.await,
         Ok(EncodedReply::NoResponse) => Ok(Vec::new()),
         Err(close) => Err(close),
     };
-    match &chunks.map_err(|close| close.cause)?[..] {
-        [Chunk::Bytes(frame)] => Ok(frame.slice(SIZE_LEN..)),
-        _ => Err("the request needs a connection".to_owned()),
-    }
+    chunks.map_err(|close| close.cause)
 }
 
 /// The name of an API: the name of its request type without the suffix "Request".

@@ -71,7 +71,9 @@ use barnabas_protocol::newer::txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 use barnabas_protocol::newer::unregister_controller::UnregisterControllerRequest;
-use barnabas_protocol::private_apis::{RegistryMessageRequest, VoterMessageRequest};
+use barnabas_protocol::private_apis::{
+    ConsoleMessageRequest, RegistryMessageRequest, VoterMessageRequest,
+};
 
 pub(super) fn request_frame<R: Request>(request: &R, version: i16) -> Bytes {
     let mut frame = BytesMut::new();
@@ -411,6 +413,7 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
         EnvelopeRequest: EnvelopeRequest::default();
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
         RegistryMessageRequest: RegistryMessageRequest::default();
+        ConsoleMessageRequest: ConsoleMessageRequest::default();
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
         VoterMessageRequest: VoterMessageRequest::default();
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];

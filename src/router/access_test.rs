@@ -725,6 +725,7 @@ async fn throttled_clients_learn_their_throttle_time() {
         let response = (case.format_response)(response, latest);
         let has_field = response.contains("throttle_time_ms: ");
         let without_field = [
+            "ConsoleMessage",
             "DescribeQuorum",
             "Envelope",
             "RegistryMessage",

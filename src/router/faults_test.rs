@@ -79,7 +79,13 @@ async fn the_request_of_each_api_gets_the_error_or_is_exempt() {
         let response = (case.format_response)(frame, api.max);
         let is_exempt = api.handlers.broker.is_none()
             || api.name().contains("ShareGroupState")
-            || ["WriteTxnMarkers", "AddPartitionsToTxn", "RegistryMessage"].contains(&api.name());
+            || [
+                "WriteTxnMarkers",
+                "AddPartitionsToTxn",
+                "RegistryMessage",
+                "ConsoleMessage",
+            ]
+            .contains(&api.name());
         assert_eq!(
             response.contains("error_code: 44"),
             !is_exempt,

@@ -30,13 +30,13 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::HeaderVersion;
 
 use super::faults::{self, ClientApi, Injectable};
-use barnabas_api::context::NodeContext;
+use barnabas_api::context::{NodeContext, RequestContext};
 use barnabas_api::controller::ControllerContext;
 use barnabas_api::definition::{Api, Handlers, Pipelining, broker_handler};
 use barnabas_api::serve::{self, Reply};
 use barnabas_api::{
-    admin, cluster, data, envelope, forward, frequent, groups, security, telemetry, transactions,
-    versions,
+    admin, cluster, console, data, envelope, forward, frequent, groups, security, telemetry,
+    transactions, versions,
 };
 use barnabas_coordinator::share_state::{DeleteState, InitializeState, ReadState, ReadSummary};
 use barnabas_protocol::error::Refusal;
@@ -61,7 +61,9 @@ use barnabas_protocol::newer::streams_describe::{
 use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
 use barnabas_protocol::newer::txn_markers::WriteTxnMarkersRequest;
 use barnabas_protocol::newer::unregister_controller::UnregisterControllerRequest;
-use barnabas_protocol::private_apis::{RegistryMessageRequest, VoterMessageRequest};
+use barnabas_protocol::private_apis::{
+    ConsoleMessageRequest, PrivateResponse, RegistryMessageRequest, VoterMessageRequest,
+};
 
 macro_rules! apis {
     ($($request:ident $key:literal
@@ -163,6 +165,9 @@ macro_rules! of_clients {
         None
     };
     (RegistryMessageRequest, $($rest:tt)+) => {
+        None
+    };
+    (ConsoleMessageRequest, $($rest:tt)+) => {
         None
     };
     (WriteTxnMarkersRequest, $($rest:tt)+) => {
@@ -308,6 +313,7 @@ apis! {
     UnregisterControllerRequest         94 [0..=0]                 Forwarded; cluster::registration::unregister_controller;
     VoterMessageRequest              16962 [0..=0]                 Controller; cluster::metadata_log::voter_message;
     RegistryMessageRequest           16963 [0..=0]                 Broker; cluster::registry::registry_message;
+    ConsoleMessageRequest            16964 [0..=0]                 Broker; console_message;
 }
 
 /// ApiVersions lists this table.
@@ -316,6 +322,14 @@ async fn api_versions(
     request: Arc<ApiVersionsRequest>,
 ) -> Result<Reply<ApiVersionsResponse>, Refusal> {
     versions::api_versions(APIS, &ctx, &request).map(Reply::from)
+}
+
+/// The task of a console may be a request of another API in this table.
+async fn console_message(
+    ctx: RequestContext,
+    request: Arc<ConsoleMessageRequest>,
+) -> Result<Reply<PrivateResponse>, Refusal> {
+    console::console_message(APIS, ctx, &request).await
 }
 
 /// An Envelope contains a request of another API in this table.

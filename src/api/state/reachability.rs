@@ -75,7 +75,8 @@ pub(crate) fn address_sent(
     tasks: &Tasks,
 ) {
     let (peer, local) = (session.peer.ip(), session.local.ip());
-    if peer.to_canonical().is_loopback() || peer == local {
+    // The user of a console has no port, and does not connect to the address.
+    if peer.to_canonical().is_loopback() || peer == local || session.peer.port() == 0 {
         return;
     }
     let names_client = is_loopback(host) && hints.loopback.load(Ordering::Relaxed) != DONE;
