@@ -40,14 +40,14 @@ pub(super) struct DevArgs {
     /// The host that clients get as that of the brokers.
     #[arg(long, value_name = "HOST", value_parser = parse_host)]
     advertised_host: Option<String>,
-    /// The address of the control API, which has no login. Port 0 is a free port, and :9404 stands for
-    /// all interfaces.
+    /// The address of the console, and of the control API, which has no login. Port 0 is a free port,
+    /// and :9404 stands for all interfaces.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9404")]
     http: HttpAddress,
     /// Serve a schema registry at this address, such as localhost:8081. Port 0 is a free port.
     #[arg(long, value_name = "HOST:PORT")]
     registry: Option<HttpAddress>,
-    /// A name with dots by which the control API is reached; can be repeated.
+    /// A name by which the console and the control API are reached; can be repeated.
     #[arg(long, value_name = "NAME", value_parser = parse_host)]
     allow_host: Vec<String>,
     /// A YAML file with the topics, groups, users, ACLs, quotas and schemas that the start and each reset create.
@@ -132,6 +132,7 @@ async fn serve(
         );
     }
     let (servers, url) = (cluster.bootstrap_servers(), control.url());
+    let console_url = control.console_url();
     let server = control.serve(cluster.clone());
     let _server = server.map_err(|why| format!("the control API cannot listen: {why}"))?;
     let mut addresses = format!("BOOTSTRAP_SERVERS={servers}\nCONTROL_URL={url}\n");
@@ -141,6 +142,7 @@ async fn serve(
             .map_err(|why| format!("the schema registry cannot listen: {why}"))?;
         addresses += &format!("SCHEMA_REGISTRY_URL={url}\n");
     }
+    addresses += &format!("CONSOLE_URL={console_url}\n");
     write_address_file(args, &addresses)?;
     // Writing fails if the reader has closed the pipe.
     let _ = std::io::stdout().write_all(addresses.as_bytes());

@@ -134,6 +134,12 @@ impl Cluster {
         listeners.any(|it| it.protocol.uses_tls())
     }
 
+    /// The options of a broker. The brokers differ only in their ids, directories and ports.
+    pub(super) fn broker_config(&self) -> &BrokerConfig {
+        let mut brokers = self.configs.values().filter(|it| it.roles.broker);
+        brokers.next().expect("a cluster has a broker")
+    }
+
     pub(super) fn id(&self) -> String {
         self.data.cluster_id()
     }

@@ -13,6 +13,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use barnabas_base::NodeId;
 use barnabas_config::BrokerConfig;
+use barnabas_console::Console;
 use barnabas_http::NodeView;
 use barnabas_os::node_threads::NodeThreads;
 use barnabas_os::tasks::{self, Tasks};
@@ -66,6 +67,7 @@ struct Shared {
 
 struct Started {
     view: Weak<NodeView>,
+    console: Weak<Console>,
     metadata: watch::Receiver<PublishedImage>,
 }
 
@@ -106,6 +108,10 @@ impl DevNode {
     pub(super) fn metadata(&self) -> Result<watch::Receiver<PublishedImage>, NotRunning> {
         let started = self.shared.started.get().ok_or(NotRunning(self.id))?;
         Ok(started.metadata.clone())
+    }
+
+    pub(super) fn console(&self) -> Option<Arc<Console>> {
+        self.shared.started.get()?.console.upgrade()
     }
 
     /// Runs `work` as a task of the node. The task ends if the result is dropped, or if the node
@@ -187,6 +193,7 @@ impl Shared {
         ending.tasks = Some(node.tasks());
         self.started.get_or_init(|| Started {
             view: Arc::downgrade(node.view()),
+            console: node.console().map(Arc::downgrade).unwrap_or_default(),
             metadata: node.metadata(),
         });
         self.change(NodeState::Starting, NodeState::Running);

@@ -23,7 +23,7 @@ const FIRST_BROKER: NodeId = NodeId(1);
 const SEPARATE_CONTROLLER: NodeId = NodeId(0);
 
 /// The options that the user cannot set, with what takes their place.
-const FIXED_OPTIONS: [(&[&str], &str); 5] = [
+const FIXED_OPTIONS: [(&[&str], &str); 6] = [
     (
         &[
             "node.id",
@@ -49,6 +49,10 @@ const FIXED_OPTIONS: [(&[&str], &str); 5] = [
     ),
     (&["advertised.listeners"], "use --advertised-host"),
     (&["schema.registry.address"], "use --registry"),
+    (
+        &["console.address"],
+        "the console is at the address of --http",
+    ),
 ];
 
 /// Derives the options of the nodes from their ports and directories.

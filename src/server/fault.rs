@@ -38,6 +38,11 @@ pub enum Fault {
         address: HttpAddress,
         source: std::io::Error,
     },
+    #[error("the console cannot listen on {address} (console.address): {source}")]
+    Console {
+        address: HttpAddress,
+        source: std::io::Error,
+    },
     #[error("listener {listener} cannot use TLS: {source}")]
     Tls { listener: String, source: TlsError },
     #[error("listener {listener} cannot use SASL: {source}")]

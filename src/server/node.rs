@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use super::authentication::NodeSasl;
 use super::broker::Broker;
 use super::cluster_levels;
+use super::console::{self, BoundConsole};
 use super::credentials::{self, UsersOnDisk};
 use super::declared::Declarations;
 use super::dirs::OpenedDirectories;
@@ -28,6 +29,7 @@ use barnabas_base::logging::{error, info, warn};
 use barnabas_client::ControllerRoute;
 use barnabas_config::BrokerConfig;
 use barnabas_config::options::Options;
+use barnabas_console::Console;
 use barnabas_http::{HttpServer, NodeView};
 use barnabas_log::dirs::LogDirs;
 use barnabas_log::dirs::log_dir::LockedDir;
@@ -57,7 +59,9 @@ pub struct Node {
     /// The locks of the data directories that the broker does not hold.
     locks: (Option<LockedDir>, Option<LogDirs>),
     http: Option<HttpServer>,
-    registry: Option<HttpServer>,
+    /// The ports of the schema registry and of the console.
+    user_ports: Vec<HttpServer>,
+    console: Option<Arc<Console>>,
 }
 
 impl Node {
@@ -112,9 +116,13 @@ impl Node {
             publisher.run(updates, &parts.tasks);
             (None, Some(opened.dirs))
         };
-        let mut registry = None;
+        let mut user_ports = Vec::new();
         if let Some((port, services)) = inputs.registry_port.zip(parts.view.broker.get()) {
-            registry = Some(Box::pin(port.open(&parts, &services.registry, schemas)).await?);
+            user_ports.push(Box::pin(port.open(&parts, &services.registry, schemas)).await?);
+        }
+        let console = console::create(&parts)?;
+        if let Some((port, console)) = inputs.console_port.zip(console.clone()) {
+            user_ports.push(port.open(console)?);
         }
         let event_log_tasks = announce_start(&parts, broker.as_ref());
         Ok(Self {
@@ -125,12 +133,17 @@ impl Node {
             event_log_tasks,
             locks: (opened.metadata_dir_lock, unused_dirs),
             http,
-            registry,
+            user_ports,
+            console,
         })
     }
 
     pub fn view(&self) -> &Arc<NodeView> {
         &self.parts.view
+    }
+
+    pub fn console(&self) -> Option<&Arc<Console>> {
+        self.console.as_ref()
     }
 
     /// The tasks that connections depend on.
@@ -165,8 +178,8 @@ impl Node {
         self.parts.view.stopping.set(());
         info!("stopping the node");
         self.event_log_tasks.stop_and_wait().await;
-        if let Some(registry) = self.registry.take() {
-            registry.stop().await;
+        for port in self.user_ports.drain(..) {
+            port.stop().await;
         }
         if let Some(broker) = &mut self.broker {
             broker.leave(&self.parts).await;
@@ -211,6 +224,7 @@ struct RoleInputs {
     controller_listeners: BoundListeners,
     broker_listeners: BoundListeners,
     registry_port: Option<BoundPort>,
+    console_port: Option<BoundConsole>,
     declared: Option<Declarations>,
 }
 
@@ -250,6 +264,7 @@ async fn check(
     let broker_listeners = BoundListeners::bind(&config, ListenerKind::Broker).await?;
     let controller_listeners = BoundListeners::bind(&config, ListenerKind::Controller).await?;
     let registry_port = BoundPort::bind(&config).await?;
+    let console_port = BoundConsole::bind(&config).await?;
     let options = Arc::new(Options::new(config));
     let config = options.startup_config();
     let listener = settings::controller_listener(config);
@@ -269,6 +284,7 @@ async fn check(
         controller_listeners,
         broker_listeners,
         registry_port,
+        console_port,
         declared,
     };
     Ok((checked, inputs))

@@ -1,4 +1,4 @@
-//! The port of the control API, and the table of its routes.
+//! The port of the control API and of the console, and the table of the API's routes.
 
 use std::io;
 use std::net::SocketAddr;
@@ -17,6 +17,7 @@ use super::route::Route;
 use super::{clock, faults, guard, leaders, nodes, requests, reset, wait};
 use crate::cluster::Cluster;
 use barnabas_config::listeners::HttpAddress;
+use barnabas_console::{ConsolePort, PortSettings};
 use barnabas_http::{Answer, HttpServer, Question};
 use barnabas_os::net::BoundSocket;
 
@@ -63,25 +64,32 @@ impl ControlServer {
 
     /// The URL to which the paths of the routes are appended.
     pub fn url(&self) -> String {
+        format!("{}{PREFIX}", self.origin())
+    }
+
+    pub fn console_url(&self) -> String {
+        format!("{}/", self.origin())
+    }
+
+    fn origin(&self) -> String {
         match self.address.ip().is_unspecified() {
-            true => format!("http://localhost:{}{PREFIX}", self.address.port()),
-            false => format!("http://{}{PREFIX}", self.address),
+            true => format!("http://localhost:{}", self.address.port()),
+            false => format!("http://{}", self.address),
         }
     }
 
+    fn console(&self, cluster: &Arc<Cluster>) -> io::Result<Router> {
+        let settings = PortSettings::new(cluster.broker_config(), self.address.ip());
+        let mut settings = settings.map_err(|why| io::Error::other(why.message))?;
+        settings.names.extend(self.own_names.iter().cloned());
+        let brokers = cluster.clone();
+        let source = move || brokers.running_brokers().iter().find_map(|it| it.console());
+        let port = ConsolePort::new(settings, Box::new(source));
+        Ok(port.routes_with(router("").with_state(cluster.clone())))
+    }
+
     pub fn serve(self, cluster: Arc<Cluster>) -> io::Result<HttpServer> {
-        let mut router = Router::new();
-        for route in routes() {
-            let handler = match route.has_query {
-                true => route.handler,
-                false => route.handler.route_layer(map_request(refuse_query)),
-            };
-            let handler = match route.method == Method::POST {
-                true => handler,
-                false => handler.route_layer(map_request(refuse_fields)),
-            };
-            router = router.route(&format!("{PREFIX}{}", route.path), handler);
-        }
+        let (mut router, console) = (router(PREFIX), self.console(&cluster)?);
         // The port opens when the cluster is ready. It stays so while a test stops nodes.
         for question in [Question::Live, Question::Ready] {
             let answer = async move || Answer::unless(question, Vec::new()).to_string();
@@ -95,8 +103,24 @@ impl ControlServer {
                 ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "wrong_method", message)
             })
             .layer(from_fn_with_state(names, guard::guard));
-        HttpServer::serve(self.socket, router.with_state(cluster))
+        HttpServer::serve(self.socket, router.with_state(cluster).merge(console))
     }
+}
+
+fn router(prefix: &str) -> Router<Arc<Cluster>> {
+    let mut router = Router::new();
+    for route in routes() {
+        let handler = match route.has_query {
+            true => route.handler,
+            false => route.handler.route_layer(map_request(refuse_query)),
+        };
+        let handler = match route.method == Method::POST {
+            true => handler,
+            false => handler.route_layer(map_request(refuse_fields)),
+        };
+        router = router.route(&format!("{prefix}{}", route.path), handler);
+    }
+    router
 }
 
 async fn refuse_query(request: Request) -> Result<Request, ApiError> {

@@ -1,0 +1,96 @@
+//! The brokers of the cluster, and its partitions that are offline or out of sync.
+
+use std::collections::HashMap;
+
+use serde_json::{Value, json};
+
+use crate::context::{Context, warnings};
+use crate::failure::Answer;
+use crate::values::Nothing;
+use barnabas_config::listeners::HttpAddress;
+use barnabas_sampling::sample::{BrokerState, Partition, Sample};
+use barnabas_security::acl::Resource;
+
+const TROUBLED_MAX: usize = 200;
+
+pub(super) async fn describe(ctx: &Context, _: Nothing) -> Answer {
+    let timed = ctx.sample().await?;
+    let sample = &timed.sample;
+    let (mut replicas, mut leaders) = (HashMap::<i32, usize>::new(), HashMap::<i32, usize>::new());
+    let (mut topics, mut partitions, mut troubled) = (0, 0, Vec::new());
+    for (name, topic) in &sample.topics {
+        if !ctx.sees(Resource::Topic(name)) {
+            continue;
+        }
+        topics += 1;
+        for (index, it) in &topic.partitions {
+            partitions += 1;
+            it.replicas
+                .iter()
+                .for_each(|id| *replicas.entry(*id).or_default() += 1);
+            it.leader
+                .iter()
+                .for_each(|id| *leaders.entry(*id).or_default() += 1);
+            if it.leader.is_none() || is_under_replicated(it) {
+                troubled.push((name, index, it));
+            }
+        }
+    }
+    let (offline, behind): (Vec<_>, Vec<_>) = troubled.iter().partition(|it| it.2.leader.is_none());
+    let listed = offline.iter().chain(&behind).take(TROUBLED_MAX);
+    let listed = listed.map(|(topic, index, it): &(_, _, &Partition)| {
+        json!({"topic": topic, "index": index, "leader": it.leader, "replicas": it.replicas, "isr": it.isr})
+    });
+    let image = ctx.image();
+    let addresses = Vec::from_iter(image.all_broker_addresses(&ctx.shared.listener));
+    let brokers = sample.brokers.keys().map(|id| {
+        let address = addresses.iter().find(|it| it.id.0 == *id).map(|it| {
+            let (host, port) = (it.host.to_owned(), it.port);
+            HttpAddress { host, port }.to_string()
+        });
+        let disks = sample.disks.iter().filter(|it| it.broker == *id).map(|it| {
+            let used = (it.total_bytes * it.occupancy).round();
+            json!({"path": it.path, "totalBytes": it.total_bytes, "usedBytes": used})
+        });
+        let mut broker = broker(sample, *id);
+        broker["address"] = address.into();
+        broker["replicas"] = replicas.get(id).copied().unwrap_or(0).into();
+        broker["leaders"] = leaders.get(id).copied().unwrap_or(0).into();
+        broker["disks"] = disks.collect();
+        broker
+    });
+    // DescribeQuorum, which names the active controller to clients, needs the same permission.
+    let controller = ctx.broker.node.quorum.leadership().borrow().leader;
+    let controller = controller.filter(|_| ctx.sees(Resource::Cluster));
+    let groups = sample.listed_groups.keys();
+    Ok(json!({
+        "time": timed.time,
+        "warnings": warnings(sample),
+        "controller": controller.map(|it| it.0),
+        "topics": topics,
+        "partitions": partitions,
+        "groups": groups.filter(|it| ctx.sees(Resource::Group(it))).count(),
+        "brokers": Value::from_iter(brokers),
+        "offline": offline.len(),
+        "underReplicated": behind.len(),
+        "troubled": Value::from_iter(listed),
+    }))
+}
+
+pub(super) fn broker(sample: &Sample, id: i32) -> Value {
+    let state = match sample.brokers.get(&id) {
+        Some(BrokerState::Reachable) => "running",
+        Some(BrokerState::Unreachable(_)) => "unreachable",
+        Some(BrokerState::Missing) | None => "fenced",
+    };
+    json!({"id": id, "rack": sample.racks.get(&id), "state": state})
+}
+
+/// As in Kafka, replicas that a reassignment adds do not count.
+pub(super) fn is_under_replicated(partition: &Partition) -> bool {
+    let expected = partition
+        .replicas
+        .len()
+        .saturating_sub(partition.adding.len());
+    partition.leader.is_some() && partition.isr.len() < expected
+}

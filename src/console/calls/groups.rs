@@ -1,0 +1,192 @@
+//! Lists, describes and deletes groups of all kinds.
+
+use std::collections::HashMap;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::context::{Context, warnings};
+use crate::failure::{Answer, Failure};
+use crate::values::{Exact, Nothing};
+use barnabas_admin::groups::{Group, ListedGroup};
+use barnabas_admin::{Admin, Attempts};
+use barnabas_api::console::Task;
+use barnabas_base::NodeId;
+use barnabas_client::{ClientError, Target};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_sampling::figure::Figure;
+use barnabas_sampling::sample::{Position, Sample};
+use barnabas_security::acl::Resource;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Named {
+    id: String,
+}
+
+pub(super) async fn list(ctx: &Context, _: Nothing) -> Answer {
+    let timed = ctx.sample().await?;
+    let (sample, mut rows) = (&timed.sample, Vec::new());
+    for listed in sample.listed_groups.values() {
+        if ctx.sees(Resource::Group(&listed.id)) {
+            let mut row = summary(sample, listed, &|it| ctx.sees(Resource::Topic(it)));
+            row["topics"] = topics_of(ctx, sample, &listed.id).count().into();
+            rows.push(row);
+        }
+    }
+    let mut answer = json!({"time": timed.time, "warnings": warnings(sample)});
+    answer["groups"] = rows.into();
+    Ok(answer)
+}
+
+/// The groups that have offsets in a topic, with their lag in it.
+pub(super) fn of_topic(ctx: &Context, sample: &Sample, topic: &str) -> Value {
+    let groups = sample.listed_groups.values().filter(|listed| {
+        let offsets = sample
+            .groups
+            .get(&listed.id)
+            .and_then(|it| it.committed.as_ref());
+        offsets.is_some_and(|it| it.contains_key(topic)) && ctx.sees(Resource::Group(&listed.id))
+    });
+    groups
+        .map(|it| summary(sample, it, &|name| name == topic))
+        .collect()
+}
+
+fn summary(sample: &Sample, listed: &ListedGroup, counts: &dyn Fn(&str) -> bool) -> Value {
+    let group = sample.groups.get(&listed.id);
+    let lag = group.filter(|it| it.committed.is_some()).and_then(|group| {
+        let lags = sample.lags(group).filter(|it| counts(it.0));
+        lags.map(|it| it.2).sum::<Figure>().complete()
+    });
+    json!({
+        "id": listed.id,
+        "kind": listed.kind.to_lowercase(),
+        "protocol": listed.protocol_type,
+        "state": listed.state,
+        "lag": lag,
+    })
+}
+
+fn topics_of<'a>(
+    ctx: &Context,
+    sample: &'a Sample,
+    id: &str,
+) -> impl Iterator<Item = (&'a String, &'a Vec<Position>)> {
+    let offsets = sample.groups.get(id).and_then(|it| it.committed.as_ref());
+    let topics = offsets.into_iter().flatten();
+    topics.filter(|it| sample.topics.contains_key(it.0) && ctx.sees(Resource::Topic(it.0)))
+}
+
+pub(super) async fn describe(ctx: &Context, Named { id }: Named) -> Answer {
+    if !ctx.sees(Resource::Group(&id)) {
+        return Err(ErrorCode::GroupAuthorizationFailed.into());
+    }
+    let (mut timed, mut admin) = (ctx.sample().await?, ctx.reader().await?);
+    if !timed.sample.listed_groups.contains_key(&id) {
+        // The group may be newer than the sample.
+        find(&mut admin, &id).await?;
+        ctx.shared.samples.forget(&ctx.caller);
+        timed = ctx.sample().await?;
+    }
+    let (sample, mut warnings) = (&timed.sample, warnings(&timed.sample));
+    let listed = sample.listed_groups.get(&id).ok_or_else(missing)?;
+    let mut answer = summary(sample, listed, &|it| ctx.sees(Resource::Topic(it)));
+    (answer["assignor"], answer["members"]) = match members(&mut admin, listed).await {
+        Ok(group) => {
+            answer["state"] = group.state.as_str().into();
+            let assignor = Some(group.assignor.as_str()).filter(|it| !it.is_empty());
+            (assignor.into(), shown_members(ctx, &group))
+        }
+        Err(error) => {
+            warnings.push(format!("The members are unknown: {error}"));
+            (Value::Null, Value::Null)
+        }
+    };
+    answer["rebalances"] = json!([]);
+    if let Ok(node) = admin.group_coordinator(&id).await {
+        match ctx.ask(NodeId(node), Task::Rebalances(id.clone())).await {
+            Ok(rebalances) => answer["rebalances"] = rebalances,
+            Err(why) => warnings.push(why),
+        }
+    }
+    answer["partitions"] = partitions(ctx, sample, &id);
+    (answer["time"], answer["warnings"]) = (timed.time.into(), warnings.into());
+    Ok(answer)
+}
+
+fn partitions(ctx: &Context, sample: &Sample, id: &str) -> Value {
+    let mut lags = HashMap::new();
+    for (topic, index, lag) in sample
+        .groups
+        .get(id)
+        .into_iter()
+        .flat_map(|it| sample.lags(it))
+    {
+        lags.insert((topic, index), lag.complete());
+    }
+    let mut rows = Vec::new();
+    for (topic, positions) in topics_of(ctx, sample, id) {
+        for it in positions {
+            let partition = sample.topics[topic].partitions.get(&it.index);
+            let offsets = partition.and_then(|it| it.offsets);
+            rows.push(json!({
+                "topic": topic,
+                "index": it.index,
+                "committed": it.offset.map(Exact),
+                "start": offsets.map(|it| Exact(it.start)),
+                "end": offsets.map(|it| Exact(it.end)),
+                "lag": lags.get(&(topic.as_str(), it.index)),
+            }));
+        }
+    }
+    rows.into()
+}
+
+/// DescribeGroups returns the assignments of a classic group whole, also those of hidden topics.
+fn shown_members(ctx: &Context, group: &Group) -> Value {
+    let members = group.members.iter().map(|it| {
+        let assignment = it.assignment.iter();
+        let assignment = assignment.filter(|it| ctx.sees(Resource::Topic(&it.0)));
+        let assignment = assignment.map(|(topic, index)| json!({"topic": topic, "index": index}));
+        json!({
+            "id": it.id,
+            "instanceId": it.instance_id,
+            "clientId": it.client_id,
+            "host": it.host.trim_start_matches('/'),
+            "assignment": Value::from_iter(assignment),
+        })
+    });
+    members.collect()
+}
+
+/// A group as its coordinator lists it now.
+pub(super) async fn find(admin: &mut Admin, id: &str) -> Result<ListedGroup, Failure> {
+    let coordinator = Target::Broker(admin.group_coordinator(id).await?);
+    let (listed, is_whole) = admin.list_groups_at(coordinator).await?;
+    let found = listed.into_iter().find(|it| it.id == id);
+    found.ok_or_else(|| is_whole.map_or_else(Failure::from, |()| missing()))
+}
+
+pub(super) async fn members(admin: &mut Admin, listed: &ListedGroup) -> Result<Group, ClientError> {
+    match listed.kind.to_lowercase().as_str() {
+        "share" => admin.describe_share_group(&listed.id).await,
+        "streams" => Ok(admin.describe_streams_group(&listed.id, false).await?.group),
+        _ => admin.describe_group(&listed.id).await,
+    }
+}
+
+pub(super) async fn delete(ctx: &Context, Named { id }: Named) -> Answer {
+    ctx.writer(Attempts::Repeated)
+        .await?
+        .delete_group(&id)
+        .await?;
+    Ok(json!({}))
+}
+
+fn missing() -> Failure {
+    Failure::new(
+        ErrorCode::GroupIdNotFound.name(),
+        "The group does not exist.",
+    )
+}

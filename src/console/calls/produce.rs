@@ -1,0 +1,90 @@
+//! Writes one record.
+
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::context::{Context, describe_topic};
+use crate::failure::{Answer, Failure};
+use crate::values::{Base64, Exact};
+use barnabas_admin::Attempts;
+use barnabas_base::murmur2::murmur2;
+use barnabas_client::Target;
+use barnabas_os::{clock, random};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::records::build::BatchBuilder;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NewRecord {
+    topic: String,
+    /// Without it, the key decides as in Java's producer.
+    partition: Option<i32>,
+    key: Option<Base64>,
+    value: Option<Base64>,
+    #[serde(default)]
+    headers: Vec<Header>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Header {
+    name: String,
+    value: Option<Base64>,
+}
+
+fn bytes(data: &Option<Base64>) -> Option<&[u8]> {
+    data.as_ref().map(|it| &it.0[..])
+}
+
+pub(super) async fn produce(ctx: &Context, record: NewRecord) -> Answer {
+    let mut admin = ctx.writer(Attempts::Single).await?;
+    let partitions = describe_topic(&mut admin, &record.topic).await?.partitions;
+    let count = i64::try_from(partitions.len().max(1)).unwrap_or(1);
+    let online = Vec::from_iter(partitions.iter().filter(|it| it.leader.is_some()));
+    let index = match (record.partition, bytes(&record.key)) {
+        (Some(index), _) => index.into(),
+        (None, Some(key)) => i64::from(murmur2(key) & 0x7fff_ffff) % count,
+        (None, None) => {
+            let chosen = usize::try_from(random::random_below(online.len().max(1) as u64));
+            online
+                .get(chosen.unwrap_or(0))
+                .map_or(0, |it| it.index.into())
+        }
+    };
+    let partition = partitions.iter().find(|it| i64::from(it.index) == index);
+    let partition = partition
+        .ok_or_else(|| Failure::invalid(format_args!("The topic has no partition {index}.")))?;
+    let leader = Target::Broker(partition.leader.ok_or(ErrorCode::LeaderNotAvailable)?);
+    let headers = Vec::from_iter(
+        record
+            .headers
+            .iter()
+            .map(|it| (it.name.as_bytes(), bytes(&it.value))),
+    );
+    let mut batch = BatchBuilder::new(0);
+    batch.append(
+        clock::wall_ms(),
+        bytes(&record.key),
+        bytes(&record.value),
+        &headers,
+    );
+    let (batch, key) = (
+        batch.build().map_err(Failure::invalid)?,
+        (record.topic.clone(), partition.index),
+    );
+    let error = match admin.produce_at(leader, &key, batch.into()).await {
+        Ok(offset) => return Ok(json!({"partition": index, "offset": Exact(offset)})),
+        Err(error) => error,
+    };
+    let mut failure = Failure::from(error);
+    let uncertain = [
+        ErrorCode::RequestTimedOut,
+        ErrorCode::NotEnoughReplicasAfterAppend,
+        ErrorCode::NotLeaderOrFollower,
+    ];
+    if failure.code == "unavailable" || uncertain.iter().any(|it| it.name() == failure.code) {
+        failure.message +=
+            " The record may have been written, so look for it before you send it again.";
+    }
+    Err(failure)
+}

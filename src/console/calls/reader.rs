@@ -1,0 +1,240 @@
+//! Fetches the batches of one topic from their leaders, and searches them. A partition that cannot be
+//! read now adds a warning, and keeps its position.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Instant;
+
+use crate::context::{Context, describe_topic};
+use crate::failure::Failure;
+use barnabas_admin::records::FetchLimits;
+use barnabas_admin::{Admin, Partition, Results};
+use barnabas_client::{ClientError, EARLIEST, Target};
+use barnabas_consumer::RecordView;
+use barnabas_consumer::search::{Filter, Searched, search};
+use barnabas_os::{clock, random};
+use barnabas_protocol::error::{ErrorCode, Refusal};
+
+const LIMITS: FetchLimits = FetchLimits {
+    response_bytes: 1 << 20,
+    partition_bytes: 1 << 20,
+};
+const WARNINGS_MAX: usize = 5;
+
+/// The offsets that are left to read in each partition.
+pub(super) type Cursor = BTreeMap<i32, Range<i64>>;
+/// Takes a record of a partition, and returns whether it wants more.
+pub(super) type Sink<'a> = &'a mut (dyn FnMut(i32, &RecordView<'_>) -> bool + Send);
+
+pub(super) struct Reader {
+    admin: Admin,
+    topic: String,
+    /// The leader of each partition; `None` if there is none, or if it has failed in this call.
+    leaders: BTreeMap<i32, Option<i32>>,
+    pub(super) searched: Searched,
+    pub(super) warnings: BTreeSet<String>,
+}
+
+impl Reader {
+    pub(super) async fn new(ctx: &Context, topic: String) -> Result<Self, Failure> {
+        let mut admin = ctx.reader().await?;
+        let mut leaders = BTreeMap::new();
+        for it in describe_topic(&mut admin, &topic).await?.partitions {
+            leaders.insert(it.index, it.leader);
+        }
+        Ok(Self {
+            admin,
+            topic,
+            leaders,
+            searched: Searched::default(),
+            warnings: BTreeSet::new(),
+        })
+    }
+
+    /// One partition, or all.
+    pub(super) fn select(&self, partition: Option<i32>) -> Result<Vec<i32>, Failure> {
+        match partition {
+            None => Ok(self.leaders.keys().copied().collect()),
+            Some(index) if self.leaders.contains_key(&index) => Ok(vec![index]),
+            Some(index) => Err(Failure::invalid(format_args!(
+                "The topic has no partition {index}."
+            ))),
+        }
+    }
+
+    /// The offsets for a timestamp, `EARLIEST` or `LATEST`, as far as they can be read.
+    pub(super) async fn offsets(
+        &mut self,
+        indexes: &[i32],
+        timestamp: i64,
+    ) -> Result<BTreeMap<i32, i64>, Failure> {
+        let mut offsets = BTreeMap::new();
+        for (leader, partitions) in self.by_leader(indexes) {
+            let listed = self
+                .admin
+                .list_offsets_at(leader, &partitions, timestamp)
+                .await;
+            for ((_, index), offset) in self.reached(&partitions, listed)? {
+                match offset {
+                    Ok(offset) => drop(offsets.insert(index, offset)),
+                    Err(refusal) => self.refused(index, refusal)?,
+                }
+            }
+        }
+        Ok(offsets)
+    }
+
+    /// Moves the cursor on until it is at its end, the sink is full, or the deadline has passed.
+    pub(super) async fn read(
+        &mut self,
+        cursor: &mut Cursor,
+        filter: &Filter,
+        deadline: Instant,
+        sink: Sink<'_>,
+    ) -> Result<(), Failure> {
+        loop {
+            let mut unread =
+                Vec::from_iter(cursor.iter().filter(|it| !it.1.is_empty()).map(|it| *it.0));
+            // The first partition of a fetch can fill its response, so each must be first at times.
+            let first = random::random_below(unread.len().max(1) as u64);
+            unread.rotate_left(usize::try_from(first).unwrap_or(0));
+            let before = cursor.clone();
+            for (leader, partitions) in self.by_leader(&unread) {
+                let began = clock::now();
+                if !self
+                    .fetch(leader, &partitions, cursor, filter, sink)
+                    .await?
+                {
+                    return Ok(());
+                }
+                // The pause leaves at least half of the time to the clients of the broker.
+                clock::sleep_until(deadline.min(began + 2 * (clock::now() - began))).await;
+                if clock::now() >= deadline {
+                    return Ok(());
+                }
+            }
+            if before == *cursor {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Returns whether the sink wants more.
+    async fn fetch(
+        &mut self,
+        leader: Target,
+        partitions: &[Partition],
+        cursor: &mut Cursor,
+        filter: &Filter,
+        sink: Sink<'_>,
+    ) -> Result<bool, Failure> {
+        let offsets = Vec::from_iter(
+            partitions
+                .iter()
+                .map(|it| (it.clone(), cursor[&it.1].start)),
+        );
+        let fetched = self.admin.fetch_at(leader, &offsets, LIMITS).await;
+        let mut fetched = self.reached(partitions, fetched)?;
+        for key @ (_, index) in partitions {
+            let (Some(batches), Some(range)) = (fetched.remove(key), cursor.get_mut(index)) else {
+                continue;
+            };
+            let mut wants_more = true;
+            match batches {
+                Ok(batches) => search(&batches, range, filter, &mut self.searched, &mut |record| {
+                    wants_more = sink(*index, record);
+                    wants_more
+                }),
+                Err(refusal) if refusal.code == ErrorCode::OffsetOutOfRange => {
+                    self.skip_deleted(*index, range).await?;
+                }
+                Err(refusal) => self.refused(*index, refusal)?,
+            }
+            if let Some((offset, why)) = self.searched.skipped.take() {
+                self.warn(format!(
+                    "Records of partition {index} from offset {offset} on are left out: {why}."
+                ));
+            }
+            if !wants_more {
+                return Ok(false);
+            }
+            // Each partition may have taken a while to decompress, and other calls share this thread.
+            tokio::task::yield_now().await;
+        }
+        Ok(true)
+    }
+
+    async fn skip_deleted(&mut self, index: i32, range: &mut Range<i64>) -> Result<(), Failure> {
+        if let Some(start) = self.offsets(&[index], EARLIEST).await?.remove(&index) {
+            self.warn(format!(
+                "Partition {index} no longer has the offset {}.",
+                range.start
+            ));
+            range.start = if start > range.start {
+                start.min(range.end)
+            } else {
+                range.end
+            };
+        }
+        Ok(())
+    }
+
+    /// The leaders are in the order of their first partitions.
+    fn by_leader(&mut self, indexes: &[i32]) -> Vec<(Target, Vec<Partition>)> {
+        let mut groups: Vec<(Target, Vec<Partition>)> = Vec::new();
+        for index in indexes {
+            let Some(leader) = self
+                .leaders
+                .get(index)
+                .copied()
+                .flatten()
+                .map(Target::Broker)
+            else {
+                self.warn(format!("Partition {index} has no leader that responds."));
+                continue;
+            };
+            let partition = (self.topic.clone(), *index);
+            match groups.iter_mut().find(|it| it.0 == leader) {
+                Some((_, partitions)) => partitions.push(partition),
+                None => groups.push((leader, vec![partition])),
+            }
+        }
+        groups
+    }
+
+    /// A leader that does not respond is not asked again in this call.
+    fn reached<T>(
+        &mut self,
+        partitions: &[Partition],
+        results: Result<Results<T>, ClientError>,
+    ) -> Result<Results<T>, Failure> {
+        match results {
+            Err(error) if error.is_unreachable() => {
+                self.leaders
+                    .extend(partitions.iter().map(|it| (it.1, None)));
+                self.warn(format!("A leader is not reachable: {error}."));
+                Ok(Results::new())
+            }
+            results => Ok(results?),
+        }
+    }
+
+    fn refused(&mut self, index: i32, refusal: Refusal) -> Result<(), Failure> {
+        if refusal.code == ErrorCode::TopicAuthorizationFailed {
+            let message = "Records need the permission Read on the topic.";
+            return Err(Failure::new(refusal.code.name(), message));
+        }
+        self.leaders.insert(index, None);
+        self.warn(format!(
+            "Partition {index} cannot be read now: {}",
+            refusal.message_or_default()
+        ));
+        Ok(())
+    }
+
+    pub(super) fn warn(&mut self, warning: String) {
+        if self.warnings.len() < WARNINGS_MAX {
+            self.warnings.insert(warning);
+        }
+    }
+}

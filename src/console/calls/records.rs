@@ -1,0 +1,257 @@
+//! Reads records: the newest ones, or those that follow a cursor. The page keeps the cursor.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::reader::{Cursor, Reader, Sink};
+use super::schemas::Decoder;
+use super::shown::{Extent, ShownRecord};
+use crate::context::Context;
+use crate::failure::{Answer, Failure};
+use crate::values::Exact;
+use barnabas_client::{EARLIEST, LATEST};
+use barnabas_consumer::search::{Filter, Needle};
+use barnabas_os::clock;
+
+/// The time of one call of a search, after which the page shows its progress.
+const SLICE: Duration = Duration::from_millis(300);
+const NEWEST_TIME: Duration = Duration::from_secs(3);
+const NEWEST_MAX: usize = 200;
+const RECORDS_MAX: usize = 500;
+/// A call returns after the record with which its records reach this size.
+const RESPONSE_BYTES: usize = 1 << 20;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Newest {
+    topic: String,
+    partition: Option<i32>,
+    limit: usize,
+}
+
+/// The timestamps decide between partitions. Markers and compaction leave offsets without a record,
+/// so the window at the end of a partition grows until it has enough.
+pub(super) async fn newest(ctx: &Context, call: Newest) -> Answer {
+    let limit = checked_limit(call.limit, NEWEST_MAX)?;
+    let _turn = ctx.shared.readers.acquire().await;
+    let mut reader = Reader::new(ctx, call.topic).await?;
+    let indexes = reader.select(call.partition)?;
+    let mut older = whole_logs(&mut reader, &indexes).await?;
+    let at_ends = older.iter().map(|(index, it)| (*index, it.end..it.end));
+    let at_ends = cursor_to_json(&mut { at_ends });
+    let (mut kept, mut counts) = (BTreeMap::new(), BTreeMap::<i32, usize>::new());
+    let (mut window, deadline) = (
+        i64::try_from(limit).unwrap_or(1),
+        clock::now() + NEWEST_TIME,
+    );
+    while !older.is_empty() {
+        let mut cursor = Cursor::new();
+        for (index, range) in &mut older {
+            let from = range.end.saturating_sub(window).max(range.start);
+            cursor.insert(*index, from..std::mem::replace(&mut range.end, from));
+        }
+        let filter = Filter::default();
+        let keep: Sink<'_> = &mut |index, record| {
+            *counts.entry(index).or_default() += 1;
+            let time = if indexes.len() > 1 {
+                record.timestamp
+            } else {
+                0
+            };
+            let rank = (time, record.offset, index);
+            if kept.len() < limit || kept.first_key_value().is_some_and(|it| *it.0 < rank) {
+                kept.insert(rank, ShownRecord::new(index, record, Extent::Beginning));
+                if kept.len() > limit {
+                    kept.pop_first();
+                }
+            }
+            true
+        };
+        reader.read(&mut cursor, &filter, deadline, keep).await?;
+        if cursor.values().any(|it| !it.is_empty()) || clock::now() >= deadline {
+            reader.warn(
+                "Not all partitions were read, so records may be missing. Select one partition."
+                    .to_owned(),
+            );
+            break;
+        }
+        older.retain(|index, it| !it.is_empty() && counts.get(index).is_none_or(|it| *it < limit));
+        window = window.saturating_mul(4);
+    }
+    let mut answer = json!({"cursor": at_ends, "warnings": reader.warnings});
+    answer["records"] = to_json(ctx, kept.into_values().rev().collect()).await;
+    Ok(answer)
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Seek {
+    topic: String,
+    partition: Option<i32>,
+    from: Start,
+    value: Option<Exact>,
+    /// A search up to a time reads to the end all the same, since timestamps need not rise.
+    #[serde(rename = "until")]
+    _until: Option<Exact>,
+}
+
+#[derive(Clone, Copy, PartialEq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Start {
+    Earliest,
+    Latest,
+    Offset,
+    Time,
+}
+
+/// Returns the cursor with which a search begins.
+pub(super) async fn seek(ctx: &Context, call: Seek) -> Answer {
+    let value = match (call.from, call.value) {
+        (Start::Earliest, _) => 0,
+        (Start::Latest, _) => i64::MAX,
+        (_, Some(Exact(value @ 0..))) => value,
+        (Start::Offset | Start::Time, _) => {
+            return Err(Failure::invalid("Give an offset or a time from 0 on."));
+        }
+    };
+    let mut reader = Reader::new(ctx, call.topic).await?;
+    let indexes = reader.select(call.partition)?;
+    let mut cursor = whole_logs(&mut reader, &indexes).await?;
+    let by_time = match call.from == Start::Time {
+        true => Some(reader.offsets(&indexes, value).await?),
+        false => None,
+    };
+    for (index, range) in &mut cursor {
+        let start = match by_time.as_ref().map(|it| it.get(index)) {
+            None => value,
+            // No record is that new.
+            Some(Some(..0)) => range.end,
+            Some(found) => found.copied().unwrap_or(0),
+        };
+        range.start = start.max(range.start).min(range.end);
+    }
+    Ok(json!({"cursor": cursor_to_json(&mut cursor.into_iter()), "warnings": reader.warnings}))
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Read {
+    topic: String,
+    cursor: Vec<Unread>,
+    #[serde(default)]
+    filter: Conditions,
+    limit: usize,
+    /// Whether each partition is read up to its present end.
+    #[serde(default)]
+    follow: bool,
+    #[serde(default)]
+    whole: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Unread {
+    index: i32,
+    next: Exact,
+    end: Exact,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+struct Conditions {
+    key: Option<String>,
+    text: Option<String>,
+    header: Option<String>,
+    header_value: Option<String>,
+    since: Option<Exact>,
+    until: Option<Exact>,
+}
+
+pub(super) async fn read(ctx: &Context, call: Read) -> Answer {
+    let limit = checked_limit(call.limit, RECORDS_MAX)?;
+    let _turn = ctx.shared.readers.acquire().await;
+    let (mut reader, mut cursor) = (Reader::new(ctx, call.topic).await?, Cursor::new());
+    for it in call.cursor {
+        reader.select(Some(it.index))?;
+        cursor.insert(it.index, it.next.0.max(0)..it.end.0);
+    }
+    if call.follow {
+        let indexes = Vec::from_iter(cursor.keys().copied());
+        for (index, end) in reader.offsets(&indexes, LATEST).await? {
+            // The end is lower if the topic was created anew.
+            cursor
+                .entry(index)
+                .and_modify(|it| *it = it.start.min(end)..end);
+        }
+    }
+    let filter = Filter {
+        key: call.filter.key.map(String::into_bytes),
+        text: call.filter.text.as_deref().map(Needle::new),
+        header: call.filter.header.map(String::into_bytes),
+        header_value: call.filter.header_value.as_deref().map(Needle::new),
+        since: call.filter.since.map(|it| it.0),
+        until: call.filter.until.map(|it| it.0),
+    };
+    let extent = if call.whole {
+        Extent::Whole
+    } else {
+        Extent::Beginning
+    };
+    let (mut records, mut bytes) = (Vec::new(), 0);
+    let keep: Sink<'_> = &mut |index, record| {
+        let shown = ShownRecord::new(index, record, extent);
+        bytes += shown.size();
+        records.push(shown);
+        records.len() < limit && bytes < RESPONSE_BYTES
+    };
+    reader
+        .read(&mut cursor, &filter, clock::now() + SLICE, keep)
+        .await?;
+    let mut answer = json!({
+        "cursor": cursor_to_json(&mut cursor.into_iter()),
+        "scannedBytes": reader.searched.bytes,
+        "scannedRecords": reader.searched.records,
+        "warnings": reader.warnings,
+    });
+    answer["records"] = to_json(ctx, records).await;
+    Ok(answer)
+}
+
+fn checked_limit(limit: usize, most: usize) -> Result<usize, Failure> {
+    match (1..=most).contains(&limit) {
+        true => Ok(limit),
+        false => Err(Failure::invalid(format_args!(
+            "The limit must be 1 to {most}."
+        ))),
+    }
+}
+
+/// Leaves out the partitions whose offsets cannot be read, for which the reader has a warning.
+async fn whole_logs(reader: &mut Reader, indexes: &[i32]) -> Result<Cursor, Failure> {
+    let (starts, mut cursor) = (reader.offsets(indexes, EARLIEST).await?, Cursor::new());
+    for (index, end) in reader.offsets(indexes, LATEST).await? {
+        cursor.extend(
+            starts
+                .get(&index)
+                .map(|start| (index, *start.min(&end)..end)),
+        );
+    }
+    Ok(cursor)
+}
+
+fn cursor_to_json(ranges: &mut dyn Iterator<Item = (i32, Range<i64>)>) -> Value {
+    let range = |(index, it): (i32, Range<i64>)| json!({"index": index, "next": Exact(it.start), "end": Exact(it.end)});
+    ranges.map(range).collect()
+}
+
+async fn to_json(ctx: &Context, records: Vec<ShownRecord>) -> Value {
+    let (mut decoder, mut shown) = (Decoder::new(ctx), Vec::new());
+    for record in records {
+        shown.push(record.into_json(&mut decoder).await);
+    }
+    shown.into()
+}

@@ -1,0 +1,172 @@
+//! Resets the offsets of a group in two calls: one plans, and the other executes exactly that plan.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::groups::{find, members};
+use super::topic_changes::done_in_all;
+use crate::context::{Context, describe_topic};
+use crate::failure::{Answer, Failure};
+use crate::values::Exact;
+use barnabas_admin::groups::ListedGroup;
+use barnabas_admin::{Admin, Attempts, Partition};
+use barnabas_client::{EARLIEST, LATEST};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Wish {
+    id: String,
+    /// Without it, the plan has all partitions in which the group has an offset.
+    topic: Option<String>,
+    partition: Option<i32>,
+    to: Goal,
+    value: Option<Exact>,
+}
+
+#[derive(Clone, Copy, PartialEq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Goal {
+    Earliest,
+    Latest,
+    Offset,
+    Time,
+    Shift,
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+struct Change {
+    topic: String,
+    index: i32,
+    from: Option<Exact>,
+    to: Exact,
+    end: Exact,
+}
+
+pub(super) async fn plan(ctx: &Context, wish: Wish) -> Answer {
+    let value = match (wish.to, wish.value) {
+        (Goal::Earliest | Goal::Latest, _) => 0,
+        (Goal::Shift, Some(Exact(value))) | (_, Some(Exact(value @ 0..))) => value,
+        (Goal::Offset | Goal::Time | Goal::Shift, _) => {
+            return Err(Failure::invalid(
+                "Give an offset or a time from 0 on, or a distance.",
+            ));
+        }
+    };
+    let mut admin = ctx.writer(Attempts::Repeated).await?;
+    let group = find(&mut admin, &wish.id).await?;
+    let present = positions(&mut admin, &group).await?;
+    let mut partitions = match &wish.topic {
+        Some(name) => {
+            let partitions = describe_topic(&mut admin, name).await?.partitions;
+            Vec::from_iter(partitions.iter().map(|it| (name.clone(), it.index)))
+        }
+        None => Vec::from_iter(present.keys().cloned()),
+    };
+    partitions.retain(|it| wish.partition.is_none_or(|index| index == it.1));
+    partitions.sort();
+    if partitions.is_empty() {
+        return Err(Failure::invalid(
+            "No partition is selected. Name a topic, and one of its partitions or none.",
+        ));
+    }
+    let starts = offsets(&mut admin, &partitions, EARLIEST).await?;
+    let ends = offsets(&mut admin, &partitions, LATEST).await?;
+    let by_time = match wish.to == Goal::Time {
+        true => offsets(&mut admin, &partitions, value).await?,
+        false => Vec::new(),
+    };
+    let mut changes = Vec::new();
+    for (at, key) in partitions.into_iter().enumerate() {
+        let (from, start, end) = (present.get(&key).copied(), starts[at], ends[at]);
+        let to = match (wish.to, from) {
+            (Goal::Earliest, _) => start,
+            (Goal::Offset, _) => value,
+            (Goal::Time, _) if by_time[at] >= 0 => by_time[at],
+            (Goal::Latest | Goal::Time, _) => end,
+            (Goal::Shift, Some(from)) => from.saturating_add(value),
+            (Goal::Shift, None) => {
+                let (topic, index) = key;
+                return Err(Failure::invalid(format_args!(
+                    "The group has no offset in {topic}-{index} that could be shifted."
+                )));
+            }
+        };
+        changes.push(Change {
+            topic: key.0,
+            index: key.1,
+            from: from.map(Exact),
+            // kafka-consumer-groups also keeps an offset within the log.
+            to: Exact(to.min(end).max(start)),
+            end: Exact(end),
+        });
+    }
+    let has_members = !members(&mut admin, &group).await?.members.is_empty();
+    Ok(json!({"hasMembers": has_members, "changes": changes}))
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Plan {
+    id: String,
+    changes: Vec<Change>,
+}
+
+pub(super) async fn execute(ctx: &Context, Plan { id, changes }: Plan) -> Answer {
+    if changes.is_empty() || changes.iter().any(|it| it.to.0 < 0) {
+        return Err(Failure::invalid("A plan needs offsets from 0 on."));
+    }
+    let mut admin = ctx.writer(Attempts::Repeated).await?;
+    let group = find(&mut admin, &id).await?;
+    if !members(&mut admin, &group).await?.members.is_empty() {
+        return Err(Failure::invalid(
+            "The group has members. Stop them, and try again.",
+        ));
+    }
+    let (present, mut offsets) = (positions(&mut admin, &group).await?, BTreeMap::new());
+    for it in changes {
+        let key = (it.topic, it.index);
+        if present.get(&key).copied().map(Exact) != it.from {
+            return Err(Failure::changed("The offsets of the group have changed"));
+        }
+        offsets.insert(key, it.to.0);
+    }
+    done_in_all(match is_share(&group) {
+        true => admin.alter_share_offsets(&id, &offsets).await?,
+        false => admin.commit_offsets(&id, &offsets).await?,
+    })
+}
+
+fn is_share(group: &ListedGroup) -> bool {
+    group.kind.eq_ignore_ascii_case("share")
+}
+
+/// The committed offsets of a group, or the start offsets of a share group.
+async fn positions(
+    admin: &mut Admin,
+    group: &ListedGroup,
+) -> Result<BTreeMap<Partition, i64>, Failure> {
+    let mut positions = BTreeMap::new();
+    if is_share(group) {
+        for (key, offset) in admin.share_offsets(&group.id).await? {
+            positions.extend(offset?.start.map(|start| (key, start)));
+        }
+    } else {
+        for (key, offset) in admin.committed_offsets(&group.id).await? {
+            positions.insert(key, offset?.offset);
+        }
+    }
+    Ok(positions)
+}
+
+/// The result has the order of `partitions`, which are sorted.
+async fn offsets(
+    admin: &mut Admin,
+    partitions: &[Partition],
+    timestamp: i64,
+) -> Result<Vec<i64>, Failure> {
+    let results = admin.list_offsets(partitions, timestamp).await?;
+    Ok(results.into_values().collect::<Result<_, _>>()?)
+}

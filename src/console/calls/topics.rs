@@ -1,0 +1,128 @@
+//! Lists and describes topics.
+
+use std::collections::HashMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::cluster::{broker, is_under_replicated};
+use super::groups;
+use crate::context::{Context, describe_topic, missing_topic, warnings};
+use crate::failure::Answer;
+use crate::values::{Exact, Nothing};
+use barnabas_admin::configs::{self, Keys, own_source};
+use barnabas_api::console::Task;
+use barnabas_base::Uuid;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_sampling::sample::{Offsets, Topic};
+use barnabas_security::acl::Resource;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Named {
+    name: String,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Row<'a> {
+    name: &'a str,
+    internal: bool,
+    partitions: usize,
+    replicas: usize,
+    records: Option<f64>,
+    bytes: Option<f64>,
+    /// The sum of the end offsets, whose growth is the rate of the topic.
+    written: Option<f64>,
+    offline: usize,
+    under_replicated: usize,
+}
+
+pub(super) async fn list(ctx: &Context, _: Nothing) -> Answer {
+    let timed = ctx.sample().await?;
+    let mut rows = Vec::new();
+    for (name, topic) in &timed.sample.topics {
+        if ctx.sees(Resource::Topic(name)) {
+            rows.push(row(name, topic));
+        }
+    }
+    Ok(json!({"time": timed.time, "warnings": warnings(&timed.sample), "topics": rows}))
+}
+
+fn row<'a>(name: &'a str, topic: &Topic) -> Row<'a> {
+    let partitions = || topic.partitions.values();
+    let sum = |of: fn(Offsets) -> i64| partitions().map(|it| Some(of(it.offsets?) as f64)).sum();
+    Row {
+        name,
+        internal: topic.is_internal,
+        partitions: topic.partitions.len(),
+        replicas: partitions()
+            .next()
+            .map_or(0, |it| it.replicas.len().saturating_sub(it.adding.len())),
+        records: sum(|it| (it.end - it.start).max(0)),
+        bytes: topic.size().complete(),
+        written: sum(|it| it.end),
+        offline: partitions().filter(|it| it.leader.is_none()).count(),
+        under_replicated: partitions().filter(|it| is_under_replicated(it)).count(),
+    }
+}
+
+pub(super) async fn describe(ctx: &Context, Named { name }: Named) -> Answer {
+    if !ctx.sees(Resource::Topic(&name)) {
+        return Err(ErrorCode::TopicAuthorizationFailed.into());
+    }
+    let mut timed = ctx.sample().await?;
+    if !timed.sample.topics.contains_key(&name) {
+        // The topic may be newer than the sample.
+        describe_topic(&mut ctx.reader().await?, &name).await?;
+        ctx.shared.samples.forget(&ctx.caller);
+        timed = ctx.sample().await?;
+    }
+    let (sample, mut warnings) = (&timed.sample, warnings(&timed.sample));
+    let topic = sample.topics.get(&name).ok_or_else(missing_topic)?;
+    let is_tiered = topic.config.is_some_and(|it| it.local_retention.is_some());
+    let mut remote_bytes = HashMap::new();
+    if is_tiered && !sample.is_restricted {
+        let question = Task::RemoteBytes(name.clone());
+        for answer in ctx.ask_all(&question, &mut warnings).await {
+            for it in answer.as_array().into_iter().flatten() {
+                remote_bytes.insert(it["index"].as_i64(), it["remoteBytes"].as_i64());
+            }
+        }
+    }
+    let partitions = topic.partitions.iter().map(|(index, it)| {
+        json!({
+            "index": index,
+            "leader": it.leader,
+            "replicas": it.replicas,
+            "isr": it.isr,
+            "start": it.offsets.map(|it| Exact(it.start)),
+            "end": it.offsets.map(|it| Exact(it.end)),
+            "bytes": it.size,
+            "remoteBytes": remote_bytes.get(&Some((*index).into())),
+        })
+    });
+    Ok(json!({
+        "time": timed.time,
+        "warnings": warnings,
+        "name": name,
+        "id": Uuid::from(topic.id).to_string(),
+        "internal": topic.is_internal,
+        "compacted": topic.config.is_some_and(|it| it.is_compacted),
+        "tiered": is_tiered,
+        "brokers": Value::from_iter(sample.brokers.keys().map(|id| broker(sample, *id))),
+        "partitions": Value::from_iter(partitions),
+        "groups": groups::of_topic(ctx, sample, &name),
+    }))
+}
+
+pub(super) async fn options(ctx: &Context, Named { name }: Named) -> Answer {
+    let resources = [configs::Resource::topic(&name)];
+    let mut admin = ctx.reader().await?;
+    let described = admin.describe_configs(&resources, Keys::All).await?.pop();
+    let own = own_source(&resources[0]);
+    let options = described.ok_or_else(missing_topic)??.into_iter().map(|it| {
+        json!({"name": it.name, "value": it.value, "own": it.source == own, "sensitive": it.is_sensitive})
+    });
+    Ok(json!({"options": Value::from_iter(options)}))
+}

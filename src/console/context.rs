@@ -1,0 +1,153 @@
+//! What a call can use. All of it is limited to what the user may see and do.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use serde_json::Value;
+use tokio::sync::Semaphore;
+
+use crate::brokers::Brokers;
+use crate::failure::Failure;
+use crate::samples::{Samples, TimedSample};
+use barnabas_admin::topics::Topic;
+use barnabas_admin::{Admin, Attempts};
+use barnabas_api::console::{Permissions, Task};
+use barnabas_api::context::BrokerServices;
+use barnabas_base::NodeId;
+use barnabas_client::Cluster;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::names::SCHEMAS_TOPIC;
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_sampling::sample::{BrokerState, Sample};
+use barnabas_security::acl::{Operation, Resource};
+use barnabas_security::session::Caller;
+
+const READ_TIMEOUT: Duration = Duration::from_secs(3);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(12);
+
+/// What all calls share.
+pub(crate) struct Shared {
+    pub(crate) brokers: Arc<Brokers>,
+    pub(crate) samples: Samples,
+    /// Limits the calls that have batches in memory.
+    pub(crate) readers: Semaphore,
+    /// The listener whose addresses the page shows.
+    pub(crate) listener: String,
+}
+
+pub(crate) struct Context {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) broker: Arc<BrokerServices>,
+    pub(crate) caller: Caller,
+    pub(crate) permissions: Permissions,
+}
+
+impl Context {
+    pub(crate) fn new(shared: Arc<Shared>, caller: Caller) -> Result<Self, Failure> {
+        let broker = shared.brokers.own()?;
+        Ok(Self {
+            permissions: Permissions::new(broker.clone(), &caller),
+            shared,
+            broker,
+            caller,
+        })
+    }
+
+    /// A client for reads. It repeats nothing, since the page soon asks again.
+    pub(crate) async fn reader(&self) -> Result<Admin, Failure> {
+        self.client(READ_TIMEOUT, Attempts::Single).await
+    }
+
+    /// A client for changes.
+    pub(crate) async fn writer(&self, attempts: Attempts) -> Result<Admin, Failure> {
+        self.client(CHANGE_TIMEOUT, attempts).await
+    }
+
+    async fn client(&self, timeout: Duration, attempts: Attempts) -> Result<Admin, Failure> {
+        let options = self.shared.brokers.client_options(&self.caller, timeout);
+        let mut admin = Admin::new(Box::pin(Cluster::connect(options)).await?);
+        admin.set_attempts(attempts);
+        Ok(admin)
+    }
+
+    pub(crate) async fn sample(&self) -> Result<Arc<TimedSample>, Failure> {
+        let Shared {
+            samples, brokers, ..
+        } = &*self.shared;
+        samples.recent(brokers, &self.caller).await
+    }
+
+    /// A sample can be older than an ACL, and ListGroups shows all groups to whoever may describe the
+    /// cluster. So each name from a sample is checked again.
+    pub(crate) fn sees(&self, resource: Resource<'_>) -> bool {
+        self.permissions.allow(Operation::Describe, resource)
+    }
+
+    pub(crate) fn image(&self) -> Arc<MetadataImage> {
+        self.broker.node.metadata.borrow().image.clone()
+    }
+
+    pub(crate) fn has_registry(&self) -> bool {
+        let config = self.broker.node.options.startup_config();
+        config.registry.is_some() || self.image().topics.topic_id(SCHEMAS_TOPIC).is_some()
+    }
+
+    /// Puts a question to one broker.
+    pub(crate) async fn ask(&self, node: NodeId, question: Task) -> Result<Value, String> {
+        let asked = self.shared.brokers.ask(node, &self.caller, question);
+        let answer = clock::timeout(READ_TIMEOUT, asked).await;
+        let answer = answer.map_err(|_| "it does not respond in time".to_owned());
+        let answer = answer.and_then(|it| it.map_err(|why| why.message_or_default().to_owned()));
+        let answer =
+            answer.and_then(|it| serde_json::from_slice(&it).map_err(|why| why.to_string()));
+        answer.map_err(|why| format!("The answer of broker {node} is missing: {why}."))
+    }
+
+    /// Puts a question to all brokers that run. Each missing answer adds a warning.
+    pub(crate) async fn ask_all(&self, question: &Task, warnings: &mut Vec<String>) -> Vec<Value> {
+        let image = self.image();
+        let nodes = Vec::from_iter(image.alive_brokers().map(|it| it.id));
+        let answers = join_all(nodes.iter().map(|id| self.ask(*id, question.clone()))).await;
+        let answers = answers.into_iter();
+        let answers = answers.filter_map(|it| it.map_err(|why| warnings.push(why)).ok());
+        answers.collect()
+    }
+}
+
+/// The partitions of a topic as they are now.
+pub(crate) async fn describe_topic(admin: &mut Admin, name: &str) -> Result<Topic, Failure> {
+    let topic = admin.metadata(Some(&[name])).await?.topics.pop();
+    let topic = topic.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    match topic.error {
+        Some(ErrorCode::UnknownTopicOrPartition) => Err(missing_topic()),
+        Some(code) => Err(code.into()),
+        None => Ok(topic),
+    }
+}
+
+pub(crate) fn missing_topic() -> Failure {
+    let code = ErrorCode::UnknownTopicOrPartition.name();
+    Failure::new(code, "The topic does not exist.")
+}
+
+/// What a sample lacks. The lines of its `gaps` are not used, since they can name hidden topics.
+pub(crate) fn warnings(sample: &Sample) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (id, state) in &sample.brokers {
+        if let BrokerState::Unreachable(why) = state {
+            warnings.push(format!(
+                "Broker {id} is not reachable, so its figures are missing: {why}."
+            ));
+        }
+    }
+    if sample.lacks_groups {
+        warnings
+            .push("A coordinator has not listed its groups, so some may be missing.".to_owned());
+    }
+    if sample.is_restricted {
+        warnings.push("Sizes and disks need the permission Describe on the cluster.".to_owned());
+    }
+    warnings
+}

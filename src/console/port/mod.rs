@@ -1,0 +1,17 @@
+//! The HTTP side of the console. `GET` returns the files of the page, and `POST /api/NAME` executes a
+//! call.
+//!
+//! - `routes`: admits requests, and makes their responses.
+//! - `settings`: what the options say about the port.
+//! - `guard`: refuses the requests that other web pages cause.
+//! - `sessions`: the users who have logged in.
+//! - `files`: the page.
+
+mod files;
+mod guard;
+mod routes;
+mod sessions;
+mod settings;
+
+pub use self::routes::{ConsolePort, ConsoleSource};
+pub use self::settings::PortSettings;

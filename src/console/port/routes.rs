@@ -1,0 +1,360 @@
+//! Admits the requests to the port of the console, and makes their responses.
+
+use std::io;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use axum::extract::{Request, State};
+use axum::http::header::{self, HeaderName};
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, Method, StatusCode};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::Response;
+use axum::routing::any;
+use bytes::Bytes;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::sessions::Sessions;
+use super::settings::PortSettings;
+use super::{files, guard};
+use crate::calls::{CALLS, Effect};
+use crate::console::Console;
+use crate::failure::{Answer, Failure};
+use crate::values::parse;
+use barnabas_base::logging::{info, warn};
+use barnabas_http::{Credentials, HttpServer, Peer};
+use barnabas_os::log_limit::LogLimit;
+use barnabas_os::net::BoundSocket;
+use barnabas_security::acl::{Operation, Resource};
+use barnabas_security::principal::Principal;
+use barnabas_security::session::Caller;
+
+const LOGGER: &str = "barnabas::console";
+
+const CONNECTIONS_MAX: usize = 128;
+/// A record of Kafka's default limit fits in Base64. It is read only after the login.
+const CALL_BYTES_MAX: usize = 2 << 20;
+const LOGIN_BYTES_MAX: usize = 32 << 10;
+const JSON: &str = "application/json";
+
+const HEADERS: [(&str, &str); 6] = [
+    (
+        "content-security-policy",
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; \
+         connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+    ),
+    ("x-content-type-options", "nosniff"),
+    ("x-frame-options", "DENY"),
+    ("cross-origin-resource-policy", "same-origin"),
+    ("referrer-policy", "same-origin"),
+    ("cache-control", "no-store"),
+];
+
+/// Returns the console of a broker that runs. Under `barnabas dev` it changes, and may be missing.
+pub type ConsoleSource = Box<dyn Fn() -> Option<Arc<Console>> + Send + Sync>;
+
+pub struct ConsolePort {
+    settings: PortSettings,
+    source: ConsoleSource,
+    sessions: Sessions,
+    log_limit: LogLimit,
+}
+
+#[derive(Deserialize)]
+#[serde(
+    untagged,
+    deny_unknown_fields,
+    expecting = "a user with a password, or a token"
+)]
+enum Login {
+    Password { user: String, password: String },
+    Token { token: String },
+}
+
+impl ConsolePort {
+    pub fn new(settings: PortSettings, source: ConsoleSource) -> Arc<Self> {
+        Arc::new(Self {
+            settings,
+            source,
+            sessions: Sessions::default(),
+            log_limit: LogLimit::default(),
+        })
+    }
+
+    /// Opens a port that has only the console of one broker.
+    pub fn serve(
+        settings: PortSettings,
+        console: Arc<Console>,
+        socket: BoundSocket,
+    ) -> io::Result<HttpServer> {
+        let tls = console.logins.tls();
+        let port = Self::new(settings, Box::new(move || Some(console.clone())));
+        let router = Router::new().fallback(handle).with_state(port);
+        HttpServer::serve_users(socket, router, tls, CONNECTIONS_MAX)
+    }
+
+    /// The routes of the console on a port that has others too. The page gets `controls` under
+    /// `/api/controls`.
+    pub fn routes_with(self: Arc<Self>, controls: Router) -> Router {
+        let controls = controls.layer(from_fn_with_state(self.clone(), handle_control));
+        let paths = ["/", "/page/{*file}", "/api/{call}"].into_iter();
+        let router = paths.fold(Router::new(), |router, path| {
+            router.route(path, any(handle))
+        });
+        router.with_state(self).nest("/api/controls", controls)
+    }
+
+    async fn respond(&self, head: &Parts, body: Body) -> Result<Response, Failure> {
+        let not_found = || {
+            Failure::new(
+                "not_found",
+                "The console has nothing here. Its page is at /.",
+            )
+        };
+        let Some(name) = head.uri.path().strip_prefix("/api/") else {
+            guard::check_origin(head, &self.settings.names)?;
+            let file = files::find(head.uri.path())
+                .filter(|_| [Method::GET, Method::HEAD].contains(&head.method));
+            let (content_type, bytes) = file.ok_or_else(|| not_found().with_status(404))?;
+            return Ok(response(content_type, bytes.into()));
+        };
+        self.check_call(head)?;
+        if head.method != Method::POST {
+            return Err(Failure::invalid("A call needs the method POST.").with_status(405));
+        }
+        let answer = match name {
+            "session" => self.describe_session(head).await?.to_string(),
+            "login" => self.log_in(head, body).await?.to_string(),
+            "logout" => {
+                self.sessions.close(session_id(head));
+                "{}".to_owned()
+            }
+            _ => {
+                let call = CALLS.iter().find(|it| it.name == name);
+                let (call, console) = (
+                    call.ok_or_else(|| not_found().with_status(404))?,
+                    self.console()?,
+                );
+                let caller = self.caller(head, Some(&console)).await?;
+                self.check_effect(call.effect)?;
+                console
+                    .execute(call, caller, read(body, CALL_BYTES_MAX).await?)
+                    .await?
+            }
+        };
+        Ok(response(JSON, answer.into()))
+    }
+
+    fn check_call(&self, head: &Parts) -> Result<(), Failure> {
+        guard::check_call(head, &self.settings.names)?;
+        let closed = |why| {
+            Failure::new(
+                "closed",
+                format_args!("This page is closed, because {why}."),
+            )
+        };
+        self.settings.check_open().map_err(closed)
+    }
+
+    fn check_effect(&self, effect: Effect) -> Result<(), Failure> {
+        match self.settings.is_read_only && effect == Effect::Changes {
+            true => Err(Failure::new(
+                "read_only",
+                "The console is read-only (console.read.only).",
+            )),
+            false => Ok(()),
+        }
+    }
+
+    /// The controls can delete all data, so they need the permission that changes ACLs. While no
+    /// broker runs, a session suffices, or nobody could start one.
+    async fn admit_control(&self, head: &Parts) -> Result<(), Failure> {
+        self.check_call(head)?;
+        let console = (self.source)();
+        let caller = self.caller(head, console.as_deref()).await?;
+        self.check_effect(if head.method == Method::GET {
+            Effect::Reads
+        } else {
+            Effect::Changes
+        })?;
+        let Some(console) = console else {
+            return Ok(());
+        };
+        match console
+            .context(caller)?
+            .permissions
+            .allow(Operation::Alter, Resource::Cluster)
+        {
+            true => Ok(()),
+            false => Err(Failure::new(
+                "CLUSTER_AUTHORIZATION_FAILED",
+                "The controls need the permission Alter on the cluster.",
+            )),
+        }
+    }
+
+    fn console(&self) -> Result<Arc<Console>, Failure> {
+        (self.source)()
+            .ok_or_else(|| Failure::unavailable("No broker runs. Start one under Controls."))
+    }
+
+    async fn caller(&self, head: &Parts, console: Option<&Console>) -> Result<Caller, Failure> {
+        let login_needed = |why| Failure::new("login_needed", format_args!("Log in: {why}."));
+        let (peer, logins) = (peer(head), console.map(|it| &it.logins));
+        if let Some(Err(why)) = logins.map(|it| it.check_listeners()) {
+            return Err(Failure::new(
+                "closed",
+                format_args!("This page is closed, because {why}."),
+            ));
+        }
+        let principal = match logins {
+            Some(it) if !it.takes_credentials() => {
+                it.without_credentials(peer).map_err(login_needed)?
+            }
+            None if !self.settings.needs_login => Principal::ANONYMOUS,
+            Some(_) | None => {
+                let id = session_id(head);
+                let (principal, due) = self
+                    .sessions
+                    .find(id)
+                    .ok_or_else(|| login_needed("there is no session"))?;
+                if let Some((logins, credentials)) = logins.zip(due) {
+                    let checked = logins.check(credentials, peer).await;
+                    checked
+                        .inspect_err(|_| self.sessions.close(id))
+                        .map_err(login_needed)?;
+                    self.sessions.confirm(id);
+                }
+                principal
+            }
+        };
+        let host = peer.address.ip().to_canonical();
+        Ok(Caller { principal, host })
+    }
+
+    async fn describe_session(&self, head: &Parts) -> Answer {
+        let console = (self.source)();
+        let caller = match self.caller(head, console.as_deref()).await {
+            Err(failure) if failure.code != "login_needed" => return Err(failure),
+            caller => caller.ok(),
+        };
+        let login = match (self.settings.needs_login, &console) {
+            (false, _) => "none",
+            (true, Some(it)) if !it.logins.takes_credentials() => "certificate",
+            (true, _) => "password",
+        };
+        let user = caller.as_ref().map(|it| it.principal.to_string());
+        let ctx = console
+            .zip(caller)
+            .and_then(|(console, caller)| console.context(caller).ok());
+        Ok(json!({
+            "login": login,
+            "readOnly": self.settings.is_read_only,
+            "hasControls": self.settings.has_controls,
+            "hasRegistry": ctx.as_ref().is_some_and(|it| it.has_registry()),
+            "node": ctx.as_ref().map(|it| it.broker.node.node_id.0),
+            "clusterId": ctx.as_ref().map(|it| &it.broker.node.cluster_id),
+            "version": if user.is_some() { env!("CARGO_PKG_VERSION") } else { "" },
+            "user": user,
+        }))
+    }
+
+    async fn log_in(&self, head: &Parts, body: Body) -> Answer {
+        // The reason for a malformed call could quote the password.
+        let malformed = |_| {
+            Failure::invalid("A login has a user with a password, or a token.").with_status(400)
+        };
+        let credentials = match parse(&read(body, LOGIN_BYTES_MAX).await?).map_err(malformed)? {
+            Login::Password { user, password } => Credentials::Password(user, password),
+            Login::Token { token } => Credentials::Token(token),
+        };
+        let checked = self
+            .console()?
+            .logins
+            .check(credentials.clone(), peer(head))
+            .await;
+        let principal = checked.map_err(|why| {
+            Failure::new("login_failed", format_args!("The login has failed: {why}."))
+        })?;
+        info!(peer = %peer(head).address, principal = principal.to_string(), "a user has logged in at the console");
+        Ok(json!({"session": self.sessions.open(principal, credentials)}))
+    }
+
+    /// The page shows the other failures to its user, and the broker logs what it refuses itself.
+    fn refuse(&self, head: &Parts, failure: &Failure) -> Response {
+        if !matches!(failure.status, 200 | 404)
+            && let Some(line) = self.log_limit.admit()
+        {
+            let request = format!("{:.20} {:.200}", head.method.as_str(), head.uri.path());
+            warn!(peer = %peer(head).address, request, reason = failure.message, omitted = line.omitted, "the console refuses a request");
+        }
+        let mut response = response(JSON, failure.to_json().to_string().into());
+        *response.status_mut() =
+            StatusCode::from_u16(failure.status).unwrap_or(StatusCode::BAD_REQUEST);
+        response
+    }
+}
+
+async fn handle(State(port): State<Arc<ConsolePort>>, request: Request) -> Response {
+    let (head, body) = request.into_parts();
+    let response = Box::pin(port.respond(&head, body)).await;
+    protect(response.unwrap_or_else(|failure| port.refuse(&head, &failure)))
+}
+
+async fn handle_control(
+    State(port): State<Arc<ConsolePort>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let (head, body) = request.into_parts();
+    protect(match Box::pin(port.admit_control(&head)).await {
+        Ok(()) => next.run(Request::from_parts(head, body)).await,
+        Err(failure) => port.refuse(&head, &failure),
+    })
+}
+
+fn peer(head: &Parts) -> &Peer {
+    head.extensions
+        .get()
+        .expect("the server adds the peer to each request")
+}
+
+fn session_id(head: &Parts) -> &str {
+    let value = head
+        .headers
+        .get(header::AUTHORIZATION)
+        .and_then(|it| it.to_str().ok());
+    value
+        .and_then(|it| it.strip_prefix("Bearer "))
+        .unwrap_or_default()
+}
+
+async fn read(body: Body, bytes_max: usize) -> Result<Bytes, Failure> {
+    let message = format!(
+        "The call is incomplete, or has more than {} KiB.",
+        bytes_max >> 10
+    );
+    to_bytes(body, bytes_max)
+        .await
+        .map_err(|_| Failure::invalid(message).with_status(413))
+}
+
+fn response(content_type: &'static str, body: Body) -> Response {
+    let mut response = Response::new(body);
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
+}
+
+fn protect(mut response: Response) -> Response {
+    for (name, value) in HEADERS {
+        response.headers_mut().insert(
+            HeaderName::from_static(name),
+            HeaderValue::from_static(value),
+        );
+    }
+    response
+}

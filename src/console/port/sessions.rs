@@ -1,0 +1,122 @@
+//! The users who have logged in with a password or a token.
+//!
+//! The page sends the id of its session in a header. A cookie would also go to every other port of the
+//! host. A session keeps its credentials and has them checked again, so it ends soon after its user is
+//! deleted, its password is changed, or its token has expired.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use base64::Engine;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use parking_lot::Mutex;
+
+use barnabas_http::Credentials;
+use barnabas_os::{clock, random};
+use barnabas_security::principal::Principal;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+const UNUSED_MAX: Duration = Duration::from_secs(8 * 3600);
+const SESSIONS_MAX: usize = 1000;
+/// One user cannot push out the sessions of others.
+const OF_ONE_USER_MAX: usize = 20;
+
+struct Session {
+    principal: Principal,
+    credentials: Credentials,
+    checked: Instant,
+    used: Instant,
+}
+
+#[derive(Default)]
+pub(super) struct Sessions(Mutex<HashMap<String, Session>>);
+
+impl Sessions {
+    /// Returns the id of the new session.
+    pub(super) fn open(&self, principal: Principal, credentials: Credentials) -> String {
+        let (mut sessions, now) = (self.0.lock(), clock::now());
+        sessions.retain(|_, it| now - it.used < UNUSED_MAX);
+        let own = sessions
+            .values()
+            .filter(|it| it.principal == principal)
+            .count();
+        if own >= OF_ONE_USER_MAX || sessions.len() >= SESSIONS_MAX {
+            let candidates = sessions
+                .iter()
+                .filter(|it| own == 0 || it.1.principal == principal);
+            let oldest = candidates.min_by_key(|it| it.1.used).map(|it| it.0.clone());
+            sessions.remove(&oldest.unwrap_or_default());
+        }
+        let id = BASE64_URL_SAFE_NO_PAD.encode(random::random_bytes::<32>());
+        let session = Session {
+            principal,
+            credentials,
+            checked: now,
+            used: now,
+        };
+        sessions.insert(id.clone(), session);
+        id
+    }
+
+    /// The principal of a session, and its credentials if they are due for a check.
+    pub(super) fn find(&self, id: &str) -> Option<(Principal, Option<Credentials>)> {
+        let (mut sessions, now) = (self.0.lock(), clock::now());
+        let session = sessions
+            .get_mut(id)
+            .filter(|it| now - it.used < UNUSED_MAX)?;
+        session.used = now;
+        let is_due = now - session.checked >= CHECK_INTERVAL;
+        Some((
+            session.principal.clone(),
+            is_due.then(|| session.credentials.clone()),
+        ))
+    }
+
+    pub(super) fn confirm(&self, id: &str) {
+        if let Some(session) = self.0.lock().get_mut(id) {
+            session.checked = clock::now();
+        }
+    }
+
+    pub(super) fn close(&self, id: &str) {
+        self.0.lock().remove(id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn open(sessions: &Sessions, user: &str) -> String {
+        sessions.open(
+            Principal::new("User", user),
+            Credentials::Token(String::new()),
+        )
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_session_is_checked_again_and_ends_when_it_is_not_used() {
+        let sessions = Sessions::default();
+        let id = open(&sessions, "ann");
+        let is_due = || sessions.find(&id).map(|it| it.1.is_some());
+        assert_eq!(is_due(), Some(false));
+        clock::sleep(CHECK_INTERVAL).await;
+        assert_eq!((is_due(), is_due()), (Some(true), Some(true)));
+        sessions.confirm(&id);
+        assert_eq!(is_due(), Some(false));
+        clock::sleep(UNUSED_MAX).await;
+        assert_eq!(is_due(), None);
+    }
+
+    #[test]
+    fn the_logins_of_one_user_end_only_its_own_sessions() {
+        let sessions = Sessions::default();
+        let of_ann = open(&sessions, "ann");
+        let of_bob = Vec::from_iter((0..2 * SESSIONS_MAX).map(|_| open(&sessions, "bob")));
+        assert!(sessions.find(&of_ann).is_some());
+        assert_eq!(
+            of_bob.iter().filter_map(|it| sessions.find(it)).count(),
+            OF_ONE_USER_MAX
+        );
+    }
+}

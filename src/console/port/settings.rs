@@ -1,0 +1,45 @@
+//! What the options of a node say about the port of its console.
+
+use std::net::IpAddr;
+
+use barnabas_config::{BrokerConfig, ConfigError};
+
+pub struct PortSettings {
+    /// The host names that a request may have, besides `localhost` and IP addresses.
+    pub names: Vec<String>,
+    /// Whether the port also has the controls of `barnabas dev`.
+    pub(super) has_controls: bool,
+    pub(super) is_read_only: bool,
+    pub(super) needs_login: bool,
+    is_closed: bool,
+}
+
+impl PortSettings {
+    /// The settings of a port that listens on the address `bound`.
+    pub fn new(config: &BrokerConfig, bound: IpAddr) -> Result<Self, ConfigError> {
+        let mut names = config.console_allowed_hosts.clone();
+        names.extend(config.endpoints.advertised.iter().map(|it| it.host.clone()));
+        names.extend(config.console.iter().map(|it| it.host.clone()));
+        let needs_login = config.console_listener()?.needs_login;
+        let is_local = bound.to_canonical().is_loopback();
+        Ok(Self {
+            names,
+            has_controls: config.dev_brokers.is_some(),
+            is_read_only: config.console_read_only,
+            needs_login,
+            is_closed: !is_local && !needs_login && !config.console_allow_anonymous,
+        })
+    }
+
+    /// Fails with the way out if the port would open the cluster to other machines.
+    pub fn check_open(&self) -> Result<(), &'static str> {
+        match self.is_closed {
+            true => Err(
+                "the console has no login, and other machines could reach its address. Let it \
+                listen on 127.0.0.1, give the broker a listener with logins, or set \
+                console.allow.anonymous=true",
+            ),
+            false => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! The recent state of the cluster for each user. The tabs of a user share it, and no other user gets
+//! it, since the ACLs have decided what it contains.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use crate::brokers::Brokers;
+use crate::failure::Failure;
+use barnabas_os::clock;
+use barnabas_sampling::sample::Sample;
+use barnabas_sampling::sampler::Sampler;
+use barnabas_security::session::Caller;
+
+const AGE_MAX: Duration = Duration::from_millis(900);
+/// A broker that does not respond delays only one sample by this time.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// The page polls more often than that.
+const UNUSED_MAX: Duration = Duration::from_secs(6);
+const USERS_MAX: usize = 16;
+
+pub(crate) struct TimedSample {
+    pub(crate) sample: Sample,
+    /// The milliseconds since 1970, for the rates on the page.
+    pub(crate) time: i64,
+    ended: Instant,
+}
+
+struct Entry {
+    caller: Caller,
+    used: Instant,
+    state: Arc<tokio::sync::Mutex<State>>,
+}
+
+struct State {
+    sampler: Sampler,
+    last: Option<Arc<TimedSample>>,
+}
+
+/// The entry that was used last is the last one.
+#[derive(Default)]
+pub(crate) struct Samples(Mutex<Vec<Entry>>);
+
+impl Samples {
+    pub(crate) async fn recent(
+        &self,
+        brokers: &Arc<Brokers>,
+        caller: &Caller,
+    ) -> Result<Arc<TimedSample>, Failure> {
+        let state = self.state_of(brokers, caller)?;
+        let mut state = state.lock().await;
+        state.last.take_if(|it| clock::now() - it.ended > AGE_MAX);
+        if let Some(last) = &state.last {
+            return Ok(last.clone());
+        }
+        let time = clock::wall_ms();
+        let sample = Box::pin(state.sampler.sample()).await;
+        let sample = Arc::new(TimedSample {
+            sample: sample.map_err(Failure::unavailable)?,
+            time,
+            ended: clock::now(),
+        });
+        Ok(state.last.insert(sample).clone())
+    }
+
+    fn state_of(
+        &self,
+        brokers: &Arc<Brokers>,
+        caller: &Caller,
+    ) -> Result<Arc<tokio::sync::Mutex<State>>, Failure> {
+        let mut entries = self.0.lock();
+        let state = match entries.iter().position(|it| it.caller == *caller) {
+            Some(index) => entries.remove(index).state,
+            None => {
+                let sampler =
+                    Sampler::with_options(brokers.client_options(caller, REQUEST_TIMEOUT));
+                let sampler = sampler.map_err(Failure::unavailable)?;
+                Arc::new(
+                    State {
+                        sampler,
+                        last: None,
+                    }
+                    .into(),
+                )
+            }
+        };
+        if entries.len() == USERS_MAX {
+            entries.remove(0);
+        }
+        entries.push(Entry {
+            caller: caller.clone(),
+            used: clock::now(),
+            state: state.clone(),
+        });
+        Ok(state)
+    }
+
+    /// Lets the next list show a change that this user has made.
+    pub(crate) fn forget(&self, caller: &Caller) {
+        self.0.lock().retain(|it| it.caller != *caller);
+    }
+
+    /// Frees the samples of users who no longer look, and returns whether any are left.
+    pub(crate) fn sweep(&self) -> bool {
+        let mut entries = self.0.lock();
+        entries.retain(|it| clock::now() - it.used < UNUSED_MAX);
+        !entries.is_empty()
+    }
+}

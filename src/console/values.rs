@@ -1,0 +1,56 @@
+//! The arguments of calls, and integers and bytes in JSON.
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use serde::{Deserialize, Serialize};
+
+use crate::failure::Failure;
+
+/// The arguments of a call that has none.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Nothing {}
+
+pub(crate) fn parse<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Failure> {
+    serde_json::from_slice(body).map_err(|why| {
+        // The reason can quote a long text of the request.
+        Failure::invalid(format_args!(
+            "The call is malformed: {:.300}.",
+            why.to_string()
+        ))
+        .with_status(400)
+    })
+}
+
+/// An offset or a timestamp. It is a string in JSON, because JavaScript rounds numbers above 2^53.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(try_from = "String", into = "String")]
+pub(crate) struct Exact(pub(crate) i64);
+
+impl TryFrom<String> for Exact {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        let number = text.parse().map(Self);
+        number.map_err(|_| "an offset or a time must be a whole number of at most 64 bits")
+    }
+}
+
+impl From<Exact> for String {
+    fn from(number: Exact) -> Self {
+        number.0.to_string()
+    }
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(try_from = "String")]
+pub(crate) struct Base64(pub(crate) Vec<u8>);
+
+impl TryFrom<String> for Base64 {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        let bytes = BASE64_STANDARD.decode(text).map(Self);
+        bytes.map_err(|_| "bytes must be in Base64")
+    }
+}
