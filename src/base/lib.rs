@@ -1,6 +1,6 @@
 //! What all other modules use: ids, deadlines, back-offs, rates, histograms, variable-length
-//! integers, a hash, regular expressions of RE2 and Java, macros and short lists for the log, a
-//! map that is cheap to clone, sorts that compile quickly, and the version.
+//! integers, a hash, regular expressions of RE2 and Java, macros and short lists for the log,
+//! shortened texts, a map that is cheap to clone, sorts that compile quickly, and the version.
 //!
 //! This crate does no I/O, reads no clock and uses no random numbers, except to seed hash maps.
 
@@ -16,6 +16,7 @@ pub mod order;
 pub mod rate;
 pub mod re2;
 mod shared_map;
+pub mod shorten;
 pub mod timers;
 pub mod varint;
 pub mod version;
