@@ -32,6 +32,9 @@ pub trait RemoteTier: Send + Sync {
         partition: (TopicId, i32),
     ) -> BoxFuture<'static, Result<RemoteSummary, RemoteFault>>;
 
+    /// The size of the finished copies of a tiered partition that this node leads.
+    fn remote_bytes(&self, partition: (TopicId, i32)) -> Option<u64>;
+
     /// A rough timestamp of a remote record, from what is in memory.
     fn timestamp_near(&self, partition: (TopicId, i32), offset: i64) -> Option<i64>;
 

@@ -120,6 +120,11 @@ impl RemoteTier for TieredStorage {
         })
     }
 
+    fn remote_bytes(&self, key: PartitionKey) -> Option<u64> {
+        let partition = self.links.replicas.partition(key.0, key.1)?;
+        Some(self.partition_stats(&partition)?.remote.bytes)
+    }
+
     fn timestamp_near(&self, key: PartitionKey, offset: i64) -> Option<i64> {
         let cover = self.known_cover(key)?;
         let later = cover.from(offset);

@@ -316,6 +316,11 @@ impl Partition {
         repeat_until(deadline, || tier.clone().summary(self.key())).await
     }
 
+    /// The bytes in remote storage; `None` unless the partition is tiered and this node leads it.
+    pub fn remote_bytes(&self) -> Option<u64> {
+        self.tier().ok()?.remote_bytes(self.key())
+    }
+
     /// A rough timestamp at an offset that is only in remote storage.
     pub(super) fn remote_timestamp(&self, offset: i64) -> Option<i64> {
         let offset = offset.max(self.reader().log_start_offset());
