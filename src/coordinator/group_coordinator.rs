@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use super::entry::StoredRecord;
@@ -47,6 +48,7 @@ const LOGGER: &str = "barnabas::coordinator::group_coordinator";
 /// Sends requests to the groups whose partitions this node leads.
 pub struct GroupCoordinator {
     shards: Shards<GroupMachine>,
+    keeps_history: Arc<AtomicBool>,
 }
 
 impl GroupCoordinator {
@@ -67,6 +69,8 @@ impl GroupCoordinator {
         let shard_options = shard_options(options.startup_config());
         let compression = shard_options.compression;
         let machine_view = view.clone();
+        let keeps_history = Arc::<AtomicBool>::default();
+        let machine_keeps_history = keeps_history.clone();
         let shards = Shards {
             node,
             options: shard_options,
@@ -78,6 +82,7 @@ impl GroupCoordinator {
                     machine_view.clone(),
                     partition,
                     compression,
+                    machine_keeps_history.clone(),
                 );
                 GroupMachine::new(settings)
             }),
@@ -85,7 +90,15 @@ impl GroupCoordinator {
             tasks,
             shards: Default::default(),
         };
-        Self { shards }
+        Self {
+            shards,
+            keeps_history,
+        }
+    }
+
+    /// Keeps the rebalances that begin from now on, for `ListRebalances`.
+    pub fn keep_history(&self) {
+        self.keeps_history.store(true, Ordering::Relaxed);
     }
 
     /// Sends a request to the state machine of a group and waits for the response.
@@ -227,6 +240,7 @@ fn group_settings(
     view: Arc<dyn Fn() -> MetadataView + Send + Sync>,
     partition: &Arc<Partition>,
     compression: Compression,
+    keeps_history: Arc<AtomicBool>,
 ) -> Arc<Settings> {
     let partition = partition.clone();
     let node_bytes = memory::of_node(options.startup_config().node_memory_bytes);
@@ -236,6 +250,7 @@ fn group_settings(
         uuid: Box::new(random::random_uuid),
         record_fits: Box::new(move |record| record_fits(&partition, record, compression)),
         has_memory_for: Box::new(move |records| has_memory_for(records, node_bytes)),
+        keeps_history,
     })
 }
 

@@ -18,6 +18,7 @@ impl Machine for GroupMachine {
     type Effect = Effect;
 
     fn handle(&mut self, now: Now, request_id: RequestId, event: Event) -> Outcome<Self> {
+        self.history.forget_deleted_groups(&self.groups);
         let mut ctx = EventContext::new(now);
         let answer = self.answer(&mut ctx, request_id, event);
         if let Some(answer) = answer {
@@ -175,6 +176,12 @@ impl GroupMachine {
                 ctx.outcome.immediate_responses.push((request_id, answer));
                 return None;
             }
+            Event::ListRebalances(req) => {
+                // The history depends on no record.
+                let answer = Answer::ListRebalances(self.history.list(&req.group, ctx.now.instant));
+                ctx.outcome.immediate_responses.push((request_id, answer));
+                return None;
+            }
             Event::DescribeGroups(req) => Answer::DescribeGroups(self.describe(&req)),
             Event::DeleteGroups(req) => Answer::DeleteGroups(self.delete_groups(ctx, &req)),
             Event::ConsumerHeartbeat(req) => {
@@ -237,6 +244,9 @@ impl GroupMachine {
             share_records!() => self.replay_share(record),
             streams_records!() => self.replay_streams(record),
             consumer_records!() => self.replay_consumer(record),
+        }
+        if !self.history.is_empty() {
+            self.history.record_replayed(record.group(), &self.groups);
         }
     }
 }

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use super::records::GroupRecord;
 use super::requests::{Answer, JoinResult, UnresolvedPatterns};
 use super::state::consumer::RefreshState;
 use super::state::group::Group;
+use super::state::history::History;
 use super::state::offsets::Offsets;
 use super::state::rebalance::Rebalance;
 use crate::entry;
@@ -42,6 +44,8 @@ pub(crate) struct Settings {
     pub(crate) record_fits: Box<dyn Fn(&GroupRecord) -> bool + Send + Sync>,
     /// Whether the node has the memory for the content of these records.
     pub(crate) has_memory_for: Box<RecordsCheck>,
+    /// Whether rebalances are kept for the console.
+    pub(crate) keeps_history: Arc<AtomicBool>,
 }
 
 type RecordsCheck = dyn Fn(&[GroupRecord]) -> bool + Send + Sync;
@@ -55,6 +59,7 @@ pub struct GroupMachine {
     pub(super) refresh_states: FastMap<Arc<str>, RefreshState>,
     /// The rebalances that are logged as begun.
     pub(super) rebalances: BTreeMap<Arc<str>, Rebalance>,
+    pub(super) history: History,
     pub(super) settings: Arc<Settings>,
     /// Whether the log is still being loaded. Its records then replace the groups in memory.
     pub(super) is_loading: bool,
@@ -203,6 +208,7 @@ impl GroupMachine {
             timers: Timers::default(),
             refresh_states: FastMap::default(),
             rebalances: BTreeMap::new(),
+            history: History::default(),
             settings,
             is_loading: true,
             unremoved_topics: Vec::new(),

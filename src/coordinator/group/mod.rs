@@ -24,6 +24,8 @@ pub(crate) mod consumer;
 mod describe;
 mod events;
 #[cfg(test)]
+mod history_test;
+#[cfg(test)]
 mod kafka_load_test;
 mod machine;
 pub mod modern;

@@ -1,10 +1,11 @@
-//! Logs the rebalances of groups of all types.
+//! Logs the rebalances of groups of all types, and passes them to the history for the console.
 //!
 //! A rebalance begins with its first cause, and ends when the group is stable or empty. It has one
 //! line at each end; further causes are counted for the last line, and logged at the level debug.
 //! Only handlers call these functions, so replayed records leave no lines.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::machine::{EventContext, GroupMachine};
@@ -14,11 +15,15 @@ use super::state::rebalance::{Cause, Reason, Rebalance};
 use barnabas_base::examples::Examples;
 use barnabas_base::logging::{debug, info};
 use barnabas_base::order::OrderBy;
+use barnabas_metadata::names::GROUP_METADATA_TOPIC;
 
 const LOGGER: &str = "barnabas::coordinator::group::rebalance_log";
 
 /// How often a rebalance that gets further causes is logged again.
 const REPEAT_AFTER: Duration = Duration::from_secs(60);
+
+/// The most rebalances that the histories of all partitions of `__consumer_offsets` keep together.
+const HISTORY_REBALANCES_MAX: usize = 20_000;
 
 impl GroupMachine {
     /// The cause that a member gives. It has the client of the member if the group has the member.
@@ -72,6 +77,7 @@ impl GroupMachine {
                 "a rebalance has a further cause"
             );
             rebalance.add(cause);
+            self.history.add_cause(id, cause, now);
             if rebalance.logged_at + REPEAT_AFTER <= now {
                 rebalance.logged_at = now;
                 log_progress(rebalance, "a rebalance continues", id, group, now);
@@ -92,6 +98,9 @@ impl GroupMachine {
         };
         rebalance.add(cause);
         self.rebalances.insert(id.clone(), rebalance);
+        if self.settings.keeps_history.load(Ordering::Relaxed) {
+            self.history.begin(id, cause, ctx.now);
+        }
     }
 
     /// The same for a member of the group that has sent no reason.
@@ -108,17 +117,19 @@ impl GroupMachine {
 
     /// Logs the end of the current rebalance if the group is stable or empty.
     pub(super) fn log_end_of_rebalance(&mut self, ctx: &EventContext, id: &str) {
+        let now = ctx.now.instant;
+        self.history.update_waits(id, &self.groups, now);
         if self.rebalances.contains_key(id)
             && let Some(group) = self.groups.get(id).filter(|it| !it.is_rebalancing())
             && let Some(rebalance) = self.rebalances.remove(id)
         {
-            log_progress(
-                &rebalance,
-                "a rebalance has ended",
-                id,
-                group,
-                ctx.now.instant,
-            );
+            log_progress(&rebalance, "a rebalance has ended", id, group, now);
+            let (_, epoch) = group.size_and_epoch();
+            self.history.end(id, epoch, now, || {
+                let image = (self.settings.view)().image;
+                let topic = image.topics.topic_by_name(GROUP_METADATA_TOPIC);
+                HISTORY_REBALANCES_MAX.div_ceil(topic.map_or(1, |it| it.partitions.len().max(1)))
+            });
         }
     }
 

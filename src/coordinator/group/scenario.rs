@@ -2,7 +2,7 @@
 //! `_test` files.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,8 +13,8 @@ use super::records::GroupRecord;
 use super::requests::{
     Client, CommitOffsets, CommittedPartition, CommittedTopic, DeleteGroups, DeleteOffsets,
     DescribeGroups, DescribedGroup, FetchOffsets, FetchedOffset, FetchedTopic, Heartbeat,
-    JoinGroup, JoinResult, LeaveGroup, LeavingMember, ListGroups, ListedGroup, RequestedTopic,
-    SyncGroup, TopicFilter,
+    JoinGroup, JoinResult, LeaveGroup, LeavingMember, ListGroups, ListRebalances, ListedGroup,
+    ListedRebalance, RequestedTopic, SyncGroup, TopicFilter,
 };
 use super::state::group::Group;
 use crate::entry::{Producer, StoredRecord as _};
@@ -97,6 +97,7 @@ fn test_settings(options: &[(&str, &str)], cluster: Arc<Mutex<MetadataView>>) ->
         uuid: Box::new(move || Uuid([next.fetch_add(1, Ordering::Relaxed); 16])),
         record_fits: Box::new(|record| record.value().map_or(0, |value| value.len()) <= 10_000),
         has_memory_for: Box::new(|_| true),
+        keeps_history: Arc::new(AtomicBool::new(true)),
     })
 }
 
@@ -557,6 +558,20 @@ impl GroupScenario {
         });
         let describe = |it: &ListedGroup| format!("{} {} {}", it.group, it.protocol_type, it.state);
         listed.iter().map(describe).collect()
+    }
+
+    pub(super) fn rebalances(&mut self) -> Vec<ListedRebalance> {
+        let group = self.group.clone();
+        self.requests(ListRebalances { group })
+    }
+
+    /// The late members of the newest rebalance, such as `ann 3s removed`.
+    pub(super) fn late_members(&mut self) -> Vec<String> {
+        let late = self.rebalances().remove(0).late.into_iter().map(|it| {
+            let end = if it.is_removed { " removed" } else { "" };
+            format!("{} {:?}{end}", it.member.id, it.waited)
+        });
+        late.collect()
     }
 
     /// The group records written since the last call.

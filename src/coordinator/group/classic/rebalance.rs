@@ -118,6 +118,7 @@ impl GroupMachine {
     }
 
     pub(super) fn complete_join_if_all_joined(&mut self, ctx: &mut EventContext, id: &Arc<str>) {
+        self.history.update_waits(id, &self.groups, ctx.now.instant);
         let Some(group) = self.classic(id) else {
             return;
         };

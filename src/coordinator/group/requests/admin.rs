@@ -1,6 +1,7 @@
 //! Requests that list, describe and delete groups, and their results.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -74,4 +75,40 @@ pub struct GroupSummary {
     pub offsets: Vec<(TopicPartition, i64)>,
     /// The initialized partitions of a share group, whose offsets are at the share coordinator.
     pub share_partitions: Assignment,
+}
+
+/// Returns the latest rebalances of a group, newest first, for the console.
+#[derive(Clone, Debug)]
+pub struct ListRebalances {
+    pub group: Arc<str>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedRebalance {
+    /// The beginning, in milliseconds since 1970.
+    pub at_ms: i64,
+    /// The duration, and the generation or group epoch at the end; `None` while it goes on.
+    pub end: Option<(Duration, i32)>,
+    /// The first cause.
+    pub reason: &'static str,
+    /// The words of the client that caused it (KIP-800). They may name topics.
+    pub client_reason: Option<Arc<str>>,
+    pub member: Option<NamedMember>,
+    /// The members that took longest, the slowest first.
+    pub late: Vec<LateMember>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NamedMember {
+    pub id: Arc<str>,
+    pub client: Client,
+}
+
+/// A member for which a rebalance has waited.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LateMember {
+    pub member: NamedMember,
+    pub waited: Duration,
+    /// Whether the wait ended because the member was removed from the group.
+    pub is_removed: bool,
 }

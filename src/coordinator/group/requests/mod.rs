@@ -19,7 +19,10 @@ mod streams;
 
 use std::collections::BTreeMap;
 
-pub use self::admin::{DeleteGroups, DescribeGroups, DescribedGroup, GroupSummary, ListGroups};
+pub use self::admin::{
+    DeleteGroups, DescribeGroups, DescribedGroup, GroupSummary, LateMember, ListGroups,
+    ListRebalances, ListedRebalance, NamedMember,
+};
 pub(crate) use self::admin::{DescribedMember, ListedGroup, SummarizeGroups};
 pub(crate) use self::classic::JoinedMember;
 pub use self::classic::{
@@ -62,6 +65,7 @@ define_requests! {
     DeleteOffsets -> Result<PerPartition<Result<(), ErrorCode>>, ErrorCode>;
     ListGroups -> Vec<ListedGroup>;
     SummarizeGroups -> Vec<GroupSummary>;
+    ListRebalances -> Vec<ListedRebalance>;
     DescribeGroups -> Vec<Result<DescribedGroup, Refusal>>;
     DeleteGroups -> Vec<Result<(), ErrorCode>>;
     DeleteTopicOffsets -> ();

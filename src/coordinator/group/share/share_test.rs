@@ -368,3 +368,15 @@ fn tombstones_of_a_share_group_leave_a_later_group_of_another_type() {
     }
     assert_eq!(story.group.listed_groups(), ["g consumer Stable"]);
 }
+
+#[test]
+fn the_history_has_the_member_that_got_its_assignment_last() {
+    let mut story = share_group(&[]);
+    story.heartbeats("ann", 0, &["t"]);
+    story.group.sleeps(secs(2));
+    story.heartbeats("bob", 0, &["t"]);
+    story.group.sleeps(secs(3));
+    story.heartbeats("ann", 2, &[]);
+    assert_eq!(story.group.late_members(), ["ann 3s"]);
+    assert_eq!(story.group.rebalances()[0].end, Some((secs(3), 3)));
+}

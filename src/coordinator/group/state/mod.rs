@@ -11,10 +11,12 @@
 //! - `tasks`: sets of the tasks of a streams group.
 //! - `offsets`: committed and pending offsets.
 //! - `rebalance`: the causes of a rebalance, for the log.
+//! - `history`: the latest rebalances and their late members, for the console.
 
 pub(super) mod classic;
 pub(super) mod consumer;
 pub(super) mod group;
+pub(super) mod history;
 pub(super) mod offsets;
 pub(super) mod rebalance;
 pub(super) mod share;

@@ -48,6 +48,19 @@ pub(crate) struct Rebalance {
 }
 
 impl Reason {
+    /// Whether the member that is the cause has been removed against its will.
+    pub(crate) fn is_removal(self) -> bool {
+        matches!(
+            self,
+            Self::RemovedByAdministrator
+                | Self::SessionExpired
+                | Self::DidNotRejoin
+                | Self::DidNotSync
+                | Self::DidNotRevoke
+                | Self::GroupTooLarge
+        )
+    }
+
     pub(crate) fn text(self) -> &'static str {
         match self {
             Self::Joined => "a member has joined",
@@ -95,25 +108,13 @@ impl Rebalance {
         let Some(member) = &cause.member else {
             return;
         };
-        match cause.reason {
-            Reason::Joined => self.joined.add(member),
-            Reason::Left => self.left.add(member),
-            Reason::RemovedByAdministrator
-            | Reason::SessionExpired
-            | Reason::DidNotRejoin
-            | Reason::DidNotSync
-            | Reason::DidNotRevoke
-            | Reason::GroupTooLarge => {
-                let reason = cause.reason.text();
-                self.removed.add(format_args!("{member} ({reason})"));
-            }
-            Reason::SubscriptionChanged
-            | Reason::LeaderRejoined
-            | Reason::StaticMemberReplaced
-            | Reason::TopicsChanged
-            | Reason::MemberChanged
-            | Reason::OptionsChanged
-            | Reason::AssignmentTooLarge => {}
+        if cause.reason == Reason::Joined {
+            self.joined.add(member);
+        } else if cause.reason == Reason::Left {
+            self.left.add(member);
+        } else if cause.reason.is_removal() {
+            let reason = cause.reason.text();
+            self.removed.add(format_args!("{member} ({reason})"));
         }
     }
 }

@@ -247,3 +247,14 @@ fn a_topology_that_kafka_could_not_load_is_refused() {
     }
     assert_eq!(group.new_records(), []);
 }
+
+#[test]
+fn the_history_has_the_member_that_kept_its_tasks() {
+    let mut group = group_in_handover(&[]);
+    group.beats(heartbeat("a", 2));
+    group.sleeps(secs(4));
+    group.beats(owning("a", 2, &[0, 1], &[]));
+    group.beats(heartbeat("b", 3));
+    assert_eq!(group.late_members(), ["a 4s"]);
+    assert_eq!(group.rebalances()[0].end, Some((secs(4), 3)));
+}
