@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 
+use super::activity::RequestWatcher;
 use super::context::NodeContext;
 use super::serve::ReplyFuture;
 use barnabas_net::memory_pool::MemoryPool;
@@ -54,10 +55,14 @@ async fn admit_large(
     }
     if reservation.is_none() {
         let api = context.api_name;
+        let cause = format!(
+            "the {api} request needs {bytes} bytes of memory, which other requests keep (node.memory.bytes)"
+        );
+        if let Some(watcher) = RequestWatcher::begin(&context) {
+            watcher.record_close(&cause);
+        }
         return Err(CloseConnection {
-            cause: format!(
-                "the {api} request needs {bytes} bytes of memory, which other requests keep (node.memory.bytes)"
-            ),
+            cause,
             client_id: context.client_id,
         });
     }

@@ -27,6 +27,7 @@ use barnabas_coordinator::txn_coordinator::TxnCoordinator;
 use barnabas_machine::request::Request;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::view::BrokerAddress;
+use barnabas_net::activity::Activity;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_quorum::{PublishedImage, QuorumView};
 use barnabas_registry::Registry;
@@ -83,6 +84,8 @@ pub struct NodeServices {
     pub budgets: Budgets,
     /// `None` unless the node serves metrics.
     pub request_stats: Option<Arc<RequestStats>>,
+    /// What the console shows of clients. That of a controller never records.
+    pub activity: Arc<Activity>,
 }
 
 impl NodeServices {
@@ -295,6 +298,22 @@ impl NodeContext {
 }
 
 impl RequestContext {
+    /// The context in which this process acts for a session, with the current metadata.
+    pub fn without_request(broker: &Arc<BrokerServices>, session: Session) -> Self {
+        let common = NodeContext {
+            node: WorkerRef::new(broker.node.clone()),
+            session: Arc::new(session),
+            api_name: "Console",
+            version: 0,
+            estimated_bytes: 0,
+            client_id: None,
+            metadata: WorkerRef::new(broker.node.metadata.borrow().clone()),
+            throttle: None,
+        };
+        let broker = WorkerRef::new(broker.clone());
+        Self { broker, common }
+    }
+
     /// The replica of a partition that this node hosts.
     pub(crate) fn hosted_partition(
         &self,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tracing::{Level, enabled};
 
+use super::activity;
 use super::admin::loggers::REQUEST_LOG_TARGET;
 use super::admission::{Demand, UNCOUNTED_BYTES, admit};
 use super::context::{NodeContext, NodeServices, RequestContext};
@@ -226,7 +227,11 @@ fn accept_request<'a, H>(
     mut frame: Bytes,
     select: impl FnOnce(&'a Api) -> Option<H>,
 ) -> Result<Accepted<H>, Result<EncodedReply, CloseConnection>> {
-    let close = |cause, client_id| Err(Err(CloseConnection { cause, client_id }));
+    let close = |cause, client_id| {
+        let close = CloseConnection { cause, client_id };
+        activity::record_bad_header(&node, session, &close);
+        Err(Err(close))
+    };
     let Some(prefix) = RequestPrefix::parse(&frame) else {
         let len = frame.len();
         let cause = format!("a frame of {len} bytes is too short for a request header");

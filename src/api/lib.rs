@@ -26,6 +26,7 @@
 //! - `serve`: decodes requests and encodes responses.
 //! - `summary`: what a request has cost.
 //! - `stats`: counts requests for metrics.
+//! - `activity`: clients, refusals and rebalances, for the console.
 //! - `response_errors`: where responses have their error codes.
 //! - `context`: the parts of the broker that handlers use.
 //! - `workers`: references to them for each thread.
@@ -39,6 +40,7 @@
 //! - `text`: names and error messages in responses.
 
 mod access;
+pub mod activity;
 pub mod admin;
 mod admission;
 pub mod auto_creation;

@@ -11,8 +11,9 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use kafka_protocol::protocol::{Decodable, StrBytes};
 
+use super::activity::RequestWatcher;
 use super::context::NodeContext;
-use super::response_errors::ResponseErrors;
+use super::response_errors::{ResponseError, ResponseErrors};
 use super::stats::RequestMeter;
 use super::summary::RequestSummary;
 use super::throttle::{ClientThrottle, ThrottledResponse};
@@ -98,7 +99,7 @@ where
     H: FnOnce(D, Arc<R>) -> F,
     F: Future<Output = Result<Reply<T>, Refusal>>,
 {
-    let mut execution = Execution::begin(&context, call.facts);
+    let mut execution = Execution::of_request(&context, &call);
     let version = execution.version;
     let decoded = execution.measure(|| R::decode(&mut call.body, version).map(Arc::new));
     // The decoded request refers to the parts of the frame that it needs; the rest can be freed.
@@ -138,11 +139,21 @@ pub struct Execution {
     client_id: Option<StrBytes>,
     throttle: Option<Arc<ClientThrottle>>,
     meter: Option<RequestMeter>,
+    /// `None` unless the broker records its activity.
+    watcher: Option<Box<RequestWatcher>>,
     summary: RequestSummary,
 }
 
 impl Execution {
-    pub fn begin(context: &NodeContext, call: RequestFacts) -> Self {
+    pub fn of_request(context: &NodeContext, call: &ReceivedRequest) -> Self {
+        let mut execution = Self::begin(context, call.facts);
+        if let Some(watcher) = &mut execution.watcher {
+            watcher.read_group(&call.body);
+        }
+        execution
+    }
+
+    pub(crate) fn begin(context: &NodeContext, call: RequestFacts) -> Self {
         let client_id = context.client_id.as_deref();
         Self {
             meter: match &context.node.request_stats {
@@ -154,6 +165,7 @@ impl Execution {
                 )),
                 Some(_) | None => None,
             },
+            watcher: RequestWatcher::begin(context),
             api_name: context.api_name,
             allows_pipelining: call.allows_pipelining,
             version: context.version,
@@ -205,6 +217,9 @@ impl Execution {
         let client_id = self.client_id.clone();
         if let Some(meter) = &mut self.meter {
             meter.closes_connection();
+        }
+        if let Some(watcher) = &self.watcher {
+            watcher.record_close(&cause);
         }
         self.end(None)?;
         Err(CloseConnection { cause, client_id })
@@ -262,7 +277,10 @@ impl Execution {
             self.summary.throttle_ms = throttle.response_ready(&self.summary, field);
         }
         if let (Some(meter), Some(response)) = (&mut self.meter, &response) {
-            response.error_codes(&mut |code| meter.error(code));
+            response.errors(&mut |error| meter.error(error.code));
+        }
+        if let (Some(watcher), Some(response)) = (&self.watcher, &response) {
+            watcher.record_errors(&|visit| response.errors(visit));
         }
         let (correlation_id, version) = (self.correlation_id, self.version);
         let bytes_max = self.response_bytes_max;
@@ -287,6 +305,9 @@ impl Execution {
                 error!(api, version, %error, "a response cannot be encoded; this is a bug in the broker");
                 "the response cannot be encoded".into()
             };
+            if let Some(watcher) = &self.watcher {
+                watcher.record_close(&cause);
+            }
             CloseConnection {
                 cause,
                 client_id: self.client_id,
@@ -299,7 +320,7 @@ impl Execution {
 trait AnyResponse {
     fn throttle_field(&mut self) -> Option<&mut i32>;
 
-    fn error_codes(&self, visit: &mut dyn FnMut(i16));
+    fn errors(&self, visit: &mut dyn FnMut(&ResponseError<'_>));
 
     fn take_frame(
         &mut self,
@@ -314,7 +335,7 @@ impl<T: EncodeResponse + ThrottledResponse + ResponseErrors> AnyResponse for Opt
         self.as_mut()?.throttle_time_ms()
     }
 
-    fn error_codes(&self, visit: &mut dyn FnMut(i16)) {
+    fn errors(&self, visit: &mut dyn FnMut(&ResponseError<'_>)) {
         if let Some(response) = self {
             response.visit_errors(visit);
         }

@@ -14,6 +14,7 @@ use super::dispatch::{
 use super::serve::{self, ReplyFuture};
 use super::workers::BrokerHandles;
 use barnabas_client::LocalController;
+use barnabas_net::activity::Activity;
 use barnabas_net::{Received, Replies, Service};
 use barnabas_protocol::chunk::Chunks;
 use barnabas_protocol::error::Refusal;
@@ -69,6 +70,10 @@ impl Service for ApiDispatcher {
 
     fn address_limits(&self) -> Arc<AddressLimits> {
         self.node().metadata.borrow().image.quotas.of_addresses()
+    }
+
+    fn activity(&self) -> Option<&Activity> {
+        Some(&self.node().activity)
     }
 
     fn call(&self, session: &Arc<Session>, frame: Bytes) -> ReplyFuture {

@@ -56,7 +56,8 @@ pub fn api_versions(
     }
     check_receiver(ctx, request)?;
     let serves_metrics = ctx.node.serves_metrics();
-    if serves_metrics && ctx.version >= FIRST_VERSION_WITH_SOFTWARE_NAME {
+    let keeps_software = serves_metrics || ctx.node.activity.is_recording();
+    if keeps_software && ctx.version >= FIRST_VERSION_WITH_SOFTWARE_NAME {
         ctx.session.software.get_or_init(|| {
             Arc::new(ClientSoftware {
                 name: cut_property(&request.client_software_name).into(),

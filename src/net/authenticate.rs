@@ -27,12 +27,14 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Request, StrBytes};
 
+use super::activity::{NAME_BYTES_MAX, Refused, RefusedClient};
 use super::receive::{self, Socket};
 use super::{EncodedReply, Service};
 use barnabas_authentication::sasl::credentials::StoredCredentials;
 use barnabas_authentication::sasl::listener::{EnabledMechanism, ListenerSasl};
 use barnabas_authentication::sasl::step::{Identity, Rejection, Step};
 use barnabas_base::logging::{debug, warn};
+use barnabas_base::shorten::shorten;
 use barnabas_os::clock;
 use barnabas_os::log_limit::LogLimit;
 use barnabas_protocol::chunk::{Chunk, Chunks};
@@ -328,16 +330,43 @@ impl<'a> Login<'a> {
 
     fn log(&mut self, rejection: &Rejection) {
         if !std::mem::replace(&mut self.is_logged, true) {
+            record_failure(self.service, self.session, rejection);
             log_failure(self.session, self.log_limit, self.mechanism, rejection);
         }
     }
 }
 
 /// Logs that the session of a client has ended before its latest request.
-pub(super) fn log_expiry(session: &Session, limit: &LogLimit, ended: &LimitedSession) {
+pub(super) fn log_expiry(
+    service: &dyn Service,
+    session: &Session,
+    limit: &LogLimit,
+    ended: &LimitedSession,
+) {
     let rejection = Rejection::because("the session has expired, and was not renewed");
     let rejection = rejection.of_user(session.principal.name());
+    record_failure(service, session, &rejection);
     log_failure(session, limit, Some(ended.mechanism), &rejection);
+}
+
+/// Records a failed login for the console.
+fn record_failure(service: &dyn Service, session: &Session, why: &Rejection) {
+    let activity = service.activity().filter(|it| it.is_recording());
+    let Some((activity, mut client)) =
+        activity.and_then(|it| Some((it, RefusedClient::of(session)?)))
+    else {
+        return;
+    };
+    // The cause may show whether a user exists, so it is not for all anonymous clients to see.
+    client.principal = None;
+    if let Some(user) = why.user.as_deref().filter(|_| why.is_user_known) {
+        client.user = shorten(user, NAME_BYTES_MAX);
+    }
+    let refused = Refused {
+        error: Some(ErrorCode::SaslAuthenticationFailed),
+        ..Refused::because(&why.cause)
+    };
+    activity.record(&client, refused);
 }
 
 fn log_failure(session: &Session, limit: &LogLimit, mechanism: Option<&str>, why: &Rejection) {

@@ -3,8 +3,9 @@
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
+use crate::activity::Activity;
 use crate::connection::serve_connection;
-use crate::connection::tests::{encode_frames, listener_context, register_connection};
+use crate::connection::tests::{encode_frames, recording_context, register_connection};
 use barnabas_authentication::sasl::testkit::{PLAIN, Stored, listener};
 use barnabas_os::clock;
 use barnabas_os::net::{TcpStream, connected_sockets};
@@ -15,10 +16,10 @@ const HANDSHAKE: &str = "\0\x11\0\0\0\0\0\0\0\0\0\x05PLAIN";
 const ACCEPTED_HANDSHAKE: &str = "\0\0\0\0\0\0\0\0\0\x01\0\x05PLAIN";
 
 /// Talks to a connection whose sessions last an hour.
-async fn with_connection(talk: impl AsyncFnOnce(&mut Client)) {
+async fn with_connection(talk: impl AsyncFnOnce(&mut Client)) -> Arc<Activity> {
     let (client, server) = connected_sockets().await;
     let (guard, session) = register_connection(server).await;
-    let mut context = listener_context();
+    let (mut context, activity) = recording_context();
     let entry = format!("{PLAIN} user_ann=a user_bob=b");
     Arc::get_mut(&mut context).unwrap().authentication = Some(Authentication {
         sasl: Arc::new(listener(
@@ -30,6 +31,7 @@ async fn with_connection(talk: impl AsyncFnOnce(&mut Client)) {
     });
     let talk = async { talk(&mut Client(client)).await };
     tokio::join!(Box::pin(serve_connection(guard, session, context)), talk);
+    activity
 }
 
 struct Client(TcpStream);
@@ -122,4 +124,20 @@ async fn a_renewal_keeps_the_order_of_responses_and_the_principal() {
         client.expect_end().await;
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_failed_login_is_recorded_with_its_name_only_if_that_is_a_user() {
+    for (message, user) in [("\0ann\0wrong", "ann"), ("\0secret\0ann", "ANONYMOUS")] {
+        let activity = with_connection(async |client| {
+            client.send(&[HANDSHAKE, message]).await;
+            client.expect(&[ACCEPTED_HANDSHAKE]).await;
+            client.expect_end().await;
+        })
+        .await;
+        let entry = activity.refusals().remove(0);
+        let error = Some(ErrorCode::SaslAuthenticationFailed);
+        assert_eq!((&*entry.client.user, entry.refused.error), (user, error));
+        assert_eq!(entry.client.principal, None);
+    }
 }

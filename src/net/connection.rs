@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::net::Shutdown;
+use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -16,6 +16,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::task::coop;
 
+use super::activity::RefusedClient;
 use super::authenticate::{
     self, Admission, Authentication, LimitedSession, Login, LoginFailure, Renewal,
 };
@@ -35,7 +36,7 @@ use barnabas_os::net::TcpStream;
 use barnabas_os::tasks::Tasks;
 use barnabas_os::{clock, wake_ups};
 use barnabas_protocol::chunk::{Chunk, Chunks};
-use barnabas_protocol::frame::FrameBuffer;
+use barnabas_protocol::frame::{BadFrame, FrameBuffer};
 use barnabas_security::session::Session;
 
 const LOGGER: &str = "barnabas::net::connection";
@@ -129,6 +130,22 @@ pub(super) struct ListenerContext {
 }
 
 impl ListenerContext {
+    /// Records for the console why a connection is refused before its client is identified.
+    pub(super) fn record_refusal(&self, peer: SocketAddr, cause: &str) {
+        if let Some(activity) = self.service.activity() {
+            activity.record_cause(|| Some(RefusedClient::unidentified(peer.ip())), cause);
+        }
+    }
+
+    #[cold]
+    fn refuse_frame(&self, session: &Session, bad: BadFrame) -> CloseConnection {
+        let cause = describe_bad_frame(bad, FRAME_LIMITS);
+        if let Some(activity) = self.service.activity() {
+            activity.record_cause(|| RefusedClient::of(session), &cause);
+        }
+        CloseConnection::new(cause)
+    }
+
     /// Executes the leading requests that need no waiting, and queues their replies. Returns their
     /// number, or `None` if the first request needs a handler.
     fn execute_immediately(
@@ -182,6 +199,7 @@ pub(super) async fn serve_connection(
     if is_secured && !Box::pin(connection.identify_client()).await {
         return;
     }
+    connection.guard.set_session(&connection.session);
     loop {
         if let Err(end) = connection.process_events().await {
             log_end(&connection.session, &end);
@@ -279,6 +297,7 @@ impl Connection {
         };
         match &end {
             EndReason::ClosedByServer(CloseConnection { cause, .. }) => {
+                self.context.record_refusal(self.session.peer, cause);
                 if let Some(line) = self.context.log_limit.admit() {
                     let (Session { listener, peer, .. }, omitted) = (&*self.session, line.omitted);
                     warn!(%listener, %peer, client = "unknown", cause, omitted, "connection closed");
@@ -325,6 +344,7 @@ impl Connection {
         if logged_in.principal != session.principal {
             // The requests before the login have counted for another user.
             session.traffic.take();
+            session.client.take();
         }
         session.principal = logged_in.principal;
         self.session = Arc::new(session);
@@ -337,7 +357,10 @@ impl Connection {
             return Ok(());
         };
         if admission == Admission::Expired {
-            authenticate::log_expiry(&self.session, &self.context.log_limit, &previous);
+            let ListenerContext {
+                service, log_limit, ..
+            } = &*self.context;
+            authenticate::log_expiry(&**service, &self.session, log_limit, &previous);
             return Err(EndReason::NotAuthenticated);
         }
         // The responses to earlier requests come first.
@@ -353,6 +376,7 @@ impl Connection {
             previous,
         };
         let renewed = self.log_in(Some(renewal)).await;
+        self.guard.set_session(&self.session);
         let stats = &self.context.stats;
         count_login(&renewed, &stats.renewed_logins, &stats.failed_renewals);
         renewed
@@ -424,7 +448,7 @@ impl Connection {
         let size = self
             .frames
             .next_frame_size(service.frame_limit())
-            .map_err(|bad| CloseConnection::new(describe_bad_frame(bad, FRAME_LIMITS)))?;
+            .map_err(|bad| self.context.refuse_frame(&self.session, bad))?;
         let Some(size) = size else {
             return Ok(NextFrame::Incomplete);
         };

@@ -2,6 +2,7 @@ use futures_util::future::BoxFuture;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
+use crate::activity::Activity;
 use crate::limits::ConnectionLimits;
 use crate::memory_limits::MemoryLimits;
 use crate::registry::{AcceptingListener, Connections};
@@ -85,7 +86,46 @@ async fn responses_to(sent: &[&str], ends_sending: bool) -> String {
     tokio::join!(serve_connection(guard, session, listener_context()), talk).1
 }
 
+/// An [`EchoService`] that records its activity.
+struct RecordingService(Arc<Activity>);
+
+impl Service for RecordingService {
+    fn frame_limit(&self) -> usize {
+        EchoService.frame_limit()
+    }
+
+    fn activity(&self) -> Option<&Activity> {
+        Some(&self.0)
+    }
+
+    fn call(
+        &self,
+        session: &Arc<Session>,
+        frame: Bytes,
+    ) -> BoxFuture<'static, Result<EncodedReply, CloseConnection>> {
+        EchoService.call(session, frame)
+    }
+
+    fn refuse(&self, frame: Bytes, refusal: &barnabas_protocol::error::Refusal) -> Option<Chunks> {
+        EchoService.refuse(frame, refusal)
+    }
+}
+
+pub(crate) fn recording_context() -> (Arc<ListenerContext>, Arc<Activity>) {
+    let (mut context, activity) = (listener_context(), Arc::<Activity>::default());
+    activity.start();
+    Arc::get_mut(&mut context).unwrap().service = Arc::new(RecordingService(activity.clone()));
+    (context, activity)
+}
+
 pub(crate) async fn register_connection(stream: TcpStream) -> (ConnectionGuard, Arc<Session>) {
+    register_in(&Connections::new(), stream).await
+}
+
+async fn register_in(
+    connections: &Arc<Connections>,
+    stream: TcpStream,
+) -> (ConnectionGuard, Arc<Session>) {
     let config = barnabas_config::BrokerConfig::from_properties(&[])
         .unwrap()
         .0;
@@ -98,9 +138,7 @@ pub(crate) async fn register_connection(stream: TcpStream) -> (ConnectionGuard, 
     };
     let peer = stream.peer_addr().unwrap();
     let local = stream.local_addr().unwrap();
-    let guard = Connections::new()
-        .register(accepting, stream, peer)
-        .unwrap();
+    let guard = connections.register(accepting, stream, peer).unwrap();
     let kind = ListenerKind::Broker;
     let session = Session {
         listener,
@@ -115,6 +153,7 @@ pub(crate) async fn register_connection(stream: TcpStream) -> (ConnectionGuard, 
         watches_exit: Default::default(),
         traffic: Default::default(),
         software: Default::default(),
+        client: Default::default(),
     };
     (guard, Arc::new(session))
 }
@@ -251,4 +290,22 @@ async fn only_the_connection_of_the_throttled_client_pauses() {
         () = serve_connection(guard, session, listener_context()) => panic!("it ended"),
         () = talk => {}
     }
+}
+
+#[tokio::test]
+async fn the_activity_has_an_open_connection_and_then_the_cause_of_its_end() {
+    let (mut client, server) = connected_sockets().await;
+    let (connections, (context, activity)) = (Connections::new(), recording_context());
+    activity.set_connections(&connections);
+    let (guard, session) = register_in(&connections, server).await;
+    let talk = async {
+        client.write_all(&encode_frames(&["a"])).await.unwrap();
+        client.read_u8().await.unwrap();
+        assert_eq!(activity.sessions()[0].0.peer, client.local_addr().unwrap());
+        client.write_all(&[0x16, 3, 1, 0]).await.unwrap();
+    };
+    tokio::join!(serve_connection(guard, session, context), talk);
+    assert!(activity.sessions().is_empty());
+    let cause = activity.refusals().remove(0).refused.message.unwrap();
+    assert_eq!(&*cause, "the client uses TLS, but this listener does not");
 }

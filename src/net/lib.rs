@@ -5,6 +5,7 @@
 //! - `address_quotas`: the rate of new connections from each IP address.
 //! - `registry`: all open connections of a node; closes idle ones.
 //! - `stats`: the counters of a listener.
+//! - `activity`: the clients and the latest refusals, for the console.
 //! - `connection`: the task that serves one connection.
 //! - `authenticate`: the SASL login of a connection.
 //! - `receive`: reads frames.
@@ -20,6 +21,7 @@
 //! - `tls_writer`: `writer` with TLS.
 //! - `tls_buffer`: the memory of encrypted records.
 
+pub mod activity;
 mod address_quotas;
 pub mod authenticate;
 pub mod budget;
@@ -46,6 +48,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use kafka_protocol::protocol::StrBytes;
 
+use self::activity::Activity;
 use barnabas_protocol::chunk::Chunks;
 use barnabas_protocol::error::Refusal;
 use barnabas_security::quota::limits::AddressLimits;
@@ -59,6 +62,11 @@ pub trait Service: Send + Sync + 'static {
     /// The current quotas of IP addresses.
     fn address_limits(&self) -> Arc<AddressLimits> {
         Arc::default()
+    }
+
+    /// Where refused connections are recorded.
+    fn activity(&self) -> Option<&Activity> {
+        None
     }
 
     /// Executes one request. The connection's next request starts only after this future completes.

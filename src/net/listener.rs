@@ -104,6 +104,9 @@ impl Listener {
         if let Some(status) = authentication.as_ref().and_then(|it| it.sasl.key_status()) {
             stats.token_keys.get_or_init(|| status);
         }
+        if let Some(activity) = service.activity() {
+            activity.set_connections(&connections);
+        }
         let acceptor = Acceptor {
             is_protected: group.protected_listener.as_deref() == Some(&*self.name),
             context: Arc::new(ListenerContext {
@@ -170,9 +173,11 @@ impl Acceptor {
                     quotas.refresh(self.context.service.address_limits());
                     let Some(stream) = quotas.admit(stream, peer, rules.limits.window) else {
                         self.context.stats.rejected.fetch_add(1, Ordering::Relaxed);
+                        let cause = "its IP address exceeds the quota connection_creation_rate";
+                        self.context.record_refusal(peer, cause);
                         continue;
                     };
-                    self.wait_for_capacity(&mut rules).await;
+                    self.wait_for_capacity(&mut rules, peer).await;
                     let stream = self.wait_for_descriptor(stream, &mut next_warning).await;
                     self.start_connection(&rules.limits, stream, peer);
                 }
@@ -195,7 +200,7 @@ impl Acceptor {
 
     /// Waits until the limits allow the connection that was just accepted. Meanwhile, further ones
     /// wait in the backlog of the operating system.
-    async fn wait_for_capacity(&self, limits: &mut CurrentLimits) {
+    async fn wait_for_capacity(&self, limits: &mut CurrentLimits, peer: SocketAddr) {
         let connections = &self.group.connections;
         limits
             .refresh(&self.group.options, &self.listener.name)
@@ -218,6 +223,8 @@ impl Acceptor {
             if !was_logged {
                 let listener = &self.listener.name;
                 info!(%listener, "new connections wait, since max.connections is reached");
+                let cause = "the connection has to wait, since max.connections is reached";
+                self.context.record_refusal(peer, cause);
                 was_logged = true;
             }
             tokio::select! {
@@ -288,6 +295,7 @@ impl Acceptor {
             let most = limits.connections_max_from(peer.ip().to_canonical());
             let cause = format!("its IP address already has {most} connections");
             warn!(%listener, %peer, client = "unknown", cause, "connection closed");
+            self.context.record_refusal(peer, &cause);
             return;
         };
         let (end, abort) = SessionEnd::abortable();
@@ -304,6 +312,7 @@ impl Acceptor {
             watches_exit: Default::default(),
             traffic: Default::default(),
             software: Default::default(),
+            client: Default::default(),
         });
         let run = connection::serve_connection(guard, session, self.context.clone());
         self.context.tasks.spawn_on_worker(

@@ -6,8 +6,8 @@
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Shutdown, SocketAddr};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -20,6 +20,7 @@ use barnabas_base::rate::{Limit, Rate};
 use barnabas_os::clock;
 use barnabas_os::net::TcpStream;
 use barnabas_os::tasks::Tasks;
+use barnabas_security::session::Session;
 
 const LOGGER: &str = "barnabas::net::registry";
 
@@ -60,6 +61,9 @@ pub(super) struct OpenConnection {
     pub(super) stream: TcpStream,
     listener: Arc<str>,
     peer: SocketAddr,
+    /// Set once the client is identified. A session must end with the task of its connection.
+    session: Mutex<Weak<Session>>,
+    opened_ms: u64,
     last_active_ms: AtomicU64,
     is_closing: AtomicBool,
     /// Whether the client takes a silent end of the connection for the exit of this process.
@@ -128,6 +132,17 @@ impl Connections {
         state.count_by_listener.get(listener).copied().unwrap_or(0)
     }
 
+    /// The sessions of all identified clients, each with its connect in milliseconds since 1970.
+    pub(super) fn sessions(&self) -> Vec<(Arc<Session>, i64)> {
+        let origin_ms = clock::wall_ms().saturating_sub_unsigned(self.elapsed_ms());
+        let state = self.state.lock();
+        let sessions = state.by_id.values().filter_map(|it| {
+            let session = it.session.lock().upgrade()?;
+            Some((session, origin_ms.saturating_add_unsigned(it.opened_ms)))
+        });
+        sessions.collect()
+    }
+
     /// Whether the client at this address has closed its connection, whose task may not be reading.
     /// Searches all connections.
     pub fn has_client_left(&self, listener: &str, peer: SocketAddr) -> bool {
@@ -149,11 +164,14 @@ impl Connections {
         stream: TcpStream,
         peer: SocketAddr,
     ) -> Option<ConnectionGuard> {
+        let opened_ms = self.elapsed_ms();
         let connection = Arc::new(OpenConnection {
             stream,
             listener: listener.name.clone(),
             peer,
-            last_active_ms: AtomicU64::new(self.elapsed_ms()),
+            session: Mutex::default(),
+            opened_ms,
+            last_active_ms: AtomicU64::new(opened_ms),
             is_closing: AtomicBool::new(false),
             watches_exit: AtomicBool::new(false),
         });
@@ -351,6 +369,10 @@ impl OpenConnection {
 impl ConnectionGuard {
     pub(super) fn stream(&self) -> &TcpStream {
         &self.connection.stream
+    }
+
+    pub(super) fn set_session(&self, session: &Arc<Session>) {
+        *self.connection.session.lock() = Arc::downgrade(session);
     }
 
     /// Sets whether a sign of life must precede the end of the connection.

@@ -203,7 +203,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Decodes a string; `None` for null.
-    pub(crate) fn text(&mut self) -> Result<Option<Cow<'a, str>>, Malformed> {
+    pub fn text(&mut self) -> Result<Option<Cow<'a, str>>, Malformed> {
         let Some(length) = self.length(LengthWidth::Short)? else {
             return Ok(None);
         };

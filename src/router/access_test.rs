@@ -18,7 +18,8 @@ use super::access_cases_test::{
 use super::faults::RequestControls;
 use super::new_interceptor;
 use super::table::APIS;
-use barnabas_api::context::{BrokerServices, NodeServices};
+use barnabas_api::activity;
+use barnabas_api::context::{BrokerServices, NodeServices, RequestContext};
 use barnabas_api::controller::{ActiveController, ControllerServices};
 use barnabas_api::definition::find_api;
 use barnabas_api::state::budgets::Budgets;
@@ -200,6 +201,7 @@ impl TestBroker {
             shutdown: Tasks::new(),
             authorizer,
             request_stats: None,
+            activity: Arc::default(),
             budgets: Budgets::new(node.options.startup_config()),
             client_rates: ClientRates::new(node.options.startup_config()),
         });
@@ -287,6 +289,7 @@ impl TestBroker {
                 watches_exit: Default::default(),
                 traffic: Default::default(),
                 software: Default::default(),
+                client: Default::default(),
             }),
             _parts: (node, quorum, dir),
         }
@@ -328,6 +331,13 @@ impl TestBroker {
             }
         }
         Some(frame.freeze())
+    }
+
+    /// The context in which the console asks for an anonymous user.
+    fn context(&self) -> RequestContext {
+        let session =
+            Session::without_connection("PLAINTEXT", ListenerKind::Broker, Principal::ANONYMOUS);
+        RequestContext::without_request(&self.services, session)
     }
 
     /// Replaces all ACLs.
@@ -389,6 +399,74 @@ fn error_codes(response: &str) -> Vec<i16> {
     codes.retain(|code| *code != 0);
     codes.dedup();
     codes
+}
+
+/// The refusals that the console shows, such as `2 OffsetCommit UNKNOWN_MEMBER_ID t g`.
+fn shown_refusals(broker: &TestBroker) -> Vec<String> {
+    let answer = activity::refusals(&broker.context()).unwrap();
+    let entries = answer["refusals"].as_array().unwrap().iter().map(|entry| {
+        let fields = ["count", "api", "error", "topic", "group"];
+        fields
+            .map(|it| entry[it].to_string())
+            .join(" ")
+            .replace('"', "")
+    });
+    entries.collect()
+}
+
+#[tokio::test]
+async fn the_console_shows_a_refusal_only_to_those_who_may_describe_its_names() {
+    let broker = TestBroker::new(&["READ group g"]).await;
+    broker.send(&offset_commit()).await;
+    assert!(shown_refusals(&broker).is_empty());
+    broker.send(&offset_commit()).await;
+    broker.send(&offset_commit()).await;
+    for allowed in ["DESCRIBE group g", "DESCRIBE topic t"] {
+        broker.set_acls(&[allowed, "DESCRIBE cluster"], &[]);
+        assert!(shown_refusals(&broker).is_empty(), "{allowed}");
+    }
+    broker.set_acls(&["DESCRIBE group g", "DESCRIBE topic t"], &[]);
+    let refused = "2 OffsetCommit TOPIC_AUTHORIZATION_FAILED t g";
+    assert_eq!(shown_refusals(&broker), [refused]);
+}
+
+#[tokio::test]
+async fn the_console_shows_the_refusals_of_others_only_with_describe_on_the_cluster() {
+    let mut broker = TestBroker::new(&["DESCRIBE group g"]).await;
+    activity::start(&broker.services);
+    Arc::make_mut(&mut broker.session).principal = Principal::user("bob".into());
+    let heartbeat = HeartbeatRequest::default().with_group_id(GroupId(text("g")));
+    broker.send_version(&heartbeat, 3).await;
+    broker.send_version(&heartbeat, 4).await;
+    assert!(shown_refusals(&broker).is_empty());
+    assert_eq!(
+        activity::refusals(&broker.context()).unwrap()["restricted"],
+        true
+    );
+    broker.set_acls(&["DESCRIBE group g", "DESCRIBE cluster"], &[]);
+    let refused = "2 Heartbeat GROUP_AUTHORIZATION_FAILED null g";
+    assert_eq!(shown_refusals(&broker), [refused]);
+}
+
+#[tokio::test]
+async fn the_console_shows_why_a_request_with_acks_0_has_closed_its_connection() {
+    let broker = TestBroker::new(EVERYTHING).await;
+    activity::start(&broker.services);
+    let data = produce_request::TopicProduceData::default()
+        .with_name(TopicName(text("lost")))
+        .with_partition_data(vec![Default::default()]);
+    let request = ProduceRequest::default().with_topic_data(vec![data]);
+    assert!(broker.call(request_frame(&request, 9)).await.is_none());
+    let closed = "1 Produce null null null";
+    let refused = "1 Produce UNKNOWN_TOPIC_OR_PARTITION lost null";
+    assert_eq!(shown_refusals(&broker), [closed, refused]);
+    let names_topic = || {
+        let answer = activity::refusals(&broker.context()).unwrap();
+        answer["refusals"][0].to_string().contains("lost")
+    };
+    assert!(names_topic());
+    broker.set_acls(EVERYTHING, &["DESCRIBE topic lost"]);
+    assert!(!names_topic());
 }
 
 #[test]

@@ -51,8 +51,10 @@ pub struct Session {
     pub watches_exit: OnceLock<()>,
     /// The counters of the client, from its first request on, if the node serves metrics.
     pub traffic: OnceLock<Arc<ClientTraffic>>,
-    /// Set by ApiVersions on a node that serves metrics.
+    /// Set by ApiVersions on a node that serves metrics or records its activity.
     pub software: OnceLock<Arc<ClientSoftware>>,
+    /// Set by the first request while the broker records its activity.
+    pub client: OnceLock<Arc<ClientName>>,
 }
 
 impl Session {
@@ -72,8 +74,17 @@ impl Session {
             watches_exit: Default::default(),
             traffic: Default::default(),
             software: Default::default(),
+            client: Default::default(),
         }
     }
+}
+
+/// Who has sent the first request of a session.
+#[derive(Debug)]
+pub struct ClientName {
+    pub id: Option<Arc<str>>,
+    /// Whether the client is a node of this cluster.
+    pub is_node: bool,
 }
 
 /// The library of a client, in its own words (KIP-511).

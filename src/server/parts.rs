@@ -120,6 +120,7 @@ impl NodeParts {
             budgets: Budgets::new(self.options.startup_config()),
             client_rates: ClientRates::new(self.options.startup_config()),
             request_stats: self.request_stats.clone(),
+            activity: Arc::default(),
         })
     }
 }

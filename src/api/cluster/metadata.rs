@@ -304,7 +304,8 @@ fn alive_brokers(ctx: &RequestContext) -> Vec<MetadataResponseBroker> {
         if node.id == ctx.node.node_id {
             let (broker, session) = (&ctx.broker, &ctx.session);
             let hints = &broker.reachability;
-            reachability::address_sent(hints, session, &node.host, node.port, &ctx.node.shutdown);
+            let (activity, tasks) = (&ctx.node.activity, &ctx.node.shutdown);
+            reachability::address_sent(hints, session, &node.host, node.port, activity, tasks);
         }
         MetadataResponseBroker::default()
             .with_node_id(BrokerId(node.id.0))

@@ -12,8 +12,10 @@ use kafka_protocol::messages::{BrokerId, ProduceResponse};
 use kafka_protocol::protocol::StrBytes;
 
 use super::traffic;
+use crate::activity::RequestWatcher;
 use crate::context::RequestContext;
 use crate::errors::partition_error;
+use crate::response_errors::ResponseErrors;
 use crate::serve::Reply;
 use crate::text::{to_str_bytes, topic_name};
 use barnabas_base::{LeaderEpoch, TopicId};
@@ -180,7 +182,7 @@ impl Outcomes {
     ) -> Reply<ProduceResponseFrame> {
         let (mut response, pending) = (self.response, self.pending);
         if self.acks == 0 {
-            return finish_without_response(&response);
+            return finish_without_response(ctx, &response);
         }
         if pending.is_empty() {
             add_current_leaders(ctx, &mut response);
@@ -274,7 +276,10 @@ fn must_wait_for_commit(acks: i16, batch: &AppendedBatch) -> bool {
 
 /// Finishes a request with acks=0. Only a closed connection can show the client that an append
 /// failed (KafkaApis.handleProduceRequest).
-fn finish_without_response(response: &ProduceResponse) -> Reply<ProduceResponseFrame> {
+fn finish_without_response(
+    ctx: &RequestContext,
+    response: &ProduceResponse,
+) -> Reply<ProduceResponseFrame> {
     let outcomes = response.responses.iter().flat_map(|topic| {
         let partitions = topic.partition_responses.iter();
         partitions.map(move |outcome| (topic.name.as_str(), outcome))
@@ -283,6 +288,9 @@ fn finish_without_response(response: &ProduceResponse) -> Reply<ProduceResponseF
     let Some((topic, outcome)) = failed.next() else {
         return Reply::NoResponse;
     };
+    if let Some(watcher) = RequestWatcher::begin(ctx) {
+        watcher.record_errors(&|visit| response.visit_errors(visit));
+    }
     let code = ErrorCode::from_code(outcome.error_code).unwrap_or(ErrorCode::UnknownServerError);
     let index = outcome.index;
     Reply::CloseConnection(format!(

@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::Request;
 
 use crate::context::RequestContext;
-use crate::response_errors::ResponseErrors;
+use crate::response_errors::{ResponseError, ResponseErrors};
 use crate::serve::{Refuse, Reply};
 use crate::throttle::ThrottledResponse;
 use barnabas_coordinator::share_state::{
@@ -74,10 +74,12 @@ macro_rules! state_apis {
         }
 
         impl ResponseErrors for $response {
-            fn visit_errors(&self, visit: &mut dyn FnMut(i16)) {
+            fn visit_errors(&self, visit: &mut dyn FnMut(&ResponseError<'_>)) {
                 let partitions = self.results.iter().flat_map(|topic| &topic.partitions);
                 let codes = partitions.map(|partition| partition.error_code);
-                codes.filter(|code| *code != 0).for_each(visit);
+                for code in codes.filter(|code| *code != 0) {
+                    visit(&ResponseError::new(code));
+                }
             }
         }
     )+ };

@@ -1,5 +1,5 @@
 //! The host that a client gets as the address of this node if none is configured, and hints in the
-//! log for clients that cannot connect to the address that they get.
+//! log and the console for clients that cannot connect to the address that they get.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use barnabas_base::logging::{info, warn};
+use barnabas_net::activity::{Activity, RefusedClient};
 use barnabas_os::clock;
 use barnabas_os::container::{self, Origin};
 use barnabas_os::tasks::Tasks;
@@ -72,6 +73,7 @@ pub(crate) fn address_sent(
     session: &Session,
     host: &str,
     port: u16,
+    activity: &Arc<Activity>,
     tasks: &Tasks,
 ) {
     let (peer, local) = (session.peer.ip(), session.local.ip());
@@ -87,28 +89,33 @@ pub(crate) fn address_sent(
     match container::client_origin(peer) {
         Origin::Reachable if names_client => {
             hints.loopback.store(DONE, Ordering::Relaxed);
-            warn!(
+            let hint = format!(
                 "the client at {} gets the address {host}:{port}, which is its own machine or \
                  container: advertised.listeners (KAFKA_ADVERTISED_LISTENERS) needs an address that \
                  this client can reach",
                 ip_to_string(peer)
             );
+            warn!("{hint}");
+            activity.record_cause(|| RefusedClient::of(session), &hint);
         }
         Origin::PublishedPort if waits => {
             *hints.awaited.lock() = Some(peer);
             hints.published_port.store(WAITING, Ordering::Relaxed);
             let (hints, host, group) = (hints.clone(), host.to_owned(), tasks.clone());
+            let (activity, client) = (activity.clone(), RefusedClient::of(session));
             tasks.spawn("reachability hint", async move {
                 tokio::select! {
                     () = clock::sleep(FIRST_USE_MAX) => {}
                     () = group.stopped() => return,
                 }
                 if hints.published_port.swap(DONE, Ordering::Relaxed) == WAITING {
-                    info!(
+                    let hint = format!(
                         "a client outside of the container got the address {host}:{port} and has not \
                          used it: if it cannot connect, publish the port with the same number or set \
                          KAFKA_ADVERTISED_LISTENERS"
                     );
+                    info!("{hint}");
+                    activity.record_cause(|| client, &hint);
                 }
             });
         }

@@ -44,9 +44,9 @@ impl Passwords {
         };
         if let Some(cause) = cause {
             let message = "Authentication failed: Invalid username or password";
-            return Err(Rejection::because(cause)
-                .with_message(message)
-                .of_user(name));
+            let mut rejection = Rejection::because(cause).with_message(message);
+            rejection.is_user_known = expected.is_some();
+            return Err(rejection.of_user(name));
         }
         if !authorization_id.is_empty() && authorization_id != name {
             return Err(Rejection::of_other_authorization_id().of_user(name));

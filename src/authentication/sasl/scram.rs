@@ -79,7 +79,11 @@ impl Challenged {
     /// Checks the proof of the client, and returns the server's signature.
     pub(super) fn finish(self, message: &[u8]) -> Result<(Vec<u8>, Identity), Rejection> {
         let name = self.name.clone();
-        self.verify(message).map_err(|it| it.of_user(&name))
+        let is_user_known = matches!(self.expected, Expected::User(_));
+        self.verify(message).map_err(|it| Rejection {
+            is_user_known,
+            ..it.of_user(&name)
+        })
     }
 
     fn verify(self, message: &[u8]) -> Result<(Vec<u8>, Identity), Rejection> {

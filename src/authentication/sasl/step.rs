@@ -31,7 +31,9 @@ pub struct Identity {
 pub struct Rejection {
     /// The name that the client has claimed, for the log.
     pub user: Option<String>,
-    /// The cause, for the log only: it may show whether a user exists.
+    /// Whether `user` is the name of a user. Another name may be a misplaced password.
+    pub is_user_known: bool,
+    /// The cause, for operators only: it may show whether a user exists.
     pub cause: Cow<'static, str>,
     /// Kafka's message for the client; `None` for its general one about invalid credentials.
     pub message: Option<String>,

@@ -14,7 +14,7 @@ use super::injection::{Amend, Failure, Injectable, Injection};
 use super::selection::{Part, PartKinds};
 use barnabas_api::context::RequestContext;
 use barnabas_api::definition::BrokerHandler;
-use barnabas_api::response_errors::ResponseErrors;
+use barnabas_api::response_errors::{ResponseError, ResponseErrors};
 use barnabas_api::serve::Reply;
 use barnabas_api::throttle::ThrottledResponse;
 use barnabas_protocol::chunk::Chunks;
@@ -182,7 +182,7 @@ impl ThrottledResponse for AnyResponse {
 }
 
 impl ResponseErrors for AnyResponse {
-    fn visit_errors(&self, visit: &mut dyn FnMut(i16)) {
+    fn visit_errors(&self, visit: &mut dyn FnMut(&ResponseError<'_>)) {
         self.0.visit_errors(visit);
     }
 }

@@ -40,7 +40,7 @@ pub(crate) fn intercept(
     let Some(mut request) = decoded.filter(|request| !request.is_replication()) else {
         return exempt(ctx, call);
     };
-    let mut execution = Execution::begin(&ctx, call.facts);
+    let mut execution = Execution::of_request(&ctx, &call);
     let outline = RequestOutline {
         api: ctx.api_name,
         version: ctx.version,
@@ -238,8 +238,8 @@ impl OpenEntry {
     }
 
     fn note_errors(&mut self, response: &AnyResponse) {
-        response.visit_errors(&mut |code| {
-            let code = ErrorCode::from_code(code).filter(|code| !self.errors.contains(code));
+        response.visit_errors(&mut |error| {
+            let code = ErrorCode::from_code(error.code).filter(|code| !self.errors.contains(code));
             self.errors.extend(code);
         });
     }

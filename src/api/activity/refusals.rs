@@ -1,0 +1,74 @@
+//! The requests and connections that this broker has refused lately.
+
+use serde_json::{Value, json};
+
+use super::recording::start;
+use super::visibility::{is_restricted, may_read, may_see};
+use crate::context::{NodeContext, RequestContext};
+use barnabas_net::activity::{RefusalEntry, Refused};
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_security::acl::Resource;
+
+/// The errors whose messages name at most the topic or the group of their entry.
+const WITH_OPEN_MESSAGE: &[ErrorCode] = &[
+    ErrorCode::FencedMemberEpoch,
+    ErrorCode::GroupMaxSizeReached,
+    ErrorCode::InvalidPartitions,
+    ErrorCode::InvalidReplicationFactor,
+    ErrorCode::UnreleasedInstanceId,
+    ErrorCode::UnsupportedAssignor,
+];
+
+/// The refusals, newest first. Without Describe on the cluster, only those of the user.
+pub fn refusals(ctx: &RequestContext) -> Result<Value, Refusal> {
+    start(&ctx.broker);
+    let (activity, is_restricted) = (&ctx.node.activity, is_restricted(ctx));
+    let mut entries = activity.refusals();
+    entries.retain(
+        |RefusalEntry {
+             client, refused, ..
+         }| {
+            (!is_restricted || client.principal.as_ref() == Some(&ctx.session.principal))
+                && (refused.topic.iter()).all(|name| may_see(ctx, name, Resource::Topic))
+                && (refused.group.iter()).all(|name| may_see(ctx, name, Resource::Group))
+        },
+    );
+    let listed = entries.iter().map(|entry| {
+        let RefusalEntry {
+            client, refused, ..
+        } = entry;
+        json!({
+            "node": ctx.node.node_id.0,
+            "at": entry.last_ms,
+            "count": entry.count,
+            "api": refused.api,
+            "error": refused.error.map(ErrorCode::name),
+            "reason": reason(ctx, refused),
+            "host": client.host.to_string(),
+            "user": &*client.user,
+            "clientId": client.client_id.as_deref(),
+            "topic": refused.topic.as_deref(),
+            "group": refused.group.as_deref(),
+        })
+    });
+    let mut answer = json!({"refusals": Value::from_iter(listed), "since": activity.since_ms()});
+    if is_restricted {
+        answer["restricted"] = true.into();
+    }
+    Ok(answer)
+}
+
+/// The message if it reveals no hidden name, and else the default one.
+fn reason<'a>(ctx: &NodeContext, refused: &'a Refused) -> &'a str {
+    let is_open = match (refused.api, refused.error) {
+        (None, _) => true,
+        // Such a message is about one batch for the topic of the entry.
+        (Some("Produce"), Some(_)) => refused.topic.is_some(),
+        (Some(_), error) => error.is_some_and(|it| WITH_OPEN_MESSAGE.contains(&it)),
+    };
+    match (refused.message.as_deref(), refused.error) {
+        (Some(message), _) if is_open || may_read(ctx, message) => message,
+        (_, Some(error)) => error.message(),
+        (_, None) => "the request has failed, and its connection was closed",
+    }
+}
