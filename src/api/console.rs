@@ -7,8 +7,8 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::ApiKey;
-use serde_json::Value;
 
+use super::activity;
 use super::context::{BrokerServices, NodeContext, RequestContext};
 use super::definition::Api;
 use super::dispatch::call_broker_without_connection;
@@ -78,10 +78,12 @@ pub fn execute(
 ) -> BoxFuture<'static, Result<Bytes, Refusal>> {
     let ctx = context(broker, caller);
     Box::pin(async move {
-        let answer: Value = match task {
+        let answer = match task {
             Task::Request(frame) => return execute_request(apis, ctx, frame).await,
-            Task::Clients | Task::Refusals => Value::Null,
-            Task::Rebalances(_) | Task::RemoteBytes(_) => Value::Null,
+            Task::Clients => activity::clients(&ctx),
+            Task::Refusals => activity::refusals(&ctx),
+            Task::Rebalances(group) => activity::rebalances(&ctx, &group).await?,
+            Task::RemoteBytes(topic) => activity::remote_bytes(&ctx, &topic)?,
         };
         Ok(answer.to_string().into())
     })

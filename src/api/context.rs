@@ -298,22 +298,6 @@ impl NodeContext {
 }
 
 impl RequestContext {
-    /// The context in which this process acts for a session, with the current metadata.
-    pub fn without_request(broker: &Arc<BrokerServices>, session: Session) -> Self {
-        let common = NodeContext {
-            node: WorkerRef::new(broker.node.clone()),
-            session: Arc::new(session),
-            api_name: "Console",
-            version: 0,
-            estimated_bytes: 0,
-            client_id: None,
-            metadata: WorkerRef::new(broker.node.metadata.borrow().clone()),
-            throttle: None,
-        };
-        let broker = WorkerRef::new(broker.clone());
-        Self { broker, common }
-    }
-
     /// The replica of a partition that this node hosts.
     pub(crate) fn hosted_partition(
         &self,

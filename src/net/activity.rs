@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
@@ -26,8 +27,7 @@ const MESSAGE_BYTES_MAX: usize = 500;
 
 #[derive(Default)]
 pub struct Activity {
-    /// The start of the recording, in milliseconds since 1970.
-    since_ms: OnceLock<i64>,
+    is_recording: AtomicBool,
     /// The connections own the sessions, which must end with the listeners.
     connections: OnceLock<Weak<Connections>>,
     /// The latest occurrence is last.
@@ -66,16 +66,12 @@ pub struct RefusalEntry {
 
 impl Activity {
     pub fn start(&self) {
-        self.since_ms.get_or_init(clock::wall_ms);
-    }
-
-    pub fn since_ms(&self) -> Option<i64> {
-        self.since_ms.get().copied()
+        self.is_recording.store(true, Ordering::Relaxed);
     }
 
     #[inline]
     pub fn is_recording(&self) -> bool {
-        self.since_ms.get().is_some()
+        self.is_recording.load(Ordering::Relaxed)
     }
 
     pub(super) fn set_connections(&self, connections: &Arc<Connections>) {

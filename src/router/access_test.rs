@@ -19,7 +19,8 @@ use super::faults::RequestControls;
 use super::new_interceptor;
 use super::table::APIS;
 use barnabas_api::activity;
-use barnabas_api::context::{BrokerServices, NodeServices, RequestContext};
+use barnabas_api::console::{self, Task};
+use barnabas_api::context::{BrokerServices, NodeServices};
 use barnabas_api::controller::{ActiveController, ControllerServices};
 use barnabas_api::definition::find_api;
 use barnabas_api::state::budgets::Budgets;
@@ -57,7 +58,7 @@ use barnabas_security::acl::{Acl, AclIndex, CLUSTER_NAME, Operation};
 use barnabas_security::authorizer::Authorizer;
 use barnabas_security::principal::Principal;
 use barnabas_security::quota::clients::ClientRates;
-use barnabas_security::session::{ListenerKind, ReadPause, Session};
+use barnabas_security::session::{Caller, ListenerKind, ReadPause, Session};
 use barnabas_share::testkit::new_share_manager;
 
 /// The APIs whose handlers ask for no permission in Kafka either, with the reason.
@@ -333,11 +334,14 @@ impl TestBroker {
         Some(frame.freeze())
     }
 
-    /// The context in which the console asks for an anonymous user.
-    fn context(&self) -> RequestContext {
-        let session =
-            Session::without_connection("PLAINTEXT", ListenerKind::Broker, Principal::ANONYMOUS);
-        RequestContext::without_request(&self.services, session)
+    /// What the console gets for an anonymous user.
+    async fn refusals(&self) -> serde_json::Value {
+        let caller = Caller {
+            principal: Principal::ANONYMOUS,
+            host: [127, 0, 0, 1].into(),
+        };
+        let answer = console::execute(APIS, self.services.clone(), &caller, Task::Refusals);
+        serde_json::from_slice(&answer.await.unwrap()).unwrap()
     }
 
     /// Replaces all ACLs.
@@ -402,8 +406,8 @@ fn error_codes(response: &str) -> Vec<i16> {
 }
 
 /// The refusals that the console shows, such as `2 OffsetCommit UNKNOWN_MEMBER_ID t g`.
-fn shown_refusals(broker: &TestBroker) -> Vec<String> {
-    let answer = activity::refusals(&broker.context()).unwrap();
+async fn shown_refusals(broker: &TestBroker) -> Vec<String> {
+    let answer = broker.refusals().await;
     let entries = answer["refusals"].as_array().unwrap().iter().map(|entry| {
         let fields = ["count", "api", "error", "topic", "group"];
         fields
@@ -418,16 +422,16 @@ fn shown_refusals(broker: &TestBroker) -> Vec<String> {
 async fn the_console_shows_a_refusal_only_to_those_who_may_describe_its_names() {
     let broker = TestBroker::new(&["READ group g"]).await;
     broker.send(&offset_commit()).await;
-    assert!(shown_refusals(&broker).is_empty());
+    assert!(shown_refusals(&broker).await.is_empty());
     broker.send(&offset_commit()).await;
     broker.send(&offset_commit()).await;
     for allowed in ["DESCRIBE group g", "DESCRIBE topic t"] {
         broker.set_acls(&[allowed, "DESCRIBE cluster"], &[]);
-        assert!(shown_refusals(&broker).is_empty(), "{allowed}");
+        assert!(shown_refusals(&broker).await.is_empty(), "{allowed}");
     }
     broker.set_acls(&["DESCRIBE group g", "DESCRIBE topic t"], &[]);
     let refused = "2 OffsetCommit TOPIC_AUTHORIZATION_FAILED t g";
-    assert_eq!(shown_refusals(&broker), [refused]);
+    assert_eq!(shown_refusals(&broker).await, [refused]);
 }
 
 #[tokio::test]
@@ -438,14 +442,11 @@ async fn the_console_shows_the_refusals_of_others_only_with_describe_on_the_clus
     let heartbeat = HeartbeatRequest::default().with_group_id(GroupId(text("g")));
     broker.send_version(&heartbeat, 3).await;
     broker.send_version(&heartbeat, 4).await;
-    assert!(shown_refusals(&broker).is_empty());
-    assert_eq!(
-        activity::refusals(&broker.context()).unwrap()["restricted"],
-        true
-    );
+    assert!(shown_refusals(&broker).await.is_empty());
+    assert_eq!(broker.refusals().await["restricted"], true);
     broker.set_acls(&["DESCRIBE group g", "DESCRIBE cluster"], &[]);
     let refused = "2 Heartbeat GROUP_AUTHORIZATION_FAILED null g";
-    assert_eq!(shown_refusals(&broker), [refused]);
+    assert_eq!(shown_refusals(&broker).await, [refused]);
 }
 
 #[tokio::test]
@@ -459,14 +460,14 @@ async fn the_console_shows_why_a_request_with_acks_0_has_closed_its_connection()
     assert!(broker.call(request_frame(&request, 9)).await.is_none());
     let closed = "1 Produce null null null";
     let refused = "1 Produce UNKNOWN_TOPIC_OR_PARTITION lost null";
-    assert_eq!(shown_refusals(&broker), [closed, refused]);
-    let names_topic = || {
-        let answer = activity::refusals(&broker.context()).unwrap();
+    assert_eq!(shown_refusals(&broker).await, [closed, refused]);
+    let names_topic = async || {
+        let answer = broker.refusals().await;
         answer["refusals"][0].to_string().contains("lost")
     };
-    assert!(names_topic());
+    assert!(names_topic().await);
     broker.set_acls(EVERYTHING, &["DESCRIBE topic lost"]);
-    assert!(!names_topic());
+    assert!(!names_topic().await);
 }
 
 #[test]

@@ -14,11 +14,11 @@ use super::parts::NodeParts;
 use super::publish::Publisher;
 use super::running_listeners::RunningListeners;
 use super::{
-    assignments, authorization, broker_services, disks, registration, security_hints, settings,
-    tiered, unsupported,
+    assignments, authorization, broker_services, console, disks, registration, security_hints,
+    settings, tiered, unsupported,
 };
-use barnabas_api::ApiDispatcher;
 use barnabas_api::context::BrokerServices;
+use barnabas_api::{ApiDispatcher, activity};
 use barnabas_base::logging::error;
 use barnabas_client::ControllerRoute;
 use barnabas_coordinator::group_coordinator::GroupCoordinator;
@@ -242,6 +242,9 @@ fn serve_clients(
     listeners: OpenListeners,
     tasks: &Tasks,
 ) -> RunningListeners {
+    if console::is_wanted(node.options.startup_config()) {
+        activity::start(&services);
+    }
     let controls = node.dev.as_ref().map(|dev| dev.requests.clone());
     let interceptor = controls.map(|it| new_interceptor(it, listeners.connections.clone()));
     let dispatcher = ApiDispatcher::for_broker(APIS, &services, interceptor);

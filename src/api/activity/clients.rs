@@ -10,7 +10,6 @@ use super::visibility::is_restricted;
 use crate::context::RequestContext;
 use barnabas_base::shorten::shorten;
 use barnabas_net::activity::NAME_BYTES_MAX;
-use barnabas_protocol::error::Refusal;
 use barnabas_security::session::Session;
 
 const ROWS_MAX: usize = 2000;
@@ -26,7 +25,7 @@ struct Row<'a> {
 }
 
 /// The clients with their libraries. Without Describe on the cluster, only those of the user.
-pub fn clients(ctx: &RequestContext) -> Result<Value, Refusal> {
+pub(crate) fn clients(ctx: &RequestContext) -> Value {
     start(&ctx.broker);
     let (sessions, is_restricted) = (ctx.node.activity.sessions(), is_restricted(ctx));
     let mut rows = BTreeMap::<_, (usize, i64)>::new();
@@ -64,7 +63,7 @@ pub fn clients(ctx: &RequestContext) -> Result<Value, Refusal> {
     if is_restricted {
         answer["restricted"] = true.into();
     }
-    Ok(answer)
+    answer
 }
 
 fn is_node(session: &Session) -> bool {

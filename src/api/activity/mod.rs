@@ -17,9 +17,9 @@ mod remote_bytes;
 mod visibility;
 mod watcher;
 
-pub use self::clients::clients;
-pub use self::rebalances::rebalances;
+pub(crate) use self::clients::clients;
+pub(crate) use self::rebalances::rebalances;
 pub use self::recording::start;
-pub use self::refusals::refusals;
-pub use self::remote_bytes::remote_bytes;
+pub(crate) use self::refusals::refusals;
+pub(crate) use self::remote_bytes::remote_bytes;
 pub(crate) use self::watcher::{RequestWatcher, record_bad_header};

@@ -20,7 +20,7 @@ const OPEN_CLIENT_REASONS: &[&str] = &[
 ];
 
 /// Why each rebalance began, how long it took and who was late; newest first.
-pub async fn rebalances(ctx: &RequestContext, group: &str) -> Result<Value, Refusal> {
+pub(crate) async fn rebalances(ctx: &RequestContext, group: &str) -> Result<Value, Refusal> {
     start(&ctx.broker);
     ctx.authorize(Operation::Describe, Resource::Group(group))?;
     let request = ListRebalances {

@@ -6,7 +6,7 @@ use super::recording::start;
 use super::visibility::{is_restricted, may_read, may_see};
 use crate::context::{NodeContext, RequestContext};
 use barnabas_net::activity::{RefusalEntry, Refused};
-use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::error::ErrorCode;
 use barnabas_security::acl::Resource;
 
 /// The errors whose messages name at most the topic or the group of their entry.
@@ -20,7 +20,7 @@ const WITH_OPEN_MESSAGE: &[ErrorCode] = &[
 ];
 
 /// The refusals, newest first. Without Describe on the cluster, only those of the user.
-pub fn refusals(ctx: &RequestContext) -> Result<Value, Refusal> {
+pub(crate) fn refusals(ctx: &RequestContext) -> Value {
     start(&ctx.broker);
     let (activity, is_restricted) = (&ctx.node.activity, is_restricted(ctx));
     let mut entries = activity.refusals();
@@ -51,11 +51,11 @@ pub fn refusals(ctx: &RequestContext) -> Result<Value, Refusal> {
             "group": refused.group.as_deref(),
         })
     });
-    let mut answer = json!({"refusals": Value::from_iter(listed), "since": activity.since_ms()});
+    let mut answer = json!({"refusals": Value::from_iter(listed)});
     if is_restricted {
         answer["restricted"] = true.into();
     }
-    Ok(answer)
+    answer
 }
 
 /// The message if it reveals no hidden name, and else the default one.

@@ -7,7 +7,7 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::{Operation, Resource};
 
 /// The remote bytes of the tiered partitions of a topic that this broker leads.
-pub fn remote_bytes(ctx: &RequestContext, topic: &str) -> Result<Value, Refusal> {
+pub(crate) fn remote_bytes(ctx: &RequestContext, topic: &str) -> Result<Value, Refusal> {
     ctx.authorize(Operation::Describe, Resource::Topic(topic))?;
     let topic = ctx.image().topics.topic_by_name(topic);
     let topic = topic.ok_or(ErrorCode::UnknownTopicOrPartition)?;

@@ -13,6 +13,7 @@ use barnabas_admin::{Admin, Attempts};
 use barnabas_api::console::Task;
 use barnabas_base::NodeId;
 use barnabas_client::{ClientError, Target};
+use barnabas_metadata::names::GROUP_METADATA_TOPIC;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_sampling::figure::Figure;
 use barnabas_sampling::sample::{Position, Sample};
@@ -85,7 +86,7 @@ pub(super) async fn describe(ctx: &Context, Named { id }: Named) -> Answer {
     let (mut timed, mut admin) = (ctx.sample().await?, ctx.reader().await?);
     if !timed.sample.listed_groups.contains_key(&id) {
         // The group may be newer than the sample.
-        find(&mut admin, &id).await?;
+        find(ctx, &mut admin, &id).await?;
         ctx.shared.samples.forget(&ctx.caller);
         timed = ctx.sample().await?;
     }
@@ -161,7 +162,15 @@ fn shown_members(ctx: &Context, group: &Group) -> Value {
 }
 
 /// A group as its coordinator lists it now.
-pub(super) async fn find(admin: &mut Admin, id: &str) -> Result<ListedGroup, Failure> {
+pub(super) async fn find(
+    ctx: &Context,
+    admin: &mut Admin,
+    id: &str,
+) -> Result<ListedGroup, Failure> {
+    // The search for a coordinator would create this topic, even in a read-only console.
+    if ctx.image().topics.topic_id(GROUP_METADATA_TOPIC).is_none() {
+        return Err(missing());
+    }
     let coordinator = Target::Broker(admin.group_coordinator(id).await?);
     let (listed, is_whole) = admin.list_groups_at(coordinator).await?;
     let found = listed.into_iter().find(|it| it.id == id);

@@ -56,7 +56,7 @@ pub(super) async fn plan(ctx: &Context, wish: Wish) -> Answer {
         }
     };
     let mut admin = ctx.writer(Attempts::Repeated).await?;
-    let group = find(&mut admin, &wish.id).await?;
+    let group = find(ctx, &mut admin, &wish.id).await?;
     let present = positions(&mut admin, &group).await?;
     let mut partitions = match &wish.topic {
         Some(name) => {
@@ -119,7 +119,7 @@ pub(super) async fn execute(ctx: &Context, Plan { id, changes }: Plan) -> Answer
         return Err(Failure::invalid("A plan needs offsets from 0 on."));
     }
     let mut admin = ctx.writer(Attempts::Repeated).await?;
-    let group = find(&mut admin, &id).await?;
+    let group = find(ctx, &mut admin, &id).await?;
     if !members(&mut admin, &group).await?.members.is_empty() {
         return Err(Failure::invalid(
             "The group has members. Stop them, and try again.",
