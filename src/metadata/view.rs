@@ -66,8 +66,8 @@ impl MetadataImage {
 
     /// Whether a topic has `remote.storage.enable`.
     pub fn is_tiered(&self, topic: &str) -> bool {
-        let option = (self.configs).option_value(&Resource::topic(topic), "remote.storage.enable");
-        option.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
+        let topic = Resource::topic(topic);
+        (self.configs.options_of(&topic)).is_some_and(|options| topic.is_tiered(options))
     }
 
     pub fn partition(&self, topic: &str, partition: i32) -> Option<&Arc<Partition>> {

@@ -71,4 +71,4 @@ mod tiered;
 mod unsupported;
 
 pub use self::authentication::load_login;
-pub use self::tiered::{is_tiered, tiered_topics};
+pub use self::tiered::tiered_topics;

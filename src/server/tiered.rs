@@ -10,10 +10,8 @@ use barnabas_base::TopicPartition;
 use barnabas_base::logging::warn;
 use barnabas_client::{ControllerRoute, NodeConnector};
 use barnabas_config::BrokerConfig;
-use barnabas_config::share::is_true;
 use barnabas_log::dirs::LogDirs;
 use barnabas_metadata::image::MetadataImage;
-use barnabas_metadata::image::configs::{DynamicOptions, Resource, ResourceType};
 use barnabas_metadata::image::topics::Topic;
 use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 use barnabas_os::tasks;
@@ -125,16 +123,10 @@ pub(super) fn check_remote_records(
 
 pub fn tiered_topics(image: &MetadataImage) -> Vec<&Arc<Topic>> {
     let resources = image.configs.sorted().into_iter();
-    let tiered = resources.filter(|(resource, options)| is_tiered(resource, options));
+    let tiered = resources.filter(|(resource, options)| resource.is_tiered(options));
     tiered
         .filter_map(|(it, _)| image.topics.topic_by_name(&it.name))
         .collect()
-}
-
-/// Whether a resource is a topic whose old records may be only in remote storage.
-pub fn is_tiered(resource: &Resource, options: &DynamicOptions) -> bool {
-    let enabled = options.get("remote.storage.enable");
-    resource.kind == ResourceType::Topic && enabled.is_some_and(|text| is_true(text))
 }
 
 fn join_names(names: impl ExactSizeIterator<Item = String>) -> String {

@@ -18,7 +18,6 @@ use barnabas_config::{BrokerConfig, OptionValues};
 use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::Acl;
-use barnabas_server::is_tiered;
 use barnabas_server::rehearsal::check_option_names;
 use barnabas_tools::Access;
 
@@ -386,7 +385,7 @@ fn check_resource(
         Ok(entries) => {
             let own = own_values(resource, entries);
             metadata::check_resource(resource, &own, report);
-            if let Some(obstacle) = obstacle.filter(|_| is_tiered(resource, &own)) {
+            if let Some(obstacle) = obstacle.filter(|_| resource.is_tiered(&own)) {
                 obstacle.report(&resource.name, report);
             }
             return true;

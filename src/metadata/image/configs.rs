@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::record::{ConfigRecord, Record};
 use barnabas_base::SharedMap;
 use barnabas_base::order::OrderBy;
+use barnabas_config::share::is_true;
 
 use super::error::ReplayError;
 
@@ -74,6 +75,12 @@ impl Resource {
     /// The resource for options that apply to all brokers.
     pub fn all_brokers() -> Self {
         Self::new(ResourceType::Broker, "")
+    }
+
+    /// Whether this is a topic whose old records, with these options, may be only in remote storage.
+    pub fn is_tiered(&self, options: &DynamicOptions) -> bool {
+        let enabled = options.get("remote.storage.enable");
+        self.kind == ResourceType::Topic && enabled.is_some_and(|text| is_true(text))
     }
 }
 
