@@ -119,6 +119,7 @@ impl TieredStorage {
     ) -> Result<(), Fault> {
         let (key, log_start) = (partition.key(), partition.reader().log_start_offset());
         let listed = self.list.read_for(key, freshness).await?;
+        let started = clock::now();
         let (mut expired, remote, delete_lag) = listed.with_partition(key, |it| {
             let finished = it.finished.values().filter(|it| it.is_in(None));
             let expired = finished.clone().filter(|it| it.offsets.end <= log_start);
@@ -129,8 +130,10 @@ impl TieredStorage {
             );
             (Vec::from_iter(expired.cloned()), sizes.0, sizes.1)
         })?;
+        let size_computation = clock::now() - started;
         self.with_view(partition, |view| {
-            (view.remote, view.delete_lag) = (remote, delete_lag)
+            (view.remote, view.delete_lag) = (remote, delete_lag);
+            view.size_computation = size_computation;
         });
         // The metrics compare the log with the last cover, also while an upload hangs.
         self.cover(partition, Freshness::Loaded).await?;

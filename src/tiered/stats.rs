@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::AddAssign;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// What is counted for each topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +65,8 @@ impl FromIterator<u64> for Amount {
 pub struct PartitionStats {
     /// The finished copies, also those that overlap or wait for their deletion.
     pub remote: Amount,
+    /// How long the last round has taken to add up their sizes from the list in memory.
+    pub size_computation: Duration,
     /// The closed local segments without a copy. This is read from the log, so it also grows while
     /// an upload hangs.
     pub copy_lag: Amount,
@@ -83,6 +86,7 @@ impl AddAssign for Amount {
 impl AddAssign for PartitionStats {
     fn add_assign(&mut self, other: Self) {
         self.remote += other.remote;
+        self.size_computation += other.size_computation;
         self.copy_lag += other.copy_lag;
         self.overdue_bytes += other.overdue_bytes;
         self.delete_lag += other.delete_lag;

@@ -102,6 +102,7 @@ pub(crate) struct View {
     /// The options of the topic, and the metadata offset at which they were first seen.
     options: Option<(Arc<DynamicOptions>, i64)>,
     pub(crate) remote: Amount,
+    pub(crate) size_computation: Duration,
     pub(crate) delete_lag: Amount,
     /// The end of the local segments that have waited as long as their topic demands before a copy.
     pub(crate) waited_below: i64,
@@ -479,6 +480,7 @@ impl TieredStorage {
         Some(PartitionStats {
             overdue_bytes: overdue.map(|(_, size)| size).sum(),
             remote: view.map(|it| it.remote).unwrap_or_default(),
+            size_computation: view.map(|it| it.size_computation).unwrap_or_default(),
             copy_lag: closed.into_iter().map(|(_, size)| size).collect(),
             delete_lag: view.map(|it| it.delete_lag).unwrap_or_default(),
         })

@@ -347,6 +347,8 @@ metrics! {
         RemoteDeleteLagSegments: Gauge "kafka_server_brokertopicmetrics_remotedeletelagsegments" [topic];
         /// Bytes in the remote segments of led partitions.
         RemoteSize: Gauge "kafka_server_brokertopicmetrics_remotelogsizebytes" [topic];
+        /// Milliseconds that the last round has taken to add up those bytes.
+        RemoteSizeComputation: Gauge "kafka_server_brokertopicmetrics_remotelogsizecomputationtime" [topic];
         /// Remote segments of led partitions.
         RemoteSegments: Gauge "kafka_server_brokertopicmetrics_remotelogmetadatacount" [topic];
         /// Downloads for consumers that run or wait.

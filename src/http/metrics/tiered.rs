@@ -96,5 +96,8 @@ impl Sums {
             (Metric::RemoteSegments, self.led.remote.segments),
         ];
         out.add_all(labels, &gauges.map(|(metric, it)| (metric, it.value())));
+        // Kafka's whole milliseconds would be 0 for all but the longest lists.
+        let computation_ms = self.led.size_computation.value() * 1000.0;
+        out.add_all(labels, &[(Metric::RemoteSizeComputation, computation_ms)]);
     }
 }

@@ -46,6 +46,12 @@ fn copies_reads_and_deletions_are_counted() {
         let series = [of_topic(name, "t"), of_all(name)];
         assert_eq!(series.map(|it| scrape.value(&it)), [value; 2], "{name}");
     }
+    let time = "logsizecomputationtime";
+    let times_ms = [of_topic(time, "t"), of_all(time)].map(|it| scrape.value(&it));
+    assert!(
+        times_ms[0] > 0.0 && times_ms[0] == times_ms[1],
+        "{times_ms:?}"
+    );
     let manual = include_str!("../../../../docs/reference/metrics.md").lines();
     let names = manual.filter_map(|line| line.strip_prefix("| `")?.split('`').next());
     for name in names.filter(|it| it.contains("remote")) {
