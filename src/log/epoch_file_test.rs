@@ -4,12 +4,13 @@ use std::path::Path;
 
 use super::checkpoint::{self, LEADER_EPOCHS};
 use super::config::LogConfig;
+use super::layout::{REMOTE_CACHE_DIR, RESERVE};
 use super::log::Log;
 use super::testkit::*;
 use barnabas_base::LeaderEpoch;
 use barnabas_os::disk::Disk;
 use barnabas_os::random::TestRng;
-use barnabas_os::sim_disk;
+use barnabas_os::sim_disk::{self, Failure};
 use barnabas_os::testkit::TempDir;
 use barnabas_protocol::records::batch::Batches;
 
@@ -148,4 +149,34 @@ fn with_required_flushes_the_epoch_is_stored_before_its_batch() {
     append(&mut log, &batch(1, 10));
     log.append(&batch(1, 10), client_append(2)).unwrap();
     assert_eq!(stored(dir.path()), [(0, 0), (2, 1)]);
+}
+
+#[test]
+fn a_follower_on_a_full_disk_stores_its_epochs_if_it_may_use_the_reserve() {
+    let source = TempDir::new();
+    let fetched = read_batches(&log_after_election(&source, roomy()).reader());
+    for uses_reserve in [false, true] {
+        let root = TempDir::new();
+        let [dir, cache] = ["t-0", REMOTE_CACHE_DIR].map(|name| root.path().join(name));
+        Disk.create_dir_all(&dir).unwrap();
+        Disk.create_dir_all(&cache).unwrap();
+        barnabas_os::allocation::allocate(&cache.join(RESERVE), 64 << 10).unwrap();
+        let config = LogConfig {
+            flush_messages: 1,
+            uses_reserve,
+            ..roomy()
+        };
+        let mut log = open_crashed(&dir, config);
+        append(&mut log, &batch(1, 10));
+        log.flush_now().unwrap();
+        // The replica has led in an epoch without records, which is not in the file yet.
+        log.start_leader_epoch(LeaderEpoch(2), 1).unwrap();
+        assert!(log.is_epoch_file_due(|| NOW));
+        sim_disk::start_recording_in(root.path()).unwrap();
+        sim_disk::fail_after(0, Failure::Full);
+        let appended = log.append_as_follower(&fetched[&1].clone().into(), NOW);
+        sim_disk::stop_recording();
+        assert_eq!(appended.is_ok(), uses_reserve, "{appended:?}");
+        assert_eq!(log.log_end_offset(), 1 + i64::from(uses_reserve));
+    }
 }

@@ -14,7 +14,7 @@ use super::testkit::{
 };
 use barnabas_base::LeaderEpoch;
 use barnabas_os::random::TestRng;
-use barnabas_os::sim_disk;
+use barnabas_os::sim_disk::{self, Lack};
 use barnabas_os::testkit::TempDir;
 
 fn tiered() -> LogConfig {
@@ -133,6 +133,23 @@ fn the_epochs_of_the_remote_part_are_restored_from_a_copy() {
     log.restore_epochs(&history.epochs).unwrap();
     drop(log);
     assert_eq!(open_crashed(dir.path(), tiered()).epochs.entries(), epochs);
+}
+
+#[test]
+fn copied_segments_leave_a_disk_that_has_no_room_for_the_newest_epoch() {
+    let dir = TempDir::new();
+    let mut log = filled(dir.path());
+    log.append(&batch(1, 10), client_append(4)).unwrap();
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    sim_disk::set_lack(Some(Lack::Space));
+    assert!(log.complete_epoch_file().unwrap_err().is_disk_full());
+    delete_below(&mut log, 20);
+    sim_disk::stop_recording();
+    let epochs = log.epochs.entries();
+    drop(log);
+    let log = open_crashed(dir.path(), tiered());
+    assert_eq!(offsets(&log), [0, 20, 41]);
+    assert_eq!(log.epochs.entries(), epochs);
 }
 
 #[test]
