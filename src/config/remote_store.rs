@@ -157,4 +157,11 @@ mod tests {
             assert!(why.starts_with(option) && !why.contains("hunter2"), "{why}");
         }
     }
+
+    #[test]
+    fn an_endpoint_may_end_with_a_slash_but_not_with_a_bucket() {
+        assert!(config(&[(ENDPOINT_OPTION, "http://localhost:9000/")]).is_ok());
+        let why = config(&[(ENDPOINT_OPTION, "http://localhost:9000/bucket/")]).unwrap_err();
+        assert!(why.ends_with(&format!("belongs in {URL_OPTION}")), "{why}");
+    }
 }

@@ -179,3 +179,45 @@ fn read_partition_config(
         ),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use barnabas_metadata::image::configs::ResourceType;
+    use barnabas_metadata::record::ConfigRecord;
+
+    /// The configuration of a topic with these options and one that only a later release accepts.
+    fn with_invalid_option(others: &[(&str, &str)]) -> Arc<LogConfig> {
+        let broker = [
+            ("remote.log.storage.url", "file:///store"),
+            ("log.retention.ms", "1000"),
+            ("log.retention.bytes", "2000"),
+        ];
+        let broker = broker.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let options = Options::new(BrokerConfig::from_properties(&broker).unwrap().0);
+        let mut image = MetadataImage::default();
+        for (name, value) in [("compression.type", "future")].iter().chain(others) {
+            let record = ConfigRecord {
+                resource_type: ResourceType::Topic.code(),
+                resource_name: "t".into(),
+                name: (*name).into(),
+                value: Some((*value).into()),
+            };
+            image.replay(&record.into()).unwrap();
+        }
+        partition_config(&options, &image, "t").log
+    }
+
+    #[test]
+    fn an_invalid_option_gives_the_default_retention_only_to_an_untiered_topic() {
+        let year = ("retention.ms", "31536000000");
+        let untiered = with_invalid_option(&[year]);
+        assert_eq!(
+            [untiered.retention_ms, untiered.retention_bytes],
+            [1000, 2000]
+        );
+        let tiered = with_invalid_option(&[year, ("remote.storage.enable", "true")]);
+        assert!(tiered.tiering.is_some());
+        assert_eq!([tiered.retention_ms, tiered.retention_bytes], [-1, -1]);
+    }
+}

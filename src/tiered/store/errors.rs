@@ -73,7 +73,12 @@ fn describe(text: &str, innermost: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use object_store::client::{HttpRequest, HttpRequestBody, HttpService};
+    use tokio::io::{self, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
     use super::*;
+    use crate::store::http::Connections;
 
     #[test]
     fn nothing_but_the_status_and_the_code_of_a_response_is_shown() {
@@ -95,5 +100,26 @@ mod tests {
             assert_eq!(describe(&text, &text), expected);
         }
         assert_eq!(describe(start, "Connection refused"), "Connection refused");
+    }
+
+    /// The hint depends on the words of the TLS library, so the error comes from a real handshake.
+    #[tokio::test]
+    async fn https_for_a_server_without_tls_is_named() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut request = HttpRequest::new(HttpRequestBody::empty());
+        let url = format!("https://{}/", listener.local_addr().unwrap());
+        *request.uri_mut() = url.parse().unwrap();
+        let refuse = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let response = b"HTTP/1.1 400 Bad Request\r\n\r\n";
+            stream.write_all(response).await.unwrap();
+            // A close with unread bytes would reset the connection.
+            let _ = io::copy(&mut stream, &mut io::sink()).await;
+        };
+        let connections = Connections::new(false).unwrap();
+        let (response, ()) = tokio::join!(connections.call(request), refuse);
+        let (store, source) = ("S3", Box::new(response.unwrap_err()));
+        let cause = reduce(object_store::Error::Generic { store, source }).to_string();
+        assert!(cause.ends_with("may need http://"), "{cause}");
     }
 }
