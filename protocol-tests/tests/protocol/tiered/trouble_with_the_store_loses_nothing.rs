@@ -1,12 +1,17 @@
 //! A store that is away, damaged or not that of the cluster, and the cache in front of it.
 
 use std::fs::{self, File, FileTimes};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::UNIX_EPOCH;
 
+use protocol_tests::broker::{binary, without_kafka_variables};
 use protocol_tests::log_dirs::{files_below, paths_in, utf8};
-use protocol_tests::topics::{create_topic, delete_topic};
-use protocol_tests::wait::wait_until;
+use protocol_tests::metrics::MetricsEndpoint;
+use protocol_tests::process::RunningProgram;
+use protocol_tests::topics::{BROKER, SET, alter_options, create_topic, delete_topic};
+use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::wire::{Connection, fetch};
 use protocol_tests::{Broker, skip, skip_unless_barnabas};
 
@@ -21,6 +26,8 @@ use super::reads::{
 use super::store::{Store, URL, first_local_segment, let_rounds_pass};
 
 const SHORT_WAIT: (&str, &str) = ("remote.fetch.max.wait.ms", "20");
+/// The log line that tells an operator which records are lost.
+const LOST_RECORDS: &str = "a remote segment cannot be read";
 
 /// The ways in which an object can be lost. The last one keeps its size.
 const DAMAGES: [fn(&Path); 4] = [
@@ -74,6 +81,8 @@ fn an_outage_delays_remote_reads_and_uploads_and_nothing_else() {
 
     node.stop();
     node.restart();
+    let line = node.wait_for_log("remote storage cannot be used yet");
+    assert!(line.contains("mount the directory"), "{line}");
     let mut client = Connection::open(&node);
     assert_held_back(&node, 0);
     let_rounds_pass();
@@ -133,6 +142,8 @@ fn a_damaged_object_gives_an_error_and_no_wrong_byte_until_it_is_restored() {
     let line = node.wait_for_log("records cannot be read from remote storage");
     let name = originals[0].1.file_name().unwrap();
     assert!(line.contains(utf8(name.as_ref())), "{line}");
+    let line = node.wait_for_log(LOST_RECORDS);
+    assert!(line.contains("start=0 end=1"), "{line}");
     assert_readable(&mut client, 8..10);
 
     for (bytes, path) in originals {
@@ -142,6 +153,102 @@ fn a_damaged_object_gives_an_error_and_no_wrong_byte_until_it_is_restored() {
         (0..8).all(|offset| fetch_error(&mut client, "t", offset) == 0)
     });
     assert_log(&mut client, 0..10);
+}
+
+#[test]
+fn the_console_consumer_reports_a_lost_object_once_and_goes_on_when_it_is_back() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut node = Broker::prepare(&store.options(&[]));
+    let metrics = MetricsEndpoint::enable(&mut node);
+    node.restart();
+    create_with_remote_part(&mut Connection::open(&node));
+    let object = store.object(3, ".log");
+    let original = fs::read(&object).unwrap();
+    fs::remove_file(&object).unwrap();
+
+    let mut command = Command::new(binary());
+    command.args(["console-consumer", "--bootstrap-server", &node.bootstrap()]);
+    command.args(["--topic", "t", "--partition", "0", "--offset", "earliest"]);
+    command.args(["--max-messages", "10"]);
+    let consumer = RunningProgram::start("the consumer", without_kafka_variables(&mut command));
+    wait_until("three fetches have failed", || {
+        let scrape = metrics.scrape();
+        let failed = scrape.all(r#"{request="Fetch",error="UNKNOWN_SERVER_ERROR"}"#);
+        failed.into_values().sum::<f64>() >= 3.0
+    });
+    fs::write(object, original).unwrap();
+    assert!(consumer.wait_for_exit(LIMIT).success());
+    let output = consumer.output();
+    let warning = "Unknown server error while fetching offset 3 for topic-partition t-0";
+    assert_eq!(output.matches(warning).count(), 1, "{output}");
+}
+
+#[test]
+fn a_segment_that_changes_on_the_disk_after_its_check_is_not_copied() {
+    skip_unless_barnabas!();
+    let (store, rate) = (Store::new(), "remote.log.manager.copy.max.bytes.per.second");
+    let mut node = Broker::prepare(&store.options(&[(rate, "1")]));
+    let metrics = MetricsEndpoint::enable(&mut node);
+    node.restart();
+    let mut client = Connection::open(&node);
+    create(&mut client, &[]);
+    write(&mut client, 0..3);
+    // The first copy uses the rate up, so the second one waits between its check and its upload.
+    let begun = "kafka_server_brokertopicmetrics_remotecopyrequests_total";
+    metrics.wait_for(begun, 2.0);
+    let path = node.log_dir().join("t-0/00000000000000000001.log");
+    let segment = File::options().write(true).open(path).unwrap();
+    let set_digit_of_value = |digit: &[u8]| segment.write_all_at(digit, 300).unwrap();
+    set_digit_of_value(b"7");
+    let unlimited = i64::MAX.to_string();
+    let changes = [(rate, SET, Some(&*unlimited))];
+    assert_eq!(alter_options(&mut client, (BROKER, ""), &changes), 0);
+    wait_until("the upload ends", || {
+        node.output().contains("the disk has returned other bytes") || store.segments() != [0]
+    });
+    assert_eq!(store.segments(), [0]);
+
+    set_digit_of_value(b"0");
+    set_options(&mut client, &[LITTLE_LOCAL]);
+    wait_for_offset(&mut client, EARLIEST_LOCAL, 2);
+    assert_log(&mut client, 0..3);
+}
+
+#[test]
+fn another_store_of_the_same_cluster_does_not_move_the_log_start() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut node = store.start_node(&[]);
+    let mut client = Connection::open(&node);
+    // After this, the list has deleted copies of offsets that the log still has.
+    create(&mut client, &[("remote.log.delete.on.disable", "true")]);
+    write(&mut client, 0..10);
+    wait_for_offset(&mut client, LATEST_TIERED, 8);
+    set_options(&mut client, &[(TIERED.0, "false")]);
+    store.wait_for_segments(0..0);
+    set_options(&mut client, &[TIERED, LITTLE_LOCAL]);
+    wait_for_offset(&mut client, EARLIEST_LOCAL, 9);
+    node.stop();
+
+    let (other, owner) = (Store::new(), "barnabas/owner");
+    let mut fields: serde_json::Value =
+        serde_json::from_slice(&fs::read(store.path().join(owner)).unwrap()).unwrap();
+    fields["store_id"] = "AnotherStoreId0000000A".into();
+    fs::create_dir_all(other.path().join("barnabas")).unwrap();
+    fs::write(other.path().join(owner), fields.to_string()).unwrap();
+    node.set_option(URL, &other.url);
+    node.restart();
+    // The job that logs either has decided on the log start before.
+    let outcomes = ["is not applied: no remote segment", "raised the log start"];
+    let is_outcome = |line: &str| outcomes.iter().any(|it| line.contains(it));
+    node.process().wait_for_line(0, is_outcome, LIMIT);
+    assert_eq!(offset_of(&mut Connection::open(&node), EARLIEST), 0);
+
+    node.stop();
+    node.set_option(URL, &store.url);
+    node.restart();
+    assert_log(&mut Connection::open(&node), 0..10);
 }
 
 #[test]
@@ -163,6 +270,7 @@ fn an_object_that_is_lost_before_the_local_deletion_is_copied_again() {
     assert_log(&mut client, 0..10);
     // A start forgets which of two copies is damaged.
     node.stop();
+    assert!(!node.output().contains(LOST_RECORDS), "{}", node.output());
     node.restart();
     assert_log(&mut Connection::open(&node), 0..10);
 }
