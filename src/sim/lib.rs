@@ -29,6 +29,7 @@
 //! - `store`: the object store of tiered storage
 //! - `tiered_topic`: the clients and the final checks of a tiered topic
 //! - `tiered_history`: its records and log starts, checked as they arrive
+//! - `tiered_stories`: fixed sequences of faults that random ones hardly meet
 //! - `metadata_history`: checks of every metadata batch when a node applies it
 //! - `availability`: checks of the fencings and elections in these batches
 //! - `checks`: the state at the end
@@ -64,6 +65,7 @@ mod store;
 mod stored;
 mod themes;
 mod tiered_history;
+mod tiered_stories;
 mod tiered_topic;
 mod topics;
 mod transaction_history;

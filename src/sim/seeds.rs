@@ -2,6 +2,7 @@
 //! only the first simulation in a process is repeatable.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::process::{self, Command};
 use std::time::Duration;
 use std::{env, thread};
@@ -27,7 +28,9 @@ const RUN_TIMEOUT: Duration = Duration::from_secs(300);
 #[test]
 fn clusters_lose_nothing() {
     if let Some(seed) = variable(SEED) {
-        return run_in_this_process(seed);
+        let acks = variable(ACKS).unwrap_or(-1);
+        let run = async |dir: &Path| super::run(themes::of_seed(seed), dir, acks).await;
+        return run_in_this_process(seed, run);
     }
     let first = variable("BARNABAS_CLUSTER_FIRST").unwrap_or(0);
     let count = variable("BARNABAS_CLUSTER_SEEDS").unwrap_or(DEFAULT_SEEDS);
@@ -101,12 +104,33 @@ fn seeds_of(theme: Option<String>, first: u64) -> impl Iterator<Item = u64> {
     })
 }
 
+/// Runs the simulation of the calling test in a new process, with a fixed seed.
+pub(super) fn run_story(story: impl AsyncFnOnce(&Path) + Send) {
+    if let Some(seed) = variable(SEED) {
+        return run_in_this_process(seed, async |dir| {
+            story(dir).await;
+            format!("trace {:08x}", sim::trace_hash())
+        });
+    }
+    // The thread of a test has the name of that test.
+    let result = run_test_in_new_process(thread::current().name().unwrap(), 0, &[]);
+    result.unwrap_or_else(|failure| panic!("{failure}"));
+}
+
 /// Returns the summary of the run, which includes the hash of its trace, or why it failed.
 fn run_in_new_process(seed: u64, variables: &[(&str, &str)]) -> Result<String, String> {
+    run_test_in_new_process("seeds::clusters_lose_nothing", seed, variables)
+}
+
+fn run_test_in_new_process(
+    test: &str,
+    seed: u64,
+    variables: &[(&str, &str)],
+) -> Result<String, String> {
     // A run that fails leaves its files behind.
     let dir = TempDir::in_memory();
     let output = Command::new(env::current_exe().unwrap())
-        .args(["--exact", "seeds::clusters_lose_nothing", "--nocapture"])
+        .args(["--exact", test, "--nocapture"])
         .env(SEED, seed.to_string())
         .env("TMPDIR", dir.path())
         .env_remove("CLUSTER_ID")
@@ -123,7 +147,7 @@ fn run_in_new_process(seed: u64, variables: &[(&str, &str)]) -> Result<String, S
     }
 }
 
-fn run_in_this_process(seed: u64) {
+fn run_in_this_process(seed: u64, run: impl AsyncFnOnce(&Path) -> String + Send) {
     logging::initialize();
     // Nodes survive some panics, but each is a bug, unless its process has crashed before.
     std::panic::set_hook(Box::new(|panic| {
@@ -143,10 +167,8 @@ fn run_in_this_process(seed: u64) {
         panic!("a task blocks the thread of the simulation");
     });
     watchdog.unwrap();
-    let (dir, acks) = (TempDir::new(), variable(ACKS).unwrap_or(-1));
-    let summary = sim::run(seed, async || {
-        super::run(themes::of_seed(seed), dir.path(), acks).await
-    });
+    let dir = TempDir::new();
+    let summary = sim::run(seed, async || run(dir.path()).await);
     eprintln!("{summary}");
 }
 

@@ -27,6 +27,8 @@ pub(super) enum Health {
     /// One request in this many has a fault.
     Flaky(usize),
     Down,
+    /// No object of a segment can be written.
+    Full,
     /// Requests wait until the health changes.
     Hanging,
 }
@@ -138,7 +140,7 @@ impl SimStore {
                 LateRequest,
                 LateResponse,
             ])),
-            Health::Good | Health::Slow | Health::Flaky(_) | Health::Hanging => None,
+            Health::Good | Health::Slow | Health::Flaky(_) | Health::Full | Health::Hanging => None,
         };
         let delay_ms_max = if health == Health::Slow { 200 } else { 4 };
         let long_delay = || clock::sleep(Duration::from_millis(200) + sim::millis(0..=4000));
@@ -210,6 +212,9 @@ impl Store for SimStore {
         // The original counts for the memory of uploads as long as it exists.
         let (key, content) = (key.to_owned(), Bytes::copy_from_slice(&content));
         self.request(format!("put {key}"), move |store| {
+            if store.health == Health::Full {
+                return Err(StoreError::Failed("the store is full".to_owned()));
+            }
             store.write(&key, content);
             Ok(tag_of(&key))
         })

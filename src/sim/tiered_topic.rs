@@ -276,7 +276,7 @@ impl TieredTopic {
     }
 
     /// Checks that only committed records were copied.
-    fn check_copies(&self) {
+    pub(super) fn check_copies(&self) {
         let mut history = self.history.borrow_mut();
         if history.had_unclean_election {
             return;

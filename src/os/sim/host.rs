@@ -27,6 +27,8 @@ pub struct Host {
     pub do_logs_hang: Cell<bool>,
     /// Whether the syncs of a controller's metadata log do not return.
     pub does_metadata_hang: Cell<bool>,
+    /// Whether the flushes and checkpoints that no request waits for are put off.
+    pub does_maintenance_hang: Cell<bool>,
     /// The longest time that blocking work takes.
     pub disk_delay_ms: Cell<usize>,
     /// A lasting failure of the disk.
@@ -50,6 +52,7 @@ impl Host {
             clock_offset_ms: Cell::new(0),
             do_logs_hang: Cell::new(false),
             does_metadata_hang: Cell::new(false),
+            does_maintenance_hang: Cell::new(false),
             disk_delay_ms: Cell::new(0),
             disk_failure: Cell::new(None),
             planned_crash: Cell::new(None),

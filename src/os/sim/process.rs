@@ -118,6 +118,14 @@ pub fn spawn<F: Future + 'static>(future: F) -> JoinHandle<F::Output> {
     current().spawn(future)
 }
 
+/// Returns at once, unless the current host puts off the maintenance of its logs.
+pub async fn wait_while_maintenance_hangs() {
+    let hangs = || Process::current().is_some_and(|it| it.host.does_maintenance_hang.get());
+    while hangs() {
+        clock::sleep(Duration::from_millis(250)).await;
+    }
+}
+
 /// Runs blocking work in one step, after the time that it takes on the current host.
 pub(crate) fn spawn_blocking<T: 'static>(work: Box<dyn FnOnce() -> T>) -> JoinHandle<T> {
     let delay = current().host.disk_delay();

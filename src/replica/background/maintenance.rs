@@ -74,6 +74,8 @@ impl ReplicaManager {
             })
         };
         loop {
+            #[cfg(any(test, feature = "sim"))]
+            barnabas_os::sim::process::wait_while_maintenance_hangs().await;
             jobs.start(&job);
             let next = [
                 rounds.high_watermarks,
