@@ -92,6 +92,22 @@ fn a_full_store_gets_about_one_upload_in_each_round() {
 }
 
 #[test]
+fn partitions_that_no_longer_upload_leave_their_turns_to_the_others() {
+    run(ROUND, async |world| {
+        let topics = refused_topics(&world).await;
+        for topic in &topics[1..4] {
+            topic.placed().delete().await;
+        }
+        for topic in &topics[4..] {
+            topic.placed().set_option(("retention.ms", "1")).await;
+        }
+        clock::sleep(3 * ROUND).await;
+        let uploads = count_refusals(&world, 20).await;
+        assert!((19..=21).contains(&uploads), "{uploads} uploads");
+    });
+}
+
+#[test]
 fn a_search_by_time_goes_on_behind_records_that_are_deleted_meanwhile() {
     run(ROUND, async |world| {
         topic_with_remote_part(&world).await;

@@ -179,6 +179,9 @@ impl TieredStorage {
     fn forget_unused(self: &Arc<Self>, jobs: &[(Kind, Arc<Partition>)]) -> bool {
         let tiered: BTreeSet<_> = jobs.iter().map(|(_, it)| it.key()).collect();
         self.views.lock().retain(|key, _| tiered.contains(key));
+        let uploads = jobs.iter().filter(|(kind, _)| *kind == Kind::Upload);
+        let led: BTreeSet<_> = uploads.map(|(_, it)| it.key()).collect();
+        self.refused_uploads.lock().retain(|key| led.contains(key));
         let image = self.metadata().image;
         let mut traffic = self.traffic.lock();
         traffic

@@ -87,7 +87,8 @@ pub struct TieredStorage {
     pub(crate) copy_rate: Pacer,
     /// When the last successful proof of current metadata has begun.
     pub(crate) last_proof: tokio::sync::Mutex<Option<Instant>>,
-    /// The partitions whose upload the store has refused since its last successful one.
+    /// The partitions that wait to repeat an upload which the store has refused since its last
+    /// successful one.
     pub(crate) refused_uploads: Mutex<BTreeSet<PartitionKey>>,
     pub(crate) traffic: Mutex<Traffic>,
     /// When each kind of failure was last logged.

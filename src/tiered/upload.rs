@@ -66,8 +66,14 @@ impl TieredStorage {
     ) -> Result<(), Fault> {
         let epoch = partition.check_leader(-1)?.leader_epoch;
         self.give_up_own_copies(partition, freshness).await?;
-        if partition.reader().segment_count() == 1 || self.due(partition, epoch).await?.is_empty() {
-            return Ok(());
+        let due = match partition.reader().segment_count() {
+            1 => Ok(Vec::new()),
+            _ => self.due(partition, epoch).await,
+        };
+        if !due.as_ref().is_ok_and(|it| !it.is_empty()) {
+            // A partition that has nothing to try would take the turns of the others.
+            self.refused_uploads.lock().remove(&partition.key());
+            return due.map(drop);
         }
         if !self.may_try_upload(partition) {
             return Ok(());
