@@ -35,6 +35,8 @@ const PRODUCE_WITH_NAMES: i16 = 12;
 pub struct FetchLimits {
     pub response_bytes: i32,
     pub partition_bytes: i32,
+    /// How long the leader waits for the first batch, which may be in remote storage.
+    pub wait_ms: i32,
 }
 
 impl<T: Transport> Admin<T> {
@@ -177,6 +179,8 @@ fn fetch_request(offsets: &[(Partition, i64)], limits: FetchLimits) -> FetchRequ
     });
     FetchRequest::default()
         .with_max_bytes(limits.response_bytes)
+        .with_min_bytes(limits.wait_ms.min(1))
+        .with_max_wait_ms(limits.wait_ms)
         .with_topics(topics.collect())
 }
 

@@ -21,6 +21,7 @@ const FETCHES_MAX: usize = 4;
 const FETCH_LIMITS: FetchLimits = FetchLimits {
     response_bytes: 8 << 20,
     partition_bytes: 1 << 20,
+    wait_ms: 0,
 };
 
 /// The limit for one decompressed batch, and that after which no further batch of a partition is

@@ -19,6 +19,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 const FETCH_LIMITS: FetchLimits = FetchLimits {
     response_bytes: 4 << 20,
     partition_bytes: 4 << 20,
+    wait_ms: 0,
 };
 /// The attempts to read the list, whose leaders may change meanwhile, and the pause between two.
 const ATTEMPTS: usize = 3;

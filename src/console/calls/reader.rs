@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::context::{Context, describe_topic};
 use crate::failure::Failure;
@@ -18,7 +18,9 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 const LIMITS: FetchLimits = FetchLimits {
     response_bytes: 1 << 20,
     partition_bytes: 1 << 20,
+    wait_ms: 300,
 };
+const EMPTY_FETCH_PAUSE: Duration = Duration::from_millis(50);
 const WARNINGS_MAX: usize = 5;
 
 /// The offsets that are left to read in each partition.
@@ -98,9 +100,15 @@ impl Reader {
             // The first partition of a fetch can fill its response, so each must be first at times.
             let first = random::random_below(unread.len().max(1) as u64);
             unread.rotate_left(usize::try_from(first).unwrap_or(0));
-            let before = cursor.clone();
-            for (leader, partitions) in self.by_leader(&unread) {
+            let (before, leaders) = (cursor.clone(), self.by_leader(&unread));
+            if leaders.is_empty() {
+                return Ok(());
+            }
+            for (leader, partitions) in leaders {
                 let began = clock::now();
+                if began >= deadline {
+                    return Ok(());
+                }
                 if !self
                     .fetch(leader, &partitions, cursor, filter, sink)
                     .await?
@@ -109,12 +117,10 @@ impl Reader {
                 }
                 // The pause leaves at least half of the time to the clients of the broker.
                 clock::sleep_until(deadline.min(began + 2 * (clock::now() - began))).await;
-                if clock::now() >= deadline {
-                    return Ok(());
-                }
             }
+            // A leader returns nothing while the user is throttled, or a remote segment loads.
             if before == *cursor {
-                return Ok(());
+                clock::sleep(EMPTY_FETCH_PAUSE).await;
             }
         }
     }

@@ -72,10 +72,9 @@ pub(super) async fn newest(ctx: &Context, call: Newest) -> Answer {
             true
         };
         reader.read(&mut cursor, &filter, deadline, keep).await?;
-        if cursor.values().any(|it| !it.is_empty()) || clock::now() >= deadline {
+        if cursor.values().any(|it| !it.is_empty()) {
             reader.warn(
-                "Not all partitions were read, so records may be missing. Select one partition."
-                    .to_owned(),
+                "Not all partitions could be read in time, so records may be missing.".to_owned(),
             );
             break;
         }
@@ -94,9 +93,6 @@ pub(super) struct Seek {
     partition: Option<i32>,
     from: Start,
     value: Option<Exact>,
-    /// A search up to a time reads to the end all the same, since timestamps need not rise.
-    #[serde(rename = "until")]
-    _until: Option<Exact>,
 }
 
 #[derive(Clone, Copy, PartialEq, Deserialize)]
@@ -148,6 +144,8 @@ pub(super) struct Read {
     /// Whether each partition is read up to its present end.
     #[serde(default)]
     follow: bool,
+    /// The only partition to follow. Otherwise those that the cursor lacks are added.
+    partition: Option<i32>,
     #[serde(default)]
     whole: bool,
 }
@@ -180,12 +178,11 @@ pub(super) async fn read(ctx: &Context, call: Read) -> Answer {
         cursor.insert(it.index, it.next.0.max(0)..it.end.0);
     }
     if call.follow {
-        let indexes = Vec::from_iter(cursor.keys().copied());
+        let indexes = reader.select(call.partition)?;
         for (index, end) in reader.offsets(&indexes, LATEST).await? {
+            let range = cursor.entry(index).or_insert(end..end);
             // The end is lower if the topic was created anew.
-            cursor
-                .entry(index)
-                .and_modify(|it| *it = it.start.min(end)..end);
+            *range = range.start.min(end)..end;
         }
     }
     let filter = Filter {
