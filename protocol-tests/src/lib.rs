@@ -15,6 +15,7 @@ pub mod callgrind;
 pub mod certificates;
 pub mod checked_load;
 pub mod cluster;
+pub mod console;
 pub mod containers;
 pub mod dev;
 mod effect;

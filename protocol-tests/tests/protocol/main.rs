@@ -4,6 +4,7 @@
 mod administration;
 mod clients;
 mod clusters;
+mod console;
 mod containers;
 mod costs;
 mod dev;

@@ -16,7 +16,7 @@ use protocol_tests::wire::{Connection, str_bytes};
 const NONE: &Value = &Value::Null;
 
 /// The test administers the broker through its listener without a login.
-fn broker_with_further_listener(protocol: &str) -> Broker {
+pub(crate) fn broker_with_further_listener(protocol: &str) -> Broker {
     let mut broker = Broker::prepare(&[AUTHORIZER, ("super.users", "User:ANONYMOUS;User:admin")]);
     let (own, controller) = (broker.bootstrap(), broker.controller_address());
     let clients = format!("PLAINTEXT://{own},CLIENT://127.0.0.1:{}", free_port());
@@ -125,9 +125,7 @@ fn users_get_what_the_acls_of_topics_allow() {
     );
 }
 
-#[test]
-fn a_certificate_is_a_login() {
-    skip_unless_barnabas!();
+pub(crate) fn broker_with_certificates() -> Broker {
     let mut broker = broker_with_further_listener("SSL");
     // Only the further listener has TLS, so that the tools of the test need none.
     let directory = broker.tls_directory();
@@ -138,6 +136,13 @@ fn a_certificate_is_a_login() {
         broker.set_option(&format!("ssl.{store}.location"), &location);
     }
     broker.set_option("ssl.client.auth", "requested");
+    broker
+}
+
+#[test]
+fn a_certificate_is_a_login() {
+    skip_unless_barnabas!();
+    let mut broker = broker_with_certificates();
     let registry = Registry::enable(&mut broker);
     broker.restart();
     registry.wait_until_open();

@@ -2,7 +2,7 @@
 
 mod acknowledged_ids_keep_their_schemas;
 mod formats_match_their_libraries;
-mod logins_and_acls_apply;
+pub(crate) mod logins_and_acls_apply;
 mod records;
 mod schemas_are_declared_and_decoded;
 mod stock_clients_read_each_other;

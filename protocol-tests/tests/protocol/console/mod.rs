@@ -1,0 +1,8 @@
+//! The calls of the web console, without a browser.
+
+mod calls_show_and_change_the_cluster;
+mod only_brokers_act_for_users;
+mod other_pages_are_refused;
+mod the_broker_reports_its_activity;
+mod the_console_is_quick;
+mod users_see_what_acls_allow;

@@ -1,0 +1,218 @@
+//! Logins at the console, and the ACLs of its users.
+
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use protocol_tests::acls::{self, AUTHORIZER, acl};
+use protocol_tests::broker::{Broker, free_port};
+use protocol_tests::console::{Console, column};
+use protocol_tests::dev::DevCluster;
+use protocol_tests::process::run;
+use protocol_tests::skip_unless_barnabas;
+use protocol_tests::users::create_user;
+use protocol_tests::wait::{LIMIT, wait_until};
+use protocol_tests::wire::{Connection, str_bytes};
+
+use super::calls_show_and_change_the_cluster::commit;
+use crate::registry::logins_and_acls_apply::broker_with_further_listener;
+
+fn start_with_ann() -> (Broker, Connection, Console) {
+    let mut broker = broker_with_further_listener("SASL_PLAINTEXT");
+    broker.set_option("sasl.enabled.mechanisms", "SCRAM-SHA-256");
+    broker.set_option("connection.failed.authentication.delay.ms", "0");
+    broker.set_option("offsets.topic.num.partitions", "1");
+    let console = Console::enable(&mut broker);
+    broker.restart();
+    console.wait_until_open();
+    let mut client = Connection::open(&broker);
+    create_user(&mut client, "ann", "secret");
+    (broker, client, console)
+}
+
+fn ann() -> Value {
+    json!({"user": "ann", "password": "secret"})
+}
+
+fn grant_ann(client: &mut Connection, rules: &[&str]) {
+    acls::create(
+        client,
+        rules
+            .iter()
+            .map(|it| acl(it).with_principal(str_bytes("User:ann"))),
+    );
+}
+
+#[test]
+fn a_session_ends_with_a_logout_or_a_new_password() {
+    skip_unless_barnabas!();
+    let (broker, mut client, stranger) = start_with_ann();
+    let session = stranger.call("session", json!({}));
+    assert_eq!(
+        (&session["user"], &session["clusterId"]),
+        (&Value::Null, &Value::Null)
+    );
+    for name in ["topics", "cluster", "clients", "refusals", "produce"] {
+        assert_eq!(stranger.failure(name, json!({})), "login_needed");
+    }
+    assert_eq!(
+        stranger.failure("login", json!({"user": "ann", "password": "guess"})),
+        "login_failed"
+    );
+    assert_eq!(
+        stranger.failure("login", json!({"user": "ann", "password": ["guess"]})),
+        "invalid"
+    );
+    broker.wait_for_log("a login at the console has failed");
+    let (first, second) = (stranger.log_in(ann()), stranger.log_in(ann()));
+    first.call("logout", json!({}));
+    assert_eq!(first.failure("topics", json!({})), "login_needed");
+    assert_eq!(second.call("session", json!({}))["user"], "User:ann");
+    create_user(&mut client, "ann", "another");
+    wait_until("the session ends", || {
+        second.failure("topics", json!({})) == "login_needed"
+    });
+    assert!(!broker.output().contains("guess"));
+}
+
+#[test]
+fn no_answer_names_what_the_acls_hide() {
+    skip_unless_barnabas!();
+    let (broker, mut client, stranger) = start_with_ann();
+    for name in ["open", "hidden"] {
+        client.create_topic_with_leaders(name, 1);
+        client.produce(name, -1, &[name.as_bytes()]);
+        commit(&mut client, "open", name, 0);
+        commit(&mut client, "hidden", name, 0);
+        assert_ne!(client.try_produce(name, &vec![0; 2 << 20]), 0);
+    }
+    // With Describe on the cluster, Kafka's protocol names all groups and all replicas.
+    grant_ann(
+        &mut client,
+        &["Allow Describe Topic open", "Allow Describe Group open"],
+    );
+    let console = stranger.log_in(ann());
+    for refusals in [vec![], vec!["open"]] {
+        let (none, topic, group) = (json!({}), json!({"name": "open"}), json!({"id": "open"}));
+        let plan = json!({"id": "open", "to": "latest"});
+        let lists = ["cluster", "topics", "groups", "clients", "refusals"].map(|it| (it, &none));
+        for (name, arguments) in [
+            &lists[..],
+            &[("topic", &topic), ("group", &group), ("plan-reset", &plan)],
+        ]
+        .concat()
+        {
+            let answer = console.call(name, arguments.clone()).to_string();
+            assert!(
+                !answer.contains("hidden") && !answer.contains("__consumer"),
+                "{name}: {answer}"
+            );
+        }
+        assert_eq!(console.call("group", group)["lag"], 1.0);
+        let mut topics = column(&console.call("refusals", json!({}))["refusals"], "topic");
+        topics.retain(|it| it != "null");
+        assert_eq!(topics, refusals);
+        assert_eq!(
+            console.call("clients", json!({}))["clients"] == json!([]),
+            refusals.is_empty()
+        );
+        grant_ann(&mut client, &["Allow Describe Cluster"]);
+        console.wait_for("cluster", json!({}), |it| it["warnings"] == json!([]));
+    }
+    let id = console.call("topic", json!({"name": "open"}))["id"].take();
+    let changes =
+        console.call("plan-reset", json!({"id": "open", "to": "latest"}))["changes"].take();
+    for (name, arguments) in [
+        ("topic", json!({"name": "hidden"})),
+        ("topic", json!({"name": "missing"})),
+        ("group", json!({"id": "hidden"})),
+        ("newest", json!({"topic": "open", "limit": 1})),
+        ("produce", json!({"topic": "open"})),
+        ("topic-options", json!({"name": "open"})),
+        (
+            "set-topic-options",
+            json!({"name": "open", "values": {"retention.ms": "1"}}),
+        ),
+        (
+            "empty-topic",
+            json!({"name": "open", "id": id, "ends": [{"index": 0, "end": "1"}]}),
+        ),
+        ("delete-topic", json!({"name": "open", "id": id})),
+        ("reset-offsets", json!({"id": "open", "changes": changes})),
+        ("delete-group", json!({"id": "open"})),
+    ] {
+        assert!(
+            console
+                .failure(name, arguments)
+                .ends_with("_AUTHORIZATION_FAILED"),
+            "{name}"
+        );
+    }
+    grant_ann(&mut client, &["Allow All Topic open"]);
+    console.call("newest", json!({"topic": "open", "limit": 1}));
+    console.call("delete-topic", json!({"name": "open", "id": id}));
+    broker.wait_until("the audit log names the user", || {
+        let mut lines = Vec::from_iter(broker.output().lines().map(str::to_owned));
+        lines.retain(|it| it.contains("User:ann") && it.contains("barnabas-console"));
+        lines.iter().any(|it| it.contains("DeleteTopics"))
+    });
+}
+
+#[test]
+fn the_controls_of_a_secured_dev_cluster_need_alter() {
+    skip_unless_barnabas!();
+    let users = r#"org.apache.kafka.common.security.plain.PlainLoginModule required user_ann="secret" user_root="secret";"#;
+    let options = [
+        "listener.security.protocol.map=CLIENT:SASL_PLAINTEXT".to_owned(),
+        "sasl.enabled.mechanisms=PLAIN".to_owned(),
+        format!("listener.name.client.plain.sasl.jaas.config={users}"),
+        format!("{}={}", AUTHORIZER.0, AUTHORIZER.1),
+        "super.users=User:root".to_owned(),
+    ];
+    let dev = DevCluster::start_with(
+        1,
+        &Vec::from_iter(options.iter().flat_map(|it| ["--override", it])),
+    );
+    let stranger = Console::of_dev(&dev);
+    let root = stranger.log_in(json!({"user": "root", "password": "secret"}));
+    assert_eq!(
+        stranger.log_in(ann()).failure("controls/reset", json!({})),
+        "CLUSTER_AUTHORIZATION_FAILED"
+    );
+    root.call("controls/nodes/1/stop", json!({}));
+    assert_eq!(
+        stranger.failure("controls/reset", json!({})),
+        "login_needed"
+    );
+    root.call("controls/reset", json!({}));
+    assert_eq!(stranger.failure("topics", json!({})), "login_needed");
+    root.call("topics", json!({}));
+}
+
+#[test]
+fn a_certificate_is_a_login() {
+    skip_unless_barnabas!();
+    let mut broker = crate::registry::logins_and_acls_apply::broker_with_certificates();
+    let console = Console::enable(&mut broker);
+    broker.restart();
+    broker.wait_for_log("serving the console at https://");
+    let call = |name: &str, options: &[&str]| -> Value {
+        let mut curl = Command::new("curl");
+        curl.current_dir(broker.tls_directory());
+        curl.args(["-s", "--noproxy", "*", "--cacert", "ca.pem", "--json", "{}"]);
+        let url = format!("https://{}/api/{name}", console.address);
+        serde_json::from_slice(&run("curl", curl.args(options).arg(url), b"", LIMIT).stdout)
+            .unwrap()
+    };
+    assert_eq!(call("topics", &[])["error"], "login_needed");
+    assert_eq!(call("session", &[])["login"], "certificate");
+    assert!(
+        call("session", &["--cert", "client.pem"])["user"]
+            .to_string()
+            .contains("User:CN=client")
+    );
+    assert_eq!(
+        call("topics", &["--cert", "client.pem"])["topics"],
+        json!([])
+    );
+}
