@@ -15,6 +15,11 @@ export class Failure extends Error {
     this.code = code;
   }
 
+  /** Whether the subject of the call is gone or forbidden, unlike a cluster that is away or moves a leader. */
+  get isLasting() {
+    return /^UNKNOWN_TOPIC|NOT_FOUND$|AUTHORIZATION_FAILED$|^(login_needed|closed|invalid|page|cancelled)$/.test(this.code);
+  }
+
   /** @param {unknown} thrown */
   static from(thrown) {
     return thrown instanceof Failure ? thrown : new Failure("page", String(thrown));

@@ -27,6 +27,8 @@ export const useEffect = hooks.useLayoutEffect;
 export const useMemo = hooks.useMemo;
 /** @type {<T>(first: T) => {current: T}} */
 export const useRef = hooks.useRef;
+/** @type {(report: (error: unknown) => void) => [unknown, () => void]} */
+export const useErrorBoundary = hooks.useErrorBoundary;
 /** @type {() => string} */
 export const useId = hooks.useId;
 

@@ -5,7 +5,7 @@ import { SESSION_CHANGED, call } from "./api.js";
 import { component, h, render, useEffect, useState } from "./libraries.js";
 import { button } from "./parts/forms.js";
 import { badge, heading } from "./parts/layout.js";
-import { Notice, empty, loaded } from "./parts/states.js";
+import { Boundary, Notice, empty, loaded } from "./parts/states.js";
 import { useCall } from "./polling.js";
 import { QUERY_CHANGED, href, path } from "./route.js";
 import { store, stored } from "./storage.js";
@@ -31,6 +31,8 @@ const Console = component(() => {
     for (const event of ["hashchange", QUERY_CHANGED]) addEventListener(event, redraw);
     // Another tab has logged in or out, or has changed the theme.
     for (const event of ["storage", SESSION_CHANGED]) addEventListener(event, polled.reload);
+    // Charts do not follow the theme of the system by themselves.
+    matchMedia("(prefers-color-scheme: dark)").addEventListener("change", redraw);
     addEventListener("keydown", focusFilter);
   }, []);
 
@@ -60,7 +62,8 @@ const Console = component(() => {
       h("div.about", isIn && about(session), button(`Theme: ${theme}`, switchTheme, { class: "quiet" }))),
     h("main", { tabIndex: -1, key: session?.user },
       session === null ? [heading("Console"), loaded(polled, () => null)]
-      : isIn ? view(session, section, name, tab) : Login({ session })),
+      : !isIn ? Login({ session })
+      : Boundary({ key: JSON.stringify([section, name]), content: view(session, section, name, tab) })),
     Notice({}));
 });
 
@@ -97,9 +100,9 @@ function about(session) {
 
 /** @param {Session} session @param {string} section @param {string | undefined} name @param {string | undefined} tab */
 function view(session, section, name, tab) {
-  if (section === "topics") return name ? TopicView({ key: name, session, name, tab }) : Topics({ session });
-  if (section === "groups") return name === undefined ? Groups({}) : GroupView({ key: name, session, id: name, tab });
-  if (section === "schemas") return name === undefined ? Subjects({}) : SubjectView({ key: name, name });
+  if (section === "topics") return name ? TopicView({ session, name, tab }) : Topics({ session });
+  if (section === "groups") return name === undefined ? Groups({}) : GroupView({ session, id: name, tab });
+  if (section === "schemas") return name === undefined ? Subjects({}) : SubjectView({ name });
   if (section === "cluster") return ClusterView({ session });
   if (section === "clients") return Clients({});
   if (section === "refusals") return Refusals({});

@@ -40,8 +40,8 @@ export function usePoll(load, key, intervalMs = INTERVAL_MS) {
           if (!hasEnded) setState({ key, data, failure: null });
         } catch (thrown) {
           const failure = Failure.from(thrown);
-          const isAway = ["unreachable", "unavailable"].includes(failure.code);
-          if (!hasEnded) setState((last) => ({ key, data: isAway && last.key === key ? last.data : null, failure }));
+          if (hasEnded) return;
+          setState((last) => ({ key, data: failure.isLasting || last.key !== key ? null : last.data, failure }));
         }
         await (intervalMs === Infinity ? woken : Promise.race([woken, sleep(intervalMs)]));
       }

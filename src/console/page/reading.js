@@ -107,7 +107,7 @@ async function readNewest({ topic, partition }, update) {
 async function search(selection, update) {
   const { topic, partition, from, value, filter } = selection;
   update({ phase: "searching" });
-  const { cursor, warnings } = await call("seek", { topic, partition, from, value, until: filter.until ?? null });
+  const { cursor, warnings } = await call("seek", { topic, partition, from, value });
   update({ cursor, warnings, offsets: remaining(cursor) });
   await continueSearch(selection, update);
 }
@@ -149,13 +149,13 @@ async function follow({ topic, partition, filter }, update) {
         state = update({ ...(await newest()), skipped: skipped + remaining(cursor), failure: null });
         continue;
       }
-      const read = await call("records", { topic, cursor, filter, limit: CALL_RECORDS_MAX, follow: true });
+      const read = await call("records", { topic, cursor, filter, limit: CALL_RECORDS_MAX, follow: true, partition });
       const arrived = read.records.reverse().sort((a, b) => Number(b.timestamp) - Number(a.timestamp));
       const kept = fitting([...arrived, ...records].slice(0, FOLLOWED_MAX));
       state = update({ records: kept, cursor: read.cursor, warnings: read.warnings, failure: null });
     } catch (thrown) {
       const failure = Failure.from(thrown);
-      if (!["unreachable", "unavailable"].includes(failure.code)) throw failure;
+      if (failure.isLasting) throw failure;
       state = update({ failure });
     }
   }

@@ -36,7 +36,7 @@ function options(parent, label, format) {
   const colour = (/** @type {string} */ property) => () => getComputedStyle(parent).getPropertyValue(property);
   const axis = {
     stroke: colour("color"),
-    font: "11px system-ui, sans-serif",
+    font: `11px ${getComputedStyle(parent).fontFamily}`,
     grid: { stroke: colour("border-top-color"), width: 1 },
     ticks: { show: false },
   };

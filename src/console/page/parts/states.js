@@ -1,9 +1,9 @@
 // What a view shows while it has no data, when it has failed, and after an action.
 
-/** @import { Failure } from "../api.js" */
 /** @import { Child } from "../libraries.js" */
 /** @import { Polled } from "../polling.js" */
-import { component, h, useEffect, useState } from "../libraries.js";
+import { Failure } from "../api.js";
+import { component, h, useEffect, useErrorBoundary, useState } from "../libraries.js";
 import { button } from "./forms.js";
 
 /** @type {[RegExp, string][]} */
@@ -13,6 +13,7 @@ const ADVICE = [
   [/AUTHORIZATION_FAILED$/, "Ask an administrator for an ACL that allows this."],
   [/^UNKNOWN_TOPIC/, "Look for it in the list of topics."],
   [/^GROUP_ID_NOT_FOUND$/, "Look for it in the list of groups."],
+  [/^page$/, "This is a bug of the console. Load the page again, and please report it."],
   [/^changed$/, "Close this dialog and open it again to see the present effect."],
 ];
 
@@ -29,6 +30,12 @@ export function loaded({ data, failure, reload }, draw) {
     data === null ? !failure && loading() : draw(data),
   ];
 }
+
+/** Replaces a view that throws, so that the navigation keeps working. */
+export const Boundary = component((/** @type {{content: Child}} */ { content }) => {
+  const [error, retry] = useErrorBoundary((error) => reportError(error));
+  return error ? failed(Failure.from(error), retry) : content;
+});
 
 export function loading() {
   return h("p.loading", { role: "status" }, "Loading…");
