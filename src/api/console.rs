@@ -15,6 +15,7 @@ use super::dispatch::call_broker_without_connection;
 use super::serve::{Refuse, Reply, response_chunks};
 use super::text::invalid_request;
 use barnabas_base::NodeId;
+use barnabas_net::memory_pool::Reservation;
 use barnabas_os::per_worker::WorkerRef;
 use barnabas_os::{clock, tasks};
 use barnabas_protocol::chunk::{Chunk, Chunks};
@@ -23,36 +24,36 @@ use barnabas_protocol::frame::SIZE_LEN;
 use barnabas_protocol::header::RequestPrefix;
 use barnabas_protocol::private_apis::{ConsoleMessageRequest, PrivateResponse};
 use barnabas_security::acl::{Operation, Resource};
+use barnabas_security::audit::Change;
 use barnabas_security::principal::Principal;
 use barnabas_security::session::{Caller, ListenerKind, Session};
 
-/// The APIs that a console uses. None of them creates or shows credentials.
-const API_KEYS: [i16; 25] = [
-    ApiKey::Produce as i16,
+/// The APIs with which a console reads at other brokers. None of them shows credentials.
+const READS: [i16; 16] = [
     ApiKey::Fetch as i16,
     ApiKey::ListOffsets as i16,
     ApiKey::Metadata as i16,
-    ApiKey::OffsetCommit as i16,
     ApiKey::OffsetFetch as i16,
     ApiKey::FindCoordinator as i16,
     ApiKey::DescribeGroups as i16,
     ApiKey::ListGroups as i16,
     ApiKey::ApiVersions as i16,
-    ApiKey::CreateTopics as i16,
-    ApiKey::DeleteTopics as i16,
-    ApiKey::DeleteRecords as i16,
     ApiKey::DescribeConfigs as i16,
     ApiKey::DescribeLogDirs as i16,
-    ApiKey::DeleteGroups as i16,
-    ApiKey::IncrementalAlterConfigs as i16,
     ApiKey::ListPartitionReassignments as i16,
     ApiKey::DescribeCluster as i16,
     ApiKey::ConsumerGroupDescribe as i16,
-    ApiKey::DescribeTopicPartitions as i16,
     ApiKey::ShareGroupDescribe as i16,
     STREAMS_GROUP_DESCRIBE_KEY,
     ApiKey::DescribeShareGroupOffsets as i16,
-    ApiKey::AlterShareGroupOffsets as i16,
+];
+/// The changes that need a leader or a coordinator. A console sends all others to its own broker.
+const CHANGES: [ApiKey; 5] = [
+    ApiKey::Produce,
+    ApiKey::OffsetCommit,
+    ApiKey::DeleteRecords,
+    ApiKey::DeleteGroups,
+    ApiKey::AlterShareGroupOffsets,
 ];
 const STREAMS_GROUP_DESCRIBE_KEY: i16 = 89;
 
@@ -130,10 +131,7 @@ async fn execute_request(
     ctx: RequestContext,
     frame: Bytes,
 ) -> Result<Bytes, Refusal> {
-    if !RequestPrefix::parse(&frame).is_some_and(|it| API_KEYS.contains(&it.api_key)) {
-        return Err(invalid_request("a console does not use this API"));
-    }
-    let session = ctx.session.clone();
+    let (session, node) = (ctx.session.clone(), ctx.node.clone());
     let reply = call_broker_without_connection(apis, ctx, frame);
     let chunks = response_chunks(reply).await.map_err(invalid_request)?;
     // There is no connection that could pause, so the response waits.
@@ -143,13 +141,39 @@ async fn execute_request(
     if let [Chunk::Bytes(frame)] = &chunks[..] {
         return Ok(frame.slice(SIZE_LEN..));
     }
-    let read = tasks::spawn_blocking(move || read_frame(&chunks)).await;
-    let frame = read.ok().flatten().ok_or(ErrorCode::KafkaStorageError)?;
-    Ok(frame.slice(SIZE_LEN.min(frame.len())..))
+    // The records are in files, and take no memory on their way to any other client.
+    let (budgets, size) = (&node.budgets, chunks.iter().map(Chunk::len).sum::<usize>());
+    if size > budgets.limits.one_response as usize {
+        let message =
+            format!("a response of {size} bytes needs too much memory (node.memory.bytes)");
+        return Err(invalid_request(message));
+    }
+    let _reservation = budgets.of_clients.reserve(size, &session).await;
+    let read = move || {
+        Some(Records {
+            frame: read_frame(&chunks, size)?,
+            _reservation,
+        })
+    };
+    let read = tasks::spawn_blocking(read).await.ok().flatten();
+    let frame = Bytes::from_owner(read.ok_or(ErrorCode::KafkaStorageError)?);
+    Ok(frame.slice(SIZE_LEN.min(size)..))
 }
 
-fn read_frame(chunks: &Chunks) -> Option<Bytes> {
-    let mut frame = vec![0; chunks.iter().map(Chunk::len).sum()];
+/// A response that counts for the memory of requests until it is passed on.
+struct Records {
+    frame: Vec<u8>,
+    _reservation: Reservation,
+}
+
+impl AsRef<[u8]> for Records {
+    fn as_ref(&self) -> &[u8] {
+        &self.frame
+    }
+}
+
+fn read_frame(chunks: &Chunks, size: usize) -> Option<Vec<u8>> {
+    let mut frame = vec![0; size];
     let mut rest = &mut frame[..];
     for chunk in chunks {
         let part = rest.split_off_mut(..chunk.len())?;
@@ -158,7 +182,7 @@ fn read_frame(chunks: &Chunks) -> Option<Bytes> {
             Chunk::File(slice) => slice.file.read_exact_at(part, slice.position).ok()?,
         }
     }
-    Some(frame.into())
+    Some(frame)
 }
 
 impl Refuse for ConsoleMessageRequest {
@@ -172,7 +196,7 @@ impl Refuse for ConsoleMessageRequest {
 /// Executes the task of a console on another broker.
 ///
 /// The message can name any principal. Its sender therefore needs Alter on the cluster too: whoever
-/// can change the ACLs gains no permission by that.
+/// can change the ACLs gains no permission by that. The audit log names the sender of each change.
 pub async fn console_message(
     apis: &'static [Api],
     ctx: RequestContext,
@@ -183,11 +207,17 @@ pub async fn console_message(
     if *ctx.session.listener != *ctx.node.options.startup_config().endpoints.inter_broker {
         return Err(invalid_request("this is not the listener between brokers"));
     }
+    if ctx.image().brokers.sorted().len() == 1 {
+        return Err(invalid_request("this broker knows no other one"));
+    }
     let message = decode(request.0.clone());
     let (node, caller, task) =
         message.ok_or_else(|| invalid_request("the message is malformed"))?;
     if node != ctx.node.node_id {
         return Err(invalid_request("the message is for another broker"));
+    }
+    if let Task::Request(frame) = &task {
+        admit_request(&ctx, &caller, frame)?;
     }
     let executed = execute(apis, Arc::clone(&ctx.broker), &caller, task);
     let executed = ctx.node.shutdown.until_stopped(executed).await;
@@ -195,6 +225,20 @@ pub async fn console_message(
         error_code: 0,
         content: executed.ok_or(ErrorCode::BrokerNotAvailable)??,
     }))
+}
+
+fn admit_request(ctx: &RequestContext, caller: &Caller, frame: &Bytes) -> Result<(), Refusal> {
+    let key = RequestPrefix::parse(frame).map_or(-1, |it| it.api_key);
+    if let Some(api) = CHANGES.iter().find(|it| **it as i16 == key) {
+        let user = format!("{} at {}", caller.principal, caller.host);
+        let change = Change::new("sent a request in the name of a user of its console", user);
+        ctx.requester().log([change.with_key(format!("{api:?}"))]);
+    } else if !READS.contains(&key) {
+        return Err(invalid_request(
+            "a console does not send this request to another broker",
+        ));
+    }
+    Ok(())
 }
 
 /// A message has the id of its receiver, the caller, the kind of the task, and its argument.

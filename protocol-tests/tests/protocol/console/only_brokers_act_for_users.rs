@@ -3,9 +3,10 @@
 use bytes::Buf;
 
 use protocol_tests::acls::{self, AUTHORIZER, acl};
-use protocol_tests::broker::{Broker, free_port};
+use protocol_tests::broker::{Broker, BrokerKind};
+use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::skip_unless_barnabas;
-use protocol_tests::wire::{Connection, frame, metadata, raw_frame};
+use protocol_tests::wire::{Connection, create_topics, fetch, frame, metadata, produce, raw_frame};
 
 const KEY: i16 = 16964;
 const CLUSTER_AUTHORIZATION_FAILED: i16 = 31;
@@ -24,40 +25,73 @@ fn execute_as_root(client: &mut Connection, request: &[u8]) -> i16 {
     client.receive().unwrap().unwrap().slice(4..).get_i16()
 }
 
-#[test]
-fn the_sender_needs_the_permissions_and_the_listener_of_a_broker() {
-    skip_unless_barnabas!();
-    let mut broker = Broker::prepare(&[AUTHORIZER, acls::ALLOW_EVERYONE, ("node.id", "1")]);
-    let (own, other) = (broker.bootstrap(), free_port());
-    let listeners = format!("PLAINTEXT://{own},OTHER://127.0.0.1:{other}");
-    broker.set_option("listeners", &listeners);
-    broker.set_option("advertised.listeners", &listeners);
-    broker.set_option("inter.broker.listener.name", "PLAINTEXT");
-    broker.set_option(
-        "listener.security.protocol.map",
-        "PLAINTEXT:PLAINTEXT,OTHER:PLAINTEXT,CONTROLLER:PLAINTEXT",
-    );
-    broker.restart();
-    let (mut client, request) = (Connection::open(&broker), frame(9, 1, &metadata("t")));
-    assert_eq!(execute_as_root(&mut client, &request), 0);
-    assert_eq!(
-        execute_as_root(&mut Connection::open_to_port(other), &request),
-        INVALID_REQUEST
-    );
-    let create_token = raw_frame(38, 1, false, &[0; 12]);
-    assert_eq!(execute_as_root(&mut client, &create_token), INVALID_REQUEST);
+/// Starts two nodes. The clients of the first one use its listener between brokers, unless that has TLS.
+fn two_brokers(options: &[(&str, &str)], has_tls: bool) -> Cluster {
+    let nodes = [Roles::Both, Roles::Broker].map(|it| (BrokerKind::Barnabas, it));
+    let mut cluster = Cluster::prepare(&nodes, options);
+    if has_tls {
+        cluster.use_tls_between_nodes();
+    }
+    cluster.start_all();
+    cluster
+}
 
-    acls::create(&mut client, [acl("Allow Alter Cluster")]);
-    assert_eq!(
-        execute_as_root(&mut client, &request),
-        CLUSTER_AUTHORIZATION_FAILED
+#[test]
+fn only_the_listener_between_brokers_of_a_cluster_takes_a_message() {
+    skip_unless_barnabas!();
+    let (alone, with_tls) = (Broker::start(), two_brokers(&[], true));
+    for broker in [&alone, with_tls.node(1)] {
+        let request = frame(9, 1, &metadata("t"));
+        assert_eq!(
+            execute_as_root(&mut Connection::open(broker), &request),
+            INVALID_REQUEST
+        );
+    }
+}
+
+#[test]
+fn the_sender_needs_the_permissions_of_a_broker_and_is_named_in_the_audit_log() {
+    skip_unless_barnabas!();
+    let cluster = two_brokers(&[AUTHORIZER, acls::ALLOW_EVERYONE], false);
+    cluster.create_topic_on("t", &[&[1]], &[]);
+    let (mut client, request) = (cluster.connect(1), frame(9, 1, &produce("t", -1, &[b"v"])));
+    assert_eq!(execute_as_root(&mut client, &request), 0);
+    assert_eq!(client.end_offset("t", 0), 1);
+    let line = cluster.node(1).wait_for_log("in the name of a user");
+    assert!(
+        line.contains("User:root") && line.contains("User:ANONYMOUS"),
+        "{line}"
     );
-    acls::create(&mut client, [acl("Allow ClusterAction Cluster")]);
+    for other in [
+        raw_frame(38, 1, false, &[0; 12]),
+        frame(5, 1, &create_topics("u", 1)),
+    ] {
+        assert_eq!(execute_as_root(&mut client, &other), INVALID_REQUEST);
+    }
+    let rules = ["Allow Alter Cluster", "Allow ClusterAction Cluster"];
+    acls::create(&mut client, rules.map(acl));
     assert_eq!(execute_as_root(&mut client, &request), 0);
     acls::create(&mut client, [acl("Allow Describe Cluster")]);
-    acls::delete(&mut client, acl("Allow Alter Cluster"));
+    acls::delete(&mut client, acl(rules[0]));
     assert_eq!(
         execute_as_root(&mut client, &request),
         CLUSTER_AUTHORIZATION_FAILED
     );
+}
+
+#[test]
+fn a_fetch_within_a_message_keeps_to_the_memory_of_the_node() {
+    skip_unless_barnabas!();
+    let cluster = two_brokers(&[("node.memory.bytes", "268435456")], false);
+    cluster.create_topic_on("t", &[&[1]], &[]);
+    let mut client = cluster.connect(1);
+    for _ in 0..50 {
+        client.produce("t", -1, &[&vec![0; 1_000_000]]);
+    }
+    let mut request = fetch("t", 0).with_max_bytes(i32::MAX);
+    for (bytes, code) in [(2_000_000, 0), (i32::MAX, INVALID_REQUEST)] {
+        request.topics[0].partitions[0].partition_max_bytes = bytes;
+        assert_eq!(execute_as_root(&mut client, &frame(12, 1, &request)), code);
+    }
+    assert!(cluster.node(1).peak_mib() < 45);
 }
