@@ -17,7 +17,7 @@ use kafka_protocol::messages::{
 use uuid::Uuid;
 
 use super::client::{Admin, Mode};
-use super::outcome::{Outcome, first_error, in_order, outcome};
+use super::outcome::{Outcome, check, first_error, in_order, only, outcome};
 use super::partitions::{broker_ids, ids};
 use super::retry::Role;
 use super::transport::{Node, Transport};
@@ -210,6 +210,21 @@ impl<T: Transport> Admin<T> {
         let results =
             results.map(|it| (it.name, outcome(it.error_code, it.error_message.as_deref())));
         Ok(in_order(request.topic_names.into_iter().map(Some), results))
+    }
+
+    /// Spares a later topic of the same name.
+    pub async fn delete_topic_by_id(&mut self, id: Uuid) -> Result<(), ClientError> {
+        let state = DeleteTopicState::default()
+            .with_name(None)
+            .with_topic_id(id);
+        let request = DeleteTopicsRequest::default()
+            .with_topics(vec![state])
+            .with_timeout_ms(self.timeout_ms());
+        let called = self.call(Target::Controller, &request, |it| {
+            first_error(it.responses.iter().map(|it| it.error_code))
+        });
+        let result = only(called.await?.responses)?;
+        check(result.error_code, result.error_message.as_deref())
     }
 }
 

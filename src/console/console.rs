@@ -16,6 +16,7 @@ use barnabas_api::definition::Api;
 use barnabas_client::{ConnectionPool, NodeConnector};
 use barnabas_coordinator::leaders::LeaderConnections;
 use barnabas_http::Logins;
+use barnabas_os::clock;
 use barnabas_security::session::Caller;
 
 /// The clients of the calls have shorter limits of their own.
@@ -52,6 +53,7 @@ impl Console {
             }),
             samples: Default::default(),
             readers: Semaphore::new(READERS_MAX),
+            paused_until: clock::now().into(),
             listener: links.logins.listener.name.clone(),
         });
         let swept = shared.clone();

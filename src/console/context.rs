@@ -1,9 +1,10 @@
 //! What a call can use. All of it is limited to what the user may see and do.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::Semaphore;
 
@@ -17,9 +18,9 @@ use barnabas_api::context::BrokerServices;
 use barnabas_base::NodeId;
 use barnabas_client::Cluster;
 use barnabas_metadata::image::MetadataImage;
-use barnabas_metadata::names::SCHEMAS_TOPIC;
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::text::STRING_BYTES_MAX;
 use barnabas_sampling::sample::{BrokerState, Sample};
 use barnabas_security::acl::{Operation, Resource};
 use barnabas_security::session::Caller;
@@ -33,6 +34,8 @@ pub(crate) struct Shared {
     pub(crate) samples: Samples,
     /// Limits the calls that have batches in memory.
     pub(crate) readers: Semaphore,
+    /// The end of the pause that searches make for the clients of the broker.
+    pub(crate) paused_until: Mutex<Instant>,
     /// The listener whose addresses the page shows.
     pub(crate) listener: String,
 }
@@ -89,9 +92,9 @@ impl Context {
         self.broker.node.metadata.borrow().image.clone()
     }
 
+    /// The topic `_schemas` alone proves nothing, since it may belong to a registry with other rules.
     pub(crate) fn has_registry(&self) -> bool {
-        let config = self.broker.node.options.startup_config();
-        config.registry.is_some() || self.image().topics.topic_id(SCHEMAS_TOPIC).is_some()
+        self.broker.node.options.startup_config().registry.is_some()
     }
 
     /// Puts a question to one broker.
@@ -118,6 +121,10 @@ impl Context {
 
 /// The partitions of a topic as they are now.
 pub(crate) async fn describe_topic(admin: &mut Admin, name: &str) -> Result<Topic, Failure> {
+    // A broker would end the connection at such a name, and the client would try again.
+    if name.len() > STRING_BYTES_MAX {
+        return Err(missing_topic());
+    }
     let topic = admin.metadata(Some(&[name])).await?.topics.pop();
     let topic = topic.ok_or(ErrorCode::UnknownTopicOrPartition)?;
     match topic.error {

@@ -15,6 +15,7 @@ use barnabas_base::NodeId;
 use barnabas_client::{ClientError, Target};
 use barnabas_metadata::names::GROUP_METADATA_TOPIC;
 use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::text::STRING_BYTES_MAX;
 use barnabas_sampling::figure::Figure;
 use barnabas_sampling::sample::{Position, Sample};
 use barnabas_security::acl::Resource;
@@ -168,7 +169,7 @@ pub(super) async fn find(
     id: &str,
 ) -> Result<ListedGroup, Failure> {
     // The search for a coordinator would create this topic, even in a read-only console.
-    if ctx.image().topics.topic_id(GROUP_METADATA_TOPIC).is_none() {
+    if ctx.image().topics.topic_id(GROUP_METADATA_TOPIC).is_none() || id.len() > STRING_BYTES_MAX {
         return Err(missing());
     }
     let coordinator = Target::Broker(admin.group_coordinator(id).await?);

@@ -3,9 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::context::{Context, describe_topic};
+use crate::context::{Context, Shared, describe_topic};
 use crate::failure::Failure;
 use barnabas_admin::records::FetchLimits;
 use barnabas_admin::{Admin, Partition, Results};
@@ -21,6 +22,8 @@ const LIMITS: FetchLimits = FetchLimits {
     wait_ms: 300,
 };
 const EMPTY_FETCH_PAUSE: Duration = Duration::from_millis(50);
+/// A longer fetch has mostly waited.
+const PAUSE_MAX: Duration = Duration::from_millis(300);
 const WARNINGS_MAX: usize = 5;
 
 /// The offsets that are left to read in each partition.
@@ -29,12 +32,16 @@ pub(super) type Cursor = BTreeMap<i32, Range<i64>>;
 pub(super) type Sink<'a> = &'a mut (dyn FnMut(i32, &RecordView<'_>) -> bool + Send);
 
 pub(super) struct Reader {
+    shared: Arc<Shared>,
     admin: Admin,
     topic: String,
     /// The leader of each partition; `None` if there is none, or if it has failed in this call.
     leaders: BTreeMap<i32, Option<i32>>,
     pub(super) searched: Searched,
+    /// Why partitions have kept their position.
     pub(super) warnings: BTreeSet<String>,
+    /// Why positions have moved past records that were not read. No later call repeats these.
+    pub(super) losses: BTreeSet<String>,
 }
 
 impl Reader {
@@ -45,11 +52,13 @@ impl Reader {
             leaders.insert(it.index, it.leader);
         }
         Ok(Self {
+            shared: ctx.shared.clone(),
             admin,
             topic,
             leaders,
             searched: Searched::default(),
             warnings: BTreeSet::new(),
+            losses: BTreeSet::new(),
         })
     }
 
@@ -105,18 +114,18 @@ impl Reader {
                 return Ok(());
             }
             for (leader, partitions) in leaders {
+                let paused_until = *self.shared.paused_until.lock();
+                clock::sleep_until(paused_until).await;
                 let began = clock::now();
-                if began >= deadline {
+                let goes_on = self
+                    .fetch((leader, &partitions), cursor, (filter, deadline), sink)
+                    .await?;
+                // The pause leaves half of the time to the clients of the broker.
+                *self.shared.paused_until.lock() =
+                    clock::now() + PAUSE_MAX.min(clock::now() - began);
+                if !goes_on || clock::now() >= deadline {
                     return Ok(());
                 }
-                if !self
-                    .fetch(leader, &partitions, cursor, filter, sink)
-                    .await?
-                {
-                    return Ok(());
-                }
-                // The pause leaves at least half of the time to the clients of the broker.
-                clock::sleep_until(deadline.min(began + 2 * (clock::now() - began))).await;
             }
             // A leader returns nothing while the user is throttled, or a remote segment loads.
             if before == *cursor {
@@ -125,13 +134,12 @@ impl Reader {
         }
     }
 
-    /// Returns whether the sink wants more.
+    /// Returns whether the sink wants more, and the time is not up.
     async fn fetch(
         &mut self,
-        leader: Target,
-        partitions: &[Partition],
+        (leader, partitions): (Target, &[Partition]),
         cursor: &mut Cursor,
-        filter: &Filter,
+        (filter, deadline): (&Filter, Instant),
         sink: Sink<'_>,
     ) -> Result<bool, Failure> {
         let offsets = Vec::from_iter(
@@ -145,7 +153,8 @@ impl Reader {
             let (Some(batches), Some(range)) = (fetched.remove(key), cursor.get_mut(index)) else {
                 continue;
             };
-            let mut wants_more = true;
+            let (mut wants_more, has_batches) =
+                (true, batches.as_ref().is_ok_and(|it| !it.is_empty()));
             match batches {
                 Ok(batches) => search(&batches, range, filter, &mut self.searched, &mut |record| {
                     wants_more = sink(*index, record);
@@ -157,11 +166,11 @@ impl Reader {
                 Err(refusal) => self.refused(*index, refusal)?,
             }
             if let Some((offset, why)) = self.searched.skipped.take() {
-                self.warn(format!(
-                    "Records of partition {index} from offset {offset} on are left out: {why}."
+                self.lose(format!(
+                    "Records of partition {index} at offset {offset} are left out: {why}."
                 ));
             }
-            if !wants_more {
+            if !wants_more || (has_batches && clock::now() >= deadline) {
                 return Ok(false);
             }
             // Each partition may have taken a while to decompress, and other calls share this thread.
@@ -172,7 +181,7 @@ impl Reader {
 
     async fn skip_deleted(&mut self, index: i32, range: &mut Range<i64>) -> Result<(), Failure> {
         if let Some(start) = self.offsets(&[index], EARLIEST).await?.remove(&index) {
-            self.warn(format!(
+            self.lose(format!(
                 "Partition {index} no longer has the offset {}.",
                 range.start
             ));
@@ -236,6 +245,12 @@ impl Reader {
             refusal.message_or_default()
         ));
         Ok(())
+    }
+
+    fn lose(&mut self, loss: String) {
+        if self.losses.len() < WARNINGS_MAX {
+            self.losses.insert(loss);
+        }
     }
 
     pub(super) fn warn(&mut self, warning: String) {

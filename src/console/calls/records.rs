@@ -71,7 +71,9 @@ pub(super) async fn newest(ctx: &Context, call: Newest) -> Answer {
             }
             true
         };
-        reader.read(&mut cursor, &filter, deadline, keep).await?;
+        if clock::now() < deadline {
+            reader.read(&mut cursor, &filter, deadline, keep).await?;
+        }
         if cursor.values().any(|it| !it.is_empty()) {
             reader.warn(
                 "Not all partitions could be read in time, so records may be missing.".to_owned(),
@@ -81,7 +83,8 @@ pub(super) async fn newest(ctx: &Context, call: Newest) -> Answer {
         older.retain(|index, it| !it.is_empty() && counts.get(index).is_none_or(|it| *it < limit));
         window = window.saturating_mul(4);
     }
-    let mut answer = json!({"cursor": at_ends, "warnings": reader.warnings});
+    let mut answer =
+        json!({"cursor": at_ends, "warnings": reader.warnings, "losses": reader.losses});
     answer["records"] = to_json(ctx, kept.into_values().rev().collect()).await;
     Ok(answer)
 }
@@ -213,6 +216,7 @@ pub(super) async fn read(ctx: &Context, call: Read) -> Answer {
         "scannedBytes": reader.searched.bytes,
         "scannedRecords": reader.searched.records,
         "warnings": reader.warnings,
+        "losses": reader.losses,
     });
     answer["records"] = to_json(ctx, records).await;
     Ok(answer)

@@ -26,7 +26,7 @@ const SCHEMAS_MAX: usize = 50;
 async fn get(ctx: &Context, target: String) -> Result<Option<String>, Failure> {
     if !ctx.has_registry() {
         return Err(Failure::invalid(
-            "The cluster has no schema registry. Set schema.registry.address.",
+            "This broker serves no schema registry. Set its schema.registry.address.",
         ));
     }
     let request = Request {

@@ -19,11 +19,11 @@ pub(super) enum Extent {
 }
 
 impl Extent {
-    /// The bytes of the key, again of the value, and again of all headers.
-    fn bytes(self) -> usize {
+    /// The bytes of the whole record, and those of each of its parts.
+    fn bytes(self) -> (usize, usize) {
         match self {
-            Self::Beginning => 4 << 10,
-            Self::Whole => 8 << 20,
+            Self::Beginning => (12 << 10, 4 << 10),
+            Self::Whole => (8 << 20, 8 << 20),
         }
     }
 
@@ -52,14 +52,6 @@ struct Data {
 }
 
 impl Data {
-    /// Takes its bytes from `room`.
-    fn new(stored: &[u8], room: &mut usize) -> Self {
-        let bytes = stored[..stored.len().min(*room)].to_vec();
-        *room -= bytes.len();
-        let size = stored.len();
-        Self { size, bytes }
-    }
-
     fn is_cut(&self) -> bool {
         self.bytes.len() < self.size
     }
@@ -73,21 +65,29 @@ impl Data {
 
 impl ShownRecord {
     pub(super) fn new(partition: i32, record: &RecordView<'_>, extent: Extent) -> Self {
-        let (mut room, mut stored) = (extent.bytes(), record.headers());
-        let headers = stored.by_ref().take(extent.headers()).map(|(name, value)| {
-            (
-                Data::new(name, &mut room),
-                value.map(|it| Data::new(it, &mut room)),
-            )
-        });
+        let ((mut room, part_max), mut stored) = (extent.bytes(), record.headers());
+        let mut copy = |stored: &[u8]| {
+            let bytes = stored[..stored.len().min(room).min(part_max)].to_vec();
+            room -= bytes.len();
+            let size = stored.len();
+            Data { size, bytes }
+        };
+        let (key, value) = (record.key.map(&mut copy), record.value.map(&mut copy));
+        let headers = stored.by_ref().take(extent.headers());
+        let headers =
+            Vec::from_iter(headers.map(|(name, value)| (copy(name), value.map(&mut copy))));
+        // JSON has no other names than those in UTF-8.
+        let has_binary_name = headers
+            .iter()
+            .any(|it| str::from_utf8(&it.0.bytes).is_err());
         Self {
             partition,
             offset: record.offset,
             timestamp: record.timestamp,
-            key: record.key.map(|it| Data::new(it, &mut extent.bytes())),
-            value: record.value.map(|it| Data::new(it, &mut extent.bytes())),
-            headers: headers.collect(),
-            lacks_headers: stored.next().is_some(),
+            key,
+            value,
+            headers,
+            lacks_headers: has_binary_name || stored.next().is_some(),
         }
     }
 

@@ -77,7 +77,8 @@ pub(super) async fn empty(ctx: &Context, Emptying { name, id, ends }: Emptying) 
     if ends.is_empty() || ends.iter().any(|it| it.end.0 < 0) {
         return Err(Failure::invalid("The end of each partition must be known."));
     }
-    let mut admin = ctx.writer(Attempts::Repeated).await?;
+    // DeleteRecords has only names, so a later attempt could meet a new topic.
+    let mut admin = ctx.writer(Attempts::Single).await?;
     check_id(&mut admin, &name, &id).await?;
     let mut offsets = BTreeMap::new();
     for it in ends {
@@ -95,13 +96,15 @@ pub(super) struct Deletion {
 
 pub(super) async fn delete(ctx: &Context, Deletion { name, id }: Deletion) -> Answer {
     let mut admin = ctx.writer(Attempts::Single).await?;
-    check_id(&mut admin, &name, &id).await?;
-    done(admin.delete_topics(&[name]).await?)
+    let id = check_id(&mut admin, &name, &id).await?;
+    admin.delete_topic_by_id(id.into()).await?;
+    Ok(json!({}))
 }
 
-async fn check_id(admin: &mut Admin, name: &str, id: &str) -> Result<(), Failure> {
-    match Uuid::from(describe_topic(admin, name).await?.id).to_string() == id {
-        true => Ok(()),
+async fn check_id(admin: &mut Admin, name: &str, shown: &str) -> Result<Uuid, Failure> {
+    let id = Uuid::from(describe_topic(admin, name).await?.id);
+    match id.to_string() == shown {
+        true => Ok(id),
         false => Err(Failure::changed("The topic was created anew")),
     }
 }

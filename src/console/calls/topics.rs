@@ -13,6 +13,7 @@ use crate::values::{Exact, Nothing};
 use barnabas_admin::configs::{self, Keys, own_source};
 use barnabas_api::console::Task;
 use barnabas_base::Uuid;
+use barnabas_metadata::names::{REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_sampling::sample::{Offsets, Topic};
 use barnabas_security::acl::Resource;
@@ -54,7 +55,7 @@ fn row<'a>(name: &'a str, topic: &Topic) -> Row<'a> {
     let sum = |of: fn(Offsets) -> i64| partitions().map(|it| Some(of(it.offsets?) as f64)).sum();
     Row {
         name,
-        internal: topic.is_internal,
+        internal: is_internal(name, topic),
         partitions: topic.partitions.len(),
         replicas: partitions()
             .next()
@@ -65,6 +66,11 @@ fn row<'a>(name: &'a str, topic: &Topic) -> Row<'a> {
         offline: partitions().filter(|it| it.leader.is_none()).count(),
         under_replicated: partitions().filter(|it| is_under_replicated(it)).count(),
     }
+}
+
+/// The page offers no changes of such topics. Kafka's protocol marks only those of the coordinators.
+fn is_internal(name: &str, topic: &Topic) -> bool {
+    topic.is_internal || [REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC].contains(&name)
 }
 
 pub(super) async fn describe(ctx: &Context, Named { name }: Named) -> Answer {
@@ -107,7 +113,7 @@ pub(super) async fn describe(ctx: &Context, Named { name }: Named) -> Answer {
         "warnings": warnings,
         "name": name,
         "id": Uuid::from(topic.id).to_string(),
-        "internal": topic.is_internal,
+        "internal": is_internal(&name, topic),
         "compacted": topic.config.is_some_and(|it| it.is_compacted),
         "tiered": is_tiered,
         "brokers": Value::from_iter(sample.brokers.keys().map(|id| broker(sample, *id))),

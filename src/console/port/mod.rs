@@ -5,6 +5,7 @@
 //! - `settings`: what the options say about the port.
 //! - `guard`: refuses the requests that other web pages cause.
 //! - `sessions`: the users who have logged in.
+//! - `unsent`: limits the responses that browsers have not read yet.
 //! - `files`: the page.
 
 mod files;
@@ -12,6 +13,7 @@ mod guard;
 mod routes;
 mod sessions;
 mod settings;
+mod unsent;
 
 pub use self::routes::{ConsolePort, ConsoleSource};
 pub use self::settings::PortSettings;

@@ -18,6 +18,7 @@ use serde_json::json;
 
 use super::sessions::Sessions;
 use super::settings::PortSettings;
+use super::unsent::Unsent;
 use super::{files, guard};
 use crate::calls::{CALLS, Effect};
 use crate::console::Console;
@@ -59,6 +60,7 @@ pub struct ConsolePort {
     settings: PortSettings,
     source: ConsoleSource,
     sessions: Sessions,
+    unsent: Unsent,
     log_limit: LogLimit,
 }
 
@@ -79,6 +81,7 @@ impl ConsolePort {
             settings,
             source,
             sessions: Sessions::default(),
+            unsent: Unsent::new(),
             log_limit: LogLimit::default(),
         })
     }
@@ -144,7 +147,7 @@ impl ConsolePort {
                     .await?
             }
         };
-        Ok(response(JSON, answer.into()))
+        Ok(response(JSON, self.unsent.admit(answer)?.into()))
     }
 
     fn check_call(&self, head: &Parts) -> Result<(), Failure> {
@@ -169,7 +172,7 @@ impl ConsolePort {
     }
 
     /// The controls can delete all data, so they need the permission that changes ACLs. While no
-    /// broker runs, a session suffices, or nobody could start one.
+    /// broker runs, the last decision for the session holds, or nobody could start one.
     async fn admit_control(&self, head: &Parts) -> Result<(), Failure> {
         self.check_call(head)?;
         let console = (self.source)();
@@ -179,14 +182,9 @@ impl ConsolePort {
         } else {
             Effect::Changes
         })?;
-        let Some(console) = console else {
-            return Ok(());
-        };
-        match console
-            .context(caller)?
-            .permissions
-            .allow(Operation::Alter, Resource::Cluster)
-        {
+        let decision = console.map(|it| may_control(&it, caller)).transpose()?;
+        let of_session = self.sessions.may_control(session_id(head), decision);
+        match decision.unwrap_or(of_session || !self.settings.needs_login) {
             true => Ok(()),
             false => Err(Failure::new(
                 "CLUSTER_AUTHORIZATION_FAILED",
@@ -279,7 +277,11 @@ impl ConsolePort {
             Failure::new("login_failed", format_args!("The login has failed: {why}."))
         })?;
         info!(peer = %peer(head).address, principal = principal.to_string(), "a user has logged in at the console");
-        Ok(json!({"session": self.sessions.open(principal, credentials)}))
+        let id = self.sessions.open(principal.clone(), credentials);
+        let host = peer(head).address.ip().to_canonical();
+        let decision = may_control(&*self.console()?, Caller { principal, host });
+        self.sessions.may_control(&id, decision.ok());
+        Ok(json!({"session": id}))
     }
 
     /// The page shows the other failures to its user, and the broker logs what it refuses itself.
@@ -313,6 +315,13 @@ async fn handle_control(
         Ok(()) => next.run(Request::from_parts(head, body)).await,
         Err(failure) => port.refuse(&head, &failure),
     })
+}
+
+fn may_control(console: &Console, caller: Caller) -> Result<bool, Failure> {
+    Ok(console
+        .context(caller)?
+        .permissions
+        .allow(Operation::Alter, Resource::Cluster))
 }
 
 fn peer(head: &Parts) -> &Peer {

@@ -24,6 +24,8 @@ const OF_ONE_USER_MAX: usize = 20;
 struct Session {
     principal: Principal,
     credentials: Credentials,
+    /// The last decision of a broker about the controls of `barnabas dev`.
+    may_control: bool,
     checked: Instant,
     used: Instant,
 }
@@ -51,6 +53,7 @@ impl Sessions {
         let session = Session {
             principal,
             credentials,
+            may_control: false,
             checked: now,
             used: now,
         };
@@ -76,6 +79,14 @@ impl Sessions {
         if let Some(session) = self.0.lock().get_mut(id) {
             session.checked = clock::now();
         }
+    }
+
+    /// Keeps a decision about the controls if there is one, and returns the last one.
+    pub(super) fn may_control(&self, id: &str, decision: Option<bool>) -> bool {
+        self.0.lock().get_mut(id).is_some_and(|session| {
+            session.may_control = decision.unwrap_or(session.may_control);
+            session.may_control
+        })
     }
 
     pub(super) fn close(&self, id: &str) {

@@ -16,10 +16,13 @@ use super::json::refuse_fields;
 use super::route::Route;
 use super::{clock, faults, guard, leaders, nodes, requests, reset, wait};
 use crate::cluster::Cluster;
+use barnabas_base::logging::{info, warn};
 use barnabas_config::listeners::HttpAddress;
 use barnabas_console::{ConsolePort, PortSettings};
 use barnabas_http::{Answer, HttpServer, Question};
 use barnabas_os::net::BoundSocket;
+
+const LOGGER: &str = "barnabas::console";
 
 const PREFIX: &str = "/test";
 const OPENAPI: &str = include_str!("../../../docs/reference/control-api.json");
@@ -81,6 +84,10 @@ impl ControlServer {
     fn console(&self, cluster: &Arc<Cluster>) -> io::Result<Router> {
         let settings = PortSettings::new(cluster.broker_config(), self.address.ip());
         let mut settings = settings.map_err(|why| io::Error::other(why.message))?;
+        match settings.check_open() {
+            Ok(()) => info!("serving the console at {}/", self.origin()),
+            Err(why) => warn!("the page at {}/ is closed, because {why}", self.origin()),
+        }
         settings.names.extend(self.own_names.iter().cloned());
         let brokers = cluster.clone();
         let source = move || brokers.running_brokers().iter().find_map(|it| it.console());

@@ -95,7 +95,7 @@ fn records_are_found_by_position_and_content() {
     );
     assert_eq!(column(&late["records"], "offset"), ["9", "10"]);
     assert_eq!(
-        late["warnings"],
+        late["losses"],
         json!(["Partition 0 no longer has the offset 2."])
     );
     let missing = json!({"topic": "none", "value": ""});

@@ -175,11 +175,16 @@ fn the_controls_of_a_secured_dev_cluster_need_alter() {
     );
     let stranger = Console::of_dev(&dev);
     let root = stranger.log_in(json!({"user": "root", "password": "secret"}));
+    let user = stranger.log_in(ann());
     assert_eq!(
-        stranger.log_in(ann()).failure("controls/reset", json!({})),
+        user.failure("controls/reset", json!({})),
         "CLUSTER_AUTHORIZATION_FAILED"
     );
-    root.call("controls/nodes/1/stop", json!({}));
+    dev.post("/nodes/1/stop", "{}");
+    assert_eq!(
+        user.failure("controls/reset", json!({})),
+        "CLUSTER_AUTHORIZATION_FAILED"
+    );
     assert_eq!(
         stranger.failure("controls/reset", json!({})),
         "login_needed"
