@@ -105,7 +105,7 @@ async function readNewest({ topic, partition }, update) {
 
 /** @param {Selection} selection @param {Update} update */
 async function search(selection, update) {
-  const { topic, partition, from, value, filter } = selection;
+  const { topic, partition, from, value } = selection;
   update({ phase: "searching" });
   const { cursor, warnings } = await call("seek", { topic, partition, from, value });
   update({ cursor, warnings, offsets: remaining(cursor) });

@@ -43,14 +43,15 @@ function options(parent, label, format) {
   const clock = (/** @type {number?} */ seconds) => (seconds === null ? UNKNOWN : time(seconds * 1000).slice(11));
   /** @type {(format: (value: number) => string) => (plot: unknown, values: number[]) => string[]} */
   const each = (format) => (_, values) => values.map((value) => format(value));
-  /** @typedef {(plot: unknown, min: number, max: number) => number[]} Extent */
+  /** @typedef {(plot: {data: number[][]}, min: number, max: number) => number[]} Extent */
   return {
     width: parent.clientWidth,
     height: HEIGHT,
     padding: [10, 26, 0, 0],
     cursor: { y: false, drag: { x: false } },
     scales: {
-      x: { range: /** @type {Extent} */ ((_, min, max) => [min, Math.max(max, min + SECONDS_MIN)]) },
+      // uPlot would spread a single point over years.
+      x: { range: /** @type {Extent} */ (({ data: [[first = 0, ...later]] }) => [first, Math.max(first + SECONDS_MIN, ...later)]) },
       y: { range: /** @type {Extent} */ ((_, _min, max) => [0, Math.max(4, max * 1.15)]) },
     },
     axes: [
@@ -65,7 +66,7 @@ function options(parent, label, format) {
         stroke: colour("caret-color"),
         fill: colour("outline-color"),
         width: 2,
-        points: { show: false },
+        points: { show: (/** @type {{data: number[][]}} */ { data }) => data[0].length === 1 },
       },
     ],
   };

@@ -151,10 +151,11 @@ function progress(reading) {
   const { phase, records, cursor, offsets, skipped } = reading;
   const found = counted(records.length, "record");
   if (phase === "loading" || phase === "failed") return null;
-  if (phase === "newest") return [h("span", `The newest ${found}`), button("Refresh", reading.restart, { class: "quiet" })];
+  const newest = records.length === 0 ? "No records" : `The newest ${found}`;
+  if (phase === "newest") return [h("span", newest), button("Refresh", reading.restart, { class: "quiet" })];
   if (phase === "following") {
     const passed = skipped > 0 ? `; skipped about ${count(skipped)} to keep up` : "";
-    return [badge("following", "good"), h("span", `The newest ${found}${passed}`)];
+    return [badge("following", "good"), h("span", newest, passed)];
   }
   const share = phase === "finished" ? 1 : offsets && 1 - remaining(cursor) / offsets;
   const state = { searching: "Searching", cancelled: "Cancelled", full: "Paused", finished: "Finished" }[phase];
