@@ -57,7 +57,7 @@ export function partitionsTab(topic, { rates, points }) {
 /** @param {Placement} partition */
 export function replicaBadges({ leader, replicas, isr }) {
   return h("span.badges", leader === null && badge("no leader", "bad"), replicas.map((id) => {
-    if (id === leader) return badge(`${id} leads`, "accent");
+    if (id === leader) return badge(`leader ${id}`, "accent");
     return isr.includes(id) ? badge(String(id)) : badge(`${id} out of sync`, "warning");
   }));
 }
