@@ -294,7 +294,7 @@ mod tests {
     #[test]
     fn a_message_is_read_as_written_and_a_damaged_one_does_not_panic() {
         let caller = Caller {
-            principal: Principal::new("User", "änn").authenticated_by_token(),
+            principal: Principal::user("änn".to_owned()).authenticated_by_token(),
             host: "::1".parse().unwrap(),
         };
         let mut random = TestRng(53);

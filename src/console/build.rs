@@ -9,20 +9,12 @@ fn main() -> io::Result<()> {
     list(Path::new("page"), &mut rows)?;
     rows.sort();
     let out = env::var_os("OUT_DIR").ok_or(io::ErrorKind::NotFound)?;
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "a build script is no part of a node"
-    )]
     fs::write(
         Path::new(&out).join("page.rs"),
         format!("&[{}]", rows.concat()),
     )
 }
 
-#[expect(
-    clippy::disallowed_methods,
-    reason = "a build script is no part of a node"
-)]
 fn list(directory: &Path, rows: &mut Vec<String>) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();

@@ -413,8 +413,9 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
         EnvelopeRequest: EnvelopeRequest::default();
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
         RegistryMessageRequest: RegistryMessageRequest::default();
-        ConsoleMessageRequest: ConsoleMessageRequest::default();
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        ConsoleMessageRequest: ConsoleMessageRequest::default();
+            ["CLUSTER_ACTION cluster", "ALTER cluster"] => [ClusterAuthorizationFailed];
         VoterMessageRequest: VoterMessageRequest::default();
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
         AddPartitionsToTxnRequest: AddPartitionsToTxnRequest::default();

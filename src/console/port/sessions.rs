@@ -100,7 +100,7 @@ mod tests {
 
     fn open(sessions: &Sessions, user: &str) -> String {
         sessions.open(
-            Principal::new("User", user),
+            Principal::user(user.to_owned()),
             Credentials::Token(String::new()),
         )
     }

@@ -5,7 +5,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use protocol_tests::acls::{self, AUTHORIZER, acl};
-use protocol_tests::broker::{Broker, free_port};
+use protocol_tests::broker::Broker;
 use protocol_tests::console::{Console, column};
 use protocol_tests::dev::DevCluster;
 use protocol_tests::process::run;
