@@ -6,7 +6,7 @@ const assert = require("node:assert/strict");
 const { once } = require("node:events");
 const { setTimeout: sleep } = require("node:timers/promises");
 
-const { ConfigResourceTypes, Kafka, Partitioners, logLevel } = require("kafkajs");
+const { CompressionTypes, ConfigResourceTypes, Kafka, Partitioners, logLevel } = require("kafkajs");
 
 const { eventually, pollQuickly, runSteps, withTab } = require("./console-browser.js");
 
@@ -337,6 +337,24 @@ async function hostileRecordsStayText(tab) {
   assert.deepEqual(await fetchRecord(topic, 0, 1), await fetchRecord(topic, 0, 0));
 }
 
+async function nothingIsLeftOutSilently(tab) {
+  const topic = "huge";
+  await createTopic(topic);
+  for (const [partition, mebibytes] of [[0, 25], [1, 9]]) {
+    const messages = [{ partition, value: Buffer.alloc(mebibytes << 20, "x") }];
+    await producer.send({ topic, messages, compression: CompressionTypes.GZIP });
+  }
+  // These need further calls after the one that skips the batch.
+  await producer.send({ topic, messages: Array(1200).fill({ partition: 0, value: "x" }) });
+  await tab.open("Topics", topic);
+  await tab.fill({ "Start at": "Earliest" });
+  await tab.press("Search");
+  await tab.sees("Finished at 100%: found 1,201 records");
+  await tab.sees("Records of partition 0 at offset 0 are left out");
+  await tab.press("Export CSV");
+  await tab.sees("is too large for the console");
+}
+
 async function hostileIdsStayText(tab) {
   const consumer = client(HOSTILE).consumer({ groupId: HOSTILE, maxWaitTimeInMs: 200 });
   await consumer.subscribe({ topic: "hostile", fromBeginning: true });
@@ -393,7 +411,7 @@ withTab(async (tab) => {
   await pollQuickly(tab);
   await tab.page.goto(firstUrl);
   await runSteps(TASKS, tab, { ...first, audit: () => tab.audit() });
-  await runSteps([hostileRecordsStayText, hostileIdsStayText], tab);
+  await runSteps([hostileRecordsStayText, nothingIsLeftOutSilently, hostileIdsStayText], tab);
 
   console.log("waiting for the kill");
   await once(process.stdin, "data");

@@ -24,7 +24,8 @@ import { sleep, untilVisible } from "./polling.js";
  * @property {number} scannedRecords
  * @property {number} scannedBytes
  * @property {number} skipped the offsets that following has passed over to keep up
- * @property {string[]} warnings
+ * @property {string[]} warnings what the last call could not read yet
+ * @property {string[]} losses what any call has passed over for good
  * @property {Failure?} failure
  */
 /** @typedef {(change: Partial<Reading>) => Reading} Update Throws if the reading was cancelled. */
@@ -32,13 +33,14 @@ import { sleep, untilVisible } from "./polling.js";
 /** @type {Reading} */
 const START = {
   phase: "loading", records: [], cursor: [], offsets: 0, scannedRecords: 0, scannedBytes: 0, skipped: 0,
-  warnings: [], failure: null,
+  warnings: [], losses: [], failure: null,
 };
 const NEWEST = 50;
 const FOLLOWED_MAX = 500;
 const FOUND_MAX = 2000;
 const CHARACTERS_MAX = 32 << 20;
 const CALL_RECORDS_MAX = 500;
+const LOSSES_MAX = 10;
 const PAUSE_MS = 500;
 
 /** Starts a reading whenever the selection changes. @param {Selection} selection */
@@ -53,7 +55,8 @@ export function useReading(selection) {
     /** @type {Update} */
     const update = (change) => {
       if (current.current !== own) throw new Failure("cancelled", "the reading was cancelled");
-      setReading((state = { ...state, ...change }));
+      const losses = [...new Set([...state.losses, ...(change.losses ?? [])])].slice(0, LOSSES_MAX);
+      setReading((state = { ...state, ...change, losses }));
       return state;
     };
     read(selection, update).catch((thrown) => {
@@ -78,13 +81,21 @@ export function useReading(selection) {
   };
 }
 
-/** Returns one record without cuts. @param {string} topic @param {number} partition @param {string} offset */
+/** Returns the record for an export or a copy, which must not differ from it. @param {KafkaRecord} record */
+export function requireWhole(record) {
+  if (!record.cut) return record;
+  const place = `the record at offset ${record.offset} of partition ${record.partition}`;
+  throw new Failure("invalid", `${place} is too large for the console, or a header's name is not UTF-8; use a consumer`);
+}
+
+/** Returns as much of one record as the console can. @param {string} topic @param {number} partition @param {string} offset */
 export async function readWhole(topic, partition, offset) {
   const cursor = [{ index: partition, next: offset, end: String(BigInt(offset) + 1n) }];
   // A call makes no progress while a leader moves or a remote segment loads.
   for (let attempt = 1; ; attempt++) {
     const read = await call("records", { topic, cursor, filter: {}, limit: 1, whole: true });
     if (read.records[0]?.offset === offset) return read.records[0];
+    if (read.losses.length > 0) throw new Failure("gone", read.losses[0]);
     if (remaining(read.cursor) === 0) {
       throw new Failure("gone", `partition ${partition} has no record at offset ${offset}; it may have been deleted`);
     }
@@ -108,14 +119,14 @@ async function search(selection, update) {
   const { topic, partition, from, value } = selection;
   update({ phase: "searching" });
   const { cursor, warnings } = await call("seek", { topic, partition, from, value });
-  update({ cursor, warnings, offsets: remaining(cursor) });
+  // A partition that cannot be read now is not in the cursor.
+  update({ cursor, losses: warnings.map((why) => `${why} The search leaves it out.`), offsets: remaining(cursor) });
   await continueSearch(selection, update);
 }
 
 /** @param {Selection} selection @param {Update} update */
 async function continueSearch({ topic, filter }, update) {
   let state = update({ phase: "searching", failure: null });
-  const earlierWarnings = state.warnings;
   while (remaining(state.cursor) > 0) {
     const room = FOUND_MAX - state.records.length;
     if (room <= 0 || fitting(state.records).length < state.records.length) return void update({ phase: "full" });
@@ -126,7 +137,8 @@ async function continueSearch({ topic, filter }, update) {
       cursor: read.cursor,
       scannedRecords: state.scannedRecords + read.scannedRecords,
       scannedBytes: state.scannedBytes + read.scannedBytes,
-      warnings: [...new Set([...earlierWarnings, ...read.warnings])],
+      warnings: read.warnings,
+      losses: read.losses,
     });
     if (remaining(read.cursor) === before) await sleep(PAUSE_MS).then(() => update({}));
   }
@@ -152,7 +164,7 @@ async function follow({ topic, partition, filter }, update) {
       const read = await call("records", { topic, cursor, filter, limit: CALL_RECORDS_MAX, follow: true, partition });
       const arrived = read.records.reverse().sort((a, b) => Number(b.timestamp) - Number(a.timestamp));
       const kept = fitting([...arrived, ...records].slice(0, FOLLOWED_MAX));
-      state = update({ records: kept, cursor: read.cursor, warnings: read.warnings, failure: null });
+      state = update({ records: kept, cursor: read.cursor, warnings: read.warnings, losses: read.losses, failure: null });
     } catch (thrown) {
       const failure = Failure.from(thrown);
       if (failure.isLasting) throw failure;

@@ -40,7 +40,7 @@ export function content(data, format) {
     format === "json" && (isHex || !indentedTokens(text)) && note("These bytes are not JSON."),
     format === "text" && toText(bytes) === null && note("These bytes are not UTF-8. Hex shows them exactly."),
     isHex || format === "text" ? h("pre", { tabIndex: 0, class: isHex && "dump" }, text) : code(text),
-    shown.length < bytes.length && note(`This is the first ${size(shown.length)}. The download has all bytes.`),
+    shown.length < bytes.length && note(`This is the first ${size(shown.length)}.`),
   ];
 }
 

@@ -74,6 +74,9 @@ function lossOfRecords({ name, value: old }, value) {
   if (name === "cleanup.policy") {
     return "With compact, only the last record of each key stays. With delete, records beyond the retention are deleted.";
   }
+  if (name === "remote.storage.enable" && old?.toLowerCase() === "true") {
+    return "With remote.log.delete.on.disable=true, all records that are only in the remote store are deleted for good.";
+  }
   if (!RETENTION.test(name)) return null;
   if (value === null) return "If the default is lower than the present value, the records beyond it are deleted.";
   // -1 is no limit. -2 is the limit of the whole topic, beyond which no record exists.

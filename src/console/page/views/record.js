@@ -8,7 +8,7 @@ import { FORMATS, content, preview } from "../parts/data.js";
 import { Dialog } from "../parts/dialog.js";
 import { button, select } from "../parts/forms.js";
 import { badge } from "../parts/layout.js";
-import { loaded } from "../parts/states.js";
+import { loaded, warnings } from "../parts/states.js";
 import { Table, numberColumn } from "../parts/table.js";
 import { usePoll } from "../polling.js";
 import { readWhole } from "../reading.js";
@@ -43,20 +43,22 @@ export const RecordDialog = component((/** @type {Properties} */ { topic, partit
       h("div.tools",
         h("span.progress.muted", record && `${time(record.timestamp, true)} (timestamp ${record.timestamp})`),
         h("div.inline", select("Show as", { value: format, set: (format) => setQuery({ format }) }, FORMATS))),
+      warnings(record?.cut ? ["The console shows only a part of this record. A consumer can read all of it."] : []),
       loaded(polled, () => parts),
-      h("div.actions.end", resend && button("Send again", sendAgain, { disabled: !record }), button("Close", close))),
+      h("div.actions.end", resend && button("Send again", sendAgain, { disabled: !record || record.cut }), button("Close", close))),
   });
 });
 
 /** @param {string} title @param {Data?} data @param {string} format @param {string} file */
 function part(title, data, format, file) {
-  const save = () => data && download(file, [fromBase64(data.base64)]);
+  const bytes = fromBase64(data?.base64 ?? "");
+  const save = () => download(file, [bytes]);
   return h("section.part", { "aria-label": title },
     h("div.tools",
       h("h3", title),
       h("span.muted", data ? counted(data.size, "byte") : "null"),
       data?.schema !== undefined && badge(`schema ${data.schema}`, "accent"),
-      data && button("Download", save, { class: "quiet total", "aria-label": `Download the ${title.toLowerCase()}` })),
+      data?.size === bytes.length && button("Download", save, { class: "quiet total", "aria-label": `Download the ${title.toLowerCase()}` })),
     data !== null && data.size > 0 && content(data, format));
 }
 

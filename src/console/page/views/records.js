@@ -12,7 +12,7 @@ import { badge } from "../parts/layout.js";
 import { empty, failed, loading, warnings } from "../parts/states.js";
 import { Table, numberColumn, offsetColumn } from "../parts/table.js";
 import { useAction } from "../polling.js";
-import { readWhole, remaining, useReading } from "../reading.js";
+import { readWhole, remaining, requireWhole, useReading } from "../reading.js";
 import { go, href, hrefWith, parameter, setQuery } from "../route.js";
 import { count, counted, size, time } from "../text.js";
 import { Produce } from "./produce.js";
@@ -36,7 +36,7 @@ export const Records = component(
     useEffect(() => () => void (isShown.current = false), []);
 
     const whole = async (/** @type {KafkaRecord} */ record) =>
-      record.cut ? readWhole(topic.name, record.partition, record.offset) : record;
+      requireWhole(record.cut ? await readWhole(topic.name, record.partition, record.offset) : record);
     const resend = (/** @type {KafkaRecord} */ record) => action.run(async () => setResent(await whole(record)));
     /** @type {(extension: string, header: string, line: typeof csvLine) => unknown} */
     const save = (extension, header, line) => action.run(async () => {
@@ -60,7 +60,7 @@ export const Records = component(
       SearchForm({ topic, follows: selection.follows, restart: reading.restart }),
       failed(reading.failure, reading.phase === "failed" ? retryOf(reading, selection) : undefined),
       failed(action.failure),
-      warnings(reading.warnings),
+      warnings([...reading.losses, ...reading.warnings]),
       h("div.tools",
         h("div.progress", progress(reading)),
         h("div.inline", select("Show as", { value: format, set: (format) => setQuery({ format }) }, FORMATS)),
