@@ -132,7 +132,6 @@ async fn serve(
         );
     }
     let (servers, url) = (cluster.bootstrap_servers(), control.url());
-    let console_url = control.console_url();
     let server = control.serve(cluster.clone());
     let _server = server.map_err(|why| format!("the control API cannot listen: {why}"))?;
     let mut addresses = format!("BOOTSTRAP_SERVERS={servers}\nCONTROL_URL={url}\n");
@@ -142,7 +141,6 @@ async fn serve(
             .map_err(|why| format!("the schema registry cannot listen: {why}"))?;
         addresses += &format!("SCHEMA_REGISTRY_URL={url}\n");
     }
-    addresses += &format!("CONSOLE_URL={console_url}\n");
     write_address_file(args, &addresses)?;
     // Writing fails if the reader has closed the pipe.
     let _ = std::io::stdout().write_all(addresses.as_bytes());

@@ -70,10 +70,6 @@ impl ControlServer {
         format!("{}{PREFIX}", self.origin())
     }
 
-    pub fn console_url(&self) -> String {
-        format!("{}/", self.origin())
-    }
-
     fn origin(&self) -> String {
         match self.address.ip().is_unspecified() {
             true => format!("http://localhost:{}", self.address.port()),

@@ -7,6 +7,7 @@ use protocol_tests::broker::{BrokerKind, free_port};
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::dev::DevCluster;
 use protocol_tests::process::{RunningProgram, run};
+use protocol_tests::registry::Registry;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::timeouts::SHORT_SESSION;
 use protocol_tests::tools::start_node_script;
@@ -63,9 +64,9 @@ fn a_browser_logs_in_reads_schemas_and_uses_the_controls() {
     read_only.create_topic_on("orders", &[1]);
 
     let urls = [
-        printed(&secured, "CONSOLE_URL="),
-        printed(&secured, "SCHEMA_REGISTRY_URL="),
-        printed(&read_only, "CONSOLE_URL="),
+        console_url(&secured),
+        Registry::of_dev(&secured).url(),
+        console_url(&read_only),
     ];
     let urls = urls.each_ref().map(String::as_str);
     expect_success(&start_node_script(
@@ -93,10 +94,13 @@ users:
       - {topic: orders, operations: [Read, Describe]}
 ";
 
-fn printed(cluster: &DevCluster, prefix: &str) -> String {
-    let process = &cluster.process;
-    let line = process.wait_for_line(0, |line| line.starts_with(prefix), LIMIT);
-    line[prefix.len()..].to_owned()
+fn console_url(cluster: &DevCluster) -> String {
+    const START: &str = "serving the console at ";
+    let line = cluster
+        .process
+        .wait_for_line(0, |it| it.contains(START), LIMIT);
+    let (_, rest) = line.split_once(START).unwrap();
+    rest.split(' ').next().unwrap().to_owned()
 }
 
 /// Each step prints a line, so the time limit applies to a step and not to their sum.
