@@ -11,7 +11,8 @@ fn every_file_of_tests_is_a_module_of_its_folder() {
     let mut files = files_below(&package.join("tests/protocol"));
     files.extend(files_below(&package.join("../src")));
     files.retain(|file| file.extension().is_some_and(|it| it == "rs"));
-    files.retain(|file| !file.ends_with("main.rs") && !file.ends_with("lib.rs"));
+    let roots = ["main.rs", "lib.rs", "build.rs"];
+    files.retain(|file| !roots.iter().any(|root| file.ends_with(root)));
     assert!(files.iter().any(|file| file.ends_with("operations/mod.rs")));
     files.retain(|file| !is_declared(file) && !is_named_by_path(file));
     assert_eq!(files, [] as [PathBuf; 0]);
