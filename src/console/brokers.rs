@@ -55,7 +55,7 @@ impl Brokers {
         ErrorCode::check(response.error_code).map_err(|code| {
             self.others.record_refusal(node);
             let why = match code == ErrorCode::ClusterAuthorizationFailed {
-                true => format!("broker {node} needs ClusterAction and Alter on the cluster for the principal of this broker"),
+                true => "the principal of the broker that serves this page lacks ClusterAction or Alter on the cluster".to_owned(),
                 false => String::from_utf8_lossy(&response.content).into_owned(),
             };
             Refusal::new(code, why)

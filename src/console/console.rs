@@ -81,7 +81,13 @@ impl Console {
             if call.effect == Effect::Changes {
                 ctx.shared.samples.forget(&ctx.caller);
             }
-            answer
+            answer.map_err(|mut failure| {
+                if failure.code.ends_with("_AUTHORIZATION_FAILED") && !call.needs.is_empty() {
+                    let reason = failure.message.trim_end_matches('.');
+                    failure.message = format!("{reason}. This needs {}.", call.needs);
+                }
+                failure
+            })
         };
         self.worker.run(Box::pin(work)).await
     }

@@ -79,7 +79,9 @@ impl Context {
         let Shared {
             samples, brokers, ..
         } = &*self.shared;
-        samples.recent(brokers, &self.caller).await
+        samples
+            .recent(brokers, &self.caller, self.sees(Resource::Cluster))
+            .await
     }
 
     /// A sample can be older than an ACL, and ListGroups shows all groups to whoever may describe the
@@ -95,6 +97,40 @@ impl Context {
     /// The topic `_schemas` alone proves nothing, since it may belong to a registry with other rules.
     pub(crate) fn has_registry(&self) -> bool {
         self.broker.node.options.startup_config().registry.is_some()
+    }
+
+    /// The active controller, unless it has failed to respond for this sample.
+    pub(crate) fn controller(&self, sample: &Sample) -> Option<NodeId> {
+        let leader = self.broker.node.quorum.leadership().borrow().leader;
+        leader.filter(|_| sample.is_restricted || !sample.lacks_reassignments)
+    }
+
+    /// What a sample lacks. The lines of its `gaps` are not used, since they can name hidden topics.
+    pub(crate) fn warnings(&self, sample: &Sample) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if self.controller(sample).is_none() {
+            let text = "This broker reaches no active controller, so leaders and replicas may be out of date. Check that most controllers run.";
+            warnings.push(text.to_owned());
+        }
+        for (id, state) in &sample.brokers {
+            if let BrokerState::Unreachable(why) = state {
+                warnings.push(format!("The figures of broker {id} are missing: {why}."));
+            }
+        }
+        if sample.lacks_groups {
+            warnings.push(
+                "A coordinator has not listed its groups, so some may be missing.".to_owned(),
+            );
+        }
+        warnings
+    }
+
+    /// The same for a view that shows sizes.
+    pub(crate) fn warnings_with_sizes(&self, sample: &Sample) -> Vec<String> {
+        let restriction = "Sizes and disks need the permission Describe on the cluster.";
+        let mut warnings = self.warnings(sample);
+        warnings.extend(sample.is_restricted.then(|| restriction.to_owned()));
+        warnings
     }
 
     /// Puts a question to one broker.
@@ -137,24 +173,4 @@ pub(crate) async fn describe_topic(admin: &mut Admin, name: &str) -> Result<Topi
 pub(crate) fn missing_topic() -> Failure {
     let code = ErrorCode::UnknownTopicOrPartition.name();
     Failure::new(code, "The topic does not exist.")
-}
-
-/// What a sample lacks. The lines of its `gaps` are not used, since they can name hidden topics.
-pub(crate) fn warnings(sample: &Sample) -> Vec<String> {
-    let mut warnings = Vec::new();
-    for (id, state) in &sample.brokers {
-        if let BrokerState::Unreachable(why) = state {
-            warnings.push(format!(
-                "Broker {id} is not reachable, so its figures are missing: {why}."
-            ));
-        }
-    }
-    if sample.lacks_groups {
-        warnings
-            .push("A coordinator has not listed its groups, so some may be missing.".to_owned());
-    }
-    if sample.is_restricted {
-        warnings.push("Sizes and disks need the permission Describe on the cluster.".to_owned());
-    }
-    warnings
 }

@@ -10,7 +10,7 @@ use crate::brokers::Brokers;
 use crate::failure::Failure;
 use barnabas_os::clock;
 use barnabas_sampling::sample::Sample;
-use barnabas_sampling::sampler::Sampler;
+use barnabas_sampling::sampler::{Omissions, Sampler};
 use barnabas_security::session::Caller;
 
 const AGE_MAX: Duration = Duration::from_millis(900);
@@ -29,6 +29,7 @@ pub(crate) struct TimedSample {
 
 struct Entry {
     caller: Caller,
+    sees_cluster: bool,
     used: Instant,
     state: Arc<tokio::sync::Mutex<State>>,
 }
@@ -47,8 +48,9 @@ impl Samples {
         &self,
         brokers: &Arc<Brokers>,
         caller: &Caller,
+        sees_cluster: bool,
     ) -> Result<Arc<TimedSample>, Failure> {
-        let state = self.state_of(brokers, caller)?;
+        let state = self.state_of(brokers, caller, sees_cluster)?;
         let mut state = state.lock().await;
         state.last.take_if(|it| clock::now() - it.ended > AGE_MAX);
         if let Some(last) = &state.last {
@@ -68,13 +70,21 @@ impl Samples {
         &self,
         brokers: &Arc<Brokers>,
         caller: &Caller,
+        sees_cluster: bool,
     ) -> Result<Arc<tokio::sync::Mutex<State>>, Failure> {
         let mut entries = self.0.lock();
+        entries.retain(|it| it.caller != *caller || it.sees_cluster == sees_cluster);
         let state = match entries.iter().position(|it| it.caller == *caller) {
             Some(index) => entries.remove(index).state,
             None => {
-                let sampler =
-                    Sampler::with_options(brokers.client_options(caller, REQUEST_TIMEOUT));
+                let omissions = Omissions {
+                    cluster: !sees_cluster,
+                    topic_options: true,
+                };
+                let sampler = Sampler::with_options(
+                    brokers.client_options(caller, REQUEST_TIMEOUT),
+                    omissions,
+                );
                 let sampler = sampler.map_err(Failure::unavailable)?;
                 Arc::new(
                     State {
@@ -90,6 +100,7 @@ impl Samples {
         }
         entries.push(Entry {
             caller: caller.clone(),
+            sees_cluster,
             used: clock::now(),
             state: state.clone(),
         });

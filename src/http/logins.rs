@@ -62,6 +62,12 @@ impl Logins {
         self.sasl.is_some()
     }
 
+    pub fn takes_tokens(&self) -> bool {
+        self.sasl
+            .as_ref()
+            .is_some_and(|it| it.sasl.mechanism("OAUTHBEARER").is_some())
+    }
+
     /// The principal of a client on a port that takes no credentials.
     pub fn without_credentials(&self, peer: &Peer) -> Result<Principal, &'static str> {
         match self.listener.needs_login && peer.principal == Principal::ANONYMOUS {

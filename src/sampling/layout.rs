@@ -31,14 +31,22 @@ const OPTIONS: [&str; 7] = [
 ];
 
 /// Reads the brokers and the topics, and remembers the options of the topics.
-#[derive(Default)]
 pub(super) struct LayoutReader {
+    omits_options: bool,
     /// The options of each topic, or the error code.
     configs: HashMap<Uuid, Result<TopicConfig, ErrorCode>>,
     configs_expire_at: Option<Instant>,
 }
 
 impl LayoutReader {
+    pub(super) fn new(omits_options: bool) -> Self {
+        Self {
+            omits_options,
+            configs: HashMap::new(),
+            configs_expire_at: None,
+        }
+    }
+
     /// Returns a sample without offsets, sizes and groups, and the addresses of the live brokers.
     pub(super) async fn read(
         &mut self,
@@ -72,7 +80,9 @@ impl LayoutReader {
         let nodes = metadata.brokers.iter().chain(&registered);
         let racks = nodes.filter_map(|it| Some((it.id, it.rack.clone()?)));
         sample.racks = racks.collect_tree();
-        self.add_configs(client, &mut sample).await?;
+        if !self.omits_options {
+            self.add_configs(client, &mut sample).await?;
+        }
         let addresses = metadata.brokers.into_iter();
         let addresses = addresses.map(|it| (it.id, (it.host, it.port)));
         Ok((sample, addresses.collect_tree()))

@@ -15,7 +15,11 @@ use barnabas_protocol::error::ErrorCode;
 
 /// The partitions that one broker leads.
 #[derive(Default)]
-pub(super) struct LogsQuery(Vec<Partition>);
+pub(super) struct LogsQuery {
+    partitions: Vec<Partition>,
+    /// Whether the user is known to lack the permission for sizes.
+    pub(super) omits_sizes: bool,
+}
 
 /// The responses of one broker.
 pub(super) struct Logs {
@@ -33,7 +37,7 @@ impl LogsQuery {
             for (index, partition) in &topic.partitions {
                 if let Some(leader) = partition.leader {
                     let query = queries.entry(leader).or_default();
-                    query.0.push((name.clone(), *index));
+                    query.partitions.push((name.clone(), *index));
                 }
             }
         }
@@ -45,12 +49,17 @@ impl Query for LogsQuery {
     type Answer = Logs;
 
     async fn ask(&self, client: &mut Client) -> Result<Logs, ClientError> {
-        let ends = client.list_offsets_at(Target::Any, &self.0, LATEST).await?;
+        let ends = client
+            .list_offsets_at(Target::Any, &self.partitions, LATEST)
+            .await?;
         let read_at = clock::now();
-        let dirs = separate(client.describe_log_dirs(Target::Any, None).await)?;
+        let dirs = match self.omits_sizes {
+            true => Err(ErrorCode::ClusterAuthorizationFailed.into()),
+            false => separate(client.describe_log_dirs(Target::Any, None).await)?,
+        };
         // The starts come last, so that they reveal each deletion that has reduced the sizes.
         let starts = client
-            .list_offsets_at(Target::Any, &self.0, EARLIEST)
+            .list_offsets_at(Target::Any, &self.partitions, EARLIEST)
             .await?;
         Ok(Logs {
             ends,

@@ -18,6 +18,7 @@ use barnabas_client::{ClientError, ClusterOptions};
 use barnabas_command::columns::printable;
 use barnabas_command::defaults;
 use barnabas_command::session::ClientProperties;
+use barnabas_protocol::error::ErrorCode;
 
 /// How to reach a cluster.
 pub struct Access<'a> {
@@ -53,7 +54,16 @@ impl Access<'_> {
     }
 }
 
+/// What a sampler does not ask for. Brokers log each request that the ACLs deny.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Omissions {
+    /// Sizes and reassignments, which need Describe on the cluster.
+    pub cluster: bool,
+    pub topic_options: bool,
+}
+
 pub struct Sampler {
+    omissions: Omissions,
     connector: Connector,
     bootstrap: Vec<Address>,
     layout: LayoutReader,
@@ -74,19 +84,20 @@ struct BrokerLinks {
 impl Sampler {
     /// Checks the addresses and reads the properties, but does not connect yet.
     pub fn new(access: &Access<'_>) -> Result<Self, String> {
-        Self::with_options(access.options()?)
+        Self::with_options(access.options()?, Omissions::default())
     }
 
-    pub fn with_options(options: ClusterOptions) -> Result<Self, String> {
+    pub fn with_options(options: ClusterOptions, omissions: Omissions) -> Result<Self, String> {
         let bootstrap = options.bootstrap_addresses();
         let bootstrap = bootstrap.map_err(|why| format!("--bootstrap-server: {why}"))?;
         if bootstrap.is_empty() {
             return Err("--bootstrap-server: the list of host:port is empty".to_owned());
         }
         Ok(Self {
+            omissions,
             connector: Connector::new(options),
             bootstrap,
-            layout: LayoutReader::default(),
+            layout: LayoutReader::new(omissions.topic_options),
             source: None,
             forwarding: None,
             brokers: BTreeMap::new(),
@@ -99,16 +110,21 @@ impl Sampler {
         let (source, mut sample) = layout.map_err(|error| printable(&error.to_string()))?;
         self.forwarding.take_if(|link| *link.address() != source);
         let forwarding = self.forwarding.get_or_insert_with(|| Link::new(source));
-        let connector = &self.connector;
+        let (connector, omits_cluster) = (&self.connector, self.omissions.cluster);
         let mut queries = LogsQuery::by_leader(&sample);
         let answers = self.brokers.iter_mut().map(|(id, links)| {
-            let logs = links
-                .logs
-                .ask(connector, queries.remove(id).unwrap_or_default());
+            let mut query = queries.remove(id).unwrap_or_default();
+            query.omits_sizes = omits_cluster;
+            let logs = links.logs.ask(connector, query);
             let groups = links.groups.ask(connector, GroupsQuery);
             Box::pin(async move { (*id, join(logs, groups).await) })
         });
-        let reassignments = Box::pin(forwarding.ask(connector, ReassignmentsQuery));
+        let reassignments = Box::pin(async {
+            match omits_cluster {
+                true => Ok(Err(ErrorCode::ClusterAuthorizationFailed.into())),
+                false => forwarding.ask(connector, ReassignmentsQuery).await,
+            }
+        });
         let (answers, reassignments) = join(join_all(answers), reassignments).await;
         for (id, (logs, groups)) in answers {
             add_answers(&mut sample, id, logs, groups.ok());

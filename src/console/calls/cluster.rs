@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use serde_json::{Value, json};
 
-use crate::context::{Context, warnings};
+use crate::context::Context;
 use crate::failure::Answer;
 use crate::values::Nothing;
 use barnabas_config::listeners::HttpAddress;
@@ -60,16 +60,19 @@ pub(super) async fn describe(ctx: &Context, _: Nothing) -> Answer {
         broker
     });
     // DescribeQuorum, which names the active controller to clients, needs the same permission.
-    let controller = ctx.broker.node.quorum.leadership().borrow().leader;
-    let controller = controller.filter(|_| ctx.sees(Resource::Cluster));
-    let groups = sample.listed_groups.keys();
+    let controller = ctx.controller(sample);
+    let groups = sample
+        .listed_groups
+        .keys()
+        .filter(|it| ctx.sees(Resource::Group(it)));
     Ok(json!({
         "time": timed.time,
-        "warnings": warnings(sample),
-        "controller": controller.map(|it| it.0),
+        "warnings": ctx.warnings_with_sizes(sample),
+        "controller": controller.filter(|_| ctx.sees(Resource::Cluster)).map(|it| it.0),
+        "hasController": controller.is_some(),
         "topics": topics,
         "partitions": partitions,
-        "groups": groups.filter(|it| ctx.sees(Resource::Group(it))).count(),
+        "groups": Some(groups.count()).filter(|_| !sample.lacks_groups),
         "brokers": Value::from_iter(brokers),
         "offline": offline.len(),
         "underReplicated": behind.len(),

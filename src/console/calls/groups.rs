@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::context::{Context, warnings};
+use crate::context::Context;
 use crate::failure::{Answer, Failure};
 use crate::values::{Exact, Nothing};
 use barnabas_admin::groups::{Group, ListedGroup};
@@ -36,7 +36,7 @@ pub(super) async fn list(ctx: &Context, _: Nothing) -> Answer {
             rows.push(row);
         }
     }
-    let mut answer = json!({"time": timed.time, "warnings": warnings(sample)});
+    let mut answer = json!({"time": timed.time, "warnings": ctx.warnings(sample)});
     answer["groups"] = rows.into();
     Ok(answer)
 }
@@ -58,7 +58,9 @@ pub(super) fn of_topic(ctx: &Context, sample: &Sample, topic: &str) -> Value {
 fn summary(sample: &Sample, listed: &ListedGroup, counts: &dyn Fn(&str) -> bool) -> Value {
     let group = sample.groups.get(&listed.id);
     let lag = group.filter(|it| it.committed.is_some()).and_then(|group| {
-        let lags = sample.lags(group).filter(|it| counts(it.0));
+        let mut lags = sample.lags(group).filter(|it| counts(it.0)).peekable();
+        // A group without offsets may be far behind.
+        lags.peek()?;
         lags.map(|it| it.2).sum::<Figure>().complete()
     });
     json!({
@@ -91,7 +93,7 @@ pub(super) async fn describe(ctx: &Context, Named { id }: Named) -> Answer {
         ctx.shared.samples.forget(&ctx.caller);
         timed = ctx.sample().await?;
     }
-    let (sample, mut warnings) = (&timed.sample, warnings(&timed.sample));
+    let (sample, mut warnings) = (&timed.sample, ctx.warnings(&timed.sample));
     let listed = sample.listed_groups.get(&id).ok_or_else(missing)?;
     let mut answer = summary(sample, listed, &|it| ctx.sees(Resource::Topic(it)));
     (answer["assignor"], answer["members"]) = match members(&mut admin, listed).await {

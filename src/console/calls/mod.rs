@@ -39,39 +39,42 @@ pub(crate) enum Effect {
 pub(crate) struct Call {
     pub(crate) name: &'static str,
     pub(crate) effect: Effect,
+    /// The permissions, which Kafka's messages do not name.
+    pub(crate) needs: &'static str,
     pub(crate) execute: for<'a> fn(&'a Context, &'a [u8]) -> BoxFuture<'a, Answer>,
 }
 
 macro_rules! calls {
-    ($($name:literal $effect:ident $handler:path;)*) => {
+    ($($name:literal $effect:ident $handler:path, $needs:literal;)*) => {
         pub(crate) static CALLS: &[Call] = &[$(Call {
             name: $name,
             effect: Effect::$effect,
+            needs: $needs,
             execute: |ctx, body| Box::pin(async move { $handler(ctx, parse(body)?).await }),
         }),*];
     };
 }
 
 calls! {
-    "cluster"           Reads   cluster::describe;
-    "topics"            Reads   topics::list;
-    "topic"             Reads   topics::describe;
-    "topic-options"     Reads   topics::options;
-    "set-topic-options" Changes topic_changes::set_options;
-    "create-topic"      Changes topic_changes::create;
-    "empty-topic"       Changes topic_changes::empty;
-    "delete-topic"      Changes topic_changes::delete;
-    "groups"            Reads   groups::list;
-    "group"             Reads   groups::describe;
-    "delete-group"      Changes groups::delete;
-    "plan-reset"        Reads   resets::plan;
-    "reset-offsets"     Changes resets::execute;
-    "newest"            Reads   records::newest;
-    "seek"              Reads   records::seek;
-    "records"           Reads   records::read;
-    "produce"           Changes produce::produce;
-    "subjects"          Reads   schemas::subjects;
-    "subject"           Reads   schemas::subject;
-    "clients"           Reads   activity::clients;
-    "refusals"          Reads   activity::refusals;
+    "cluster"           Reads   cluster::describe,          "";
+    "topics"            Reads   topics::list,               "";
+    "topic"             Reads   topics::describe,           "Describe on the topic";
+    "topic-options"     Reads   topics::options,            "DescribeConfigs on the topic";
+    "set-topic-options" Changes topic_changes::set_options, "AlterConfigs on the topic";
+    "create-topic"      Changes topic_changes::create,      "Create on the topic or the cluster";
+    "empty-topic"       Changes topic_changes::empty,       "Delete on the topic";
+    "delete-topic"      Changes topic_changes::delete,      "Delete on the topic";
+    "groups"            Reads   groups::list,               "";
+    "group"             Reads   groups::describe,           "Describe on the group";
+    "delete-group"      Changes groups::delete,             "Delete on the group";
+    "plan-reset"        Reads   resets::plan,               "Describe on the group and its topics";
+    "reset-offsets"     Changes resets::execute,            "Read on the group and its topics";
+    "newest"            Reads   records::newest,            "Read on the topic";
+    "seek"              Reads   records::seek,              "Read on the topic";
+    "records"           Reads   records::read,              "Read on the topic";
+    "produce"           Changes produce::produce,           "Write on the topic";
+    "subjects"          Reads   schemas::subjects,          "";
+    "subject"           Reads   schemas::subject,           "";
+    "clients"           Reads   activity::clients,          "";
+    "refusals"          Reads   activity::refusals,         "";
 }

@@ -236,8 +236,7 @@ impl Reader {
 
     fn refused(&mut self, index: i32, refusal: Refusal) -> Result<(), Failure> {
         if refusal.code == ErrorCode::TopicAuthorizationFailed {
-            let message = "Records need the permission Read on the topic.";
-            return Err(Failure::new(refusal.code.name(), message));
+            return Err(refusal.into());
         }
         self.leaders.insert(index, None);
         self.warn(format!(

@@ -7,16 +7,16 @@ use serde_json::{Value, json};
 
 use super::cluster::{broker, is_under_replicated};
 use super::groups;
-use crate::context::{Context, describe_topic, missing_topic, warnings};
-use crate::failure::Answer;
+use crate::context::{Context, describe_topic, missing_topic};
+use crate::failure::{Answer, Failure};
 use crate::values::{Exact, Nothing};
-use barnabas_admin::configs::{self, Keys, own_source};
+use barnabas_admin::configs::{self, Entry, Keys, own_source};
 use barnabas_api::console::Task;
 use barnabas_base::Uuid;
 use barnabas_metadata::names::{REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_sampling::sample::{Offsets, Topic};
-use barnabas_security::acl::Resource;
+use barnabas_security::acl::{Operation, Resource};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -47,7 +47,9 @@ pub(super) async fn list(ctx: &Context, _: Nothing) -> Answer {
             rows.push(row(name, topic));
         }
     }
-    Ok(json!({"time": timed.time, "warnings": warnings(&timed.sample), "topics": rows}))
+    Ok(
+        json!({"time": timed.time, "warnings": ctx.warnings_with_sizes(&timed.sample), "topics": rows}),
+    )
 }
 
 fn row<'a>(name: &'a str, topic: &Topic) -> Row<'a> {
@@ -84,9 +86,10 @@ pub(super) async fn describe(ctx: &Context, Named { name }: Named) -> Answer {
         ctx.shared.samples.forget(&ctx.caller);
         timed = ctx.sample().await?;
     }
-    let (sample, mut warnings) = (&timed.sample, warnings(&timed.sample));
+    let (sample, mut warnings) = (&timed.sample, ctx.warnings_with_sizes(&timed.sample));
     let topic = sample.topics.get(&name).ok_or_else(missing_topic)?;
-    let is_tiered = topic.config.is_some_and(|it| it.local_retention.is_some());
+    let [policy, tiered] = main_options(ctx, &name).await;
+    let is_tiered = tiered.trim().eq_ignore_ascii_case("true");
     let mut remote_bytes = HashMap::new();
     if is_tiered && !sample.is_restricted {
         let question = Task::RemoteBytes(name.clone());
@@ -114,7 +117,8 @@ pub(super) async fn describe(ctx: &Context, Named { name }: Named) -> Answer {
         "name": name,
         "id": Uuid::from(topic.id).to_string(),
         "internal": is_internal(&name, topic),
-        "compacted": topic.config.is_some_and(|it| it.is_compacted),
+        "compacted": policy.contains("compact"),
+        "onlyCompacted": policy.contains("compact") && !policy.contains("delete"),
         "tiered": is_tiered,
         "brokers": Value::from_iter(sample.brokers.keys().map(|id| broker(sample, *id))),
         "partitions": Value::from_iter(partitions),
@@ -122,12 +126,34 @@ pub(super) async fn describe(ctx: &Context, Named { name }: Named) -> Answer {
     }))
 }
 
+/// The values of `cleanup.policy` and `remote.storage.enable`, which are empty if they are unknown.
+async fn main_options(ctx: &Context, topic: &str) -> [String; 2] {
+    const NAMES: [&str; 2] = ["cleanup.policy", "remote.storage.enable"];
+    let mut entries = Vec::new();
+    // Each poll of the page would otherwise add a denial to the log.
+    if ctx
+        .permissions
+        .allow(Operation::DescribeConfigs, Resource::Topic(topic))
+    {
+        entries = read_options(ctx, topic, Keys::Only(&NAMES))
+            .await
+            .unwrap_or_default();
+    }
+    NAMES.map(|name| {
+        let entry = entries.iter().find(|it| it.name == name);
+        entry.and_then(|it| it.value.clone()).unwrap_or_default()
+    })
+}
+
+async fn read_options(ctx: &Context, topic: &str, keys: Keys<'_>) -> Result<Vec<Entry>, Failure> {
+    let (mut admin, resources) = (ctx.reader().await?, [configs::Resource::topic(topic)]);
+    let described = admin.describe_configs(&resources, keys).await?.pop();
+    Ok(described.ok_or_else(missing_topic)??)
+}
+
 pub(super) async fn options(ctx: &Context, Named { name }: Named) -> Answer {
-    let resources = [configs::Resource::topic(&name)];
-    let mut admin = ctx.reader().await?;
-    let described = admin.describe_configs(&resources, Keys::All).await?.pop();
-    let own = own_source(&resources[0]);
-    let options = described.ok_or_else(missing_topic)??.into_iter().map(|it| {
+    let own = own_source(&configs::Resource::topic(&name));
+    let options = read_options(ctx, &name, Keys::All).await?.into_iter().map(|it| {
         json!({"name": it.name, "value": it.value, "own": it.source == own, "sensitive": it.is_sensitive})
     });
     Ok(json!({"options": Value::from_iter(options)}))

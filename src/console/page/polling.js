@@ -35,15 +35,18 @@ export function usePoll(load, key, intervalMs = INTERVAL_MS) {
       for (await untilVisible(); !hasEnded; await untilVisible()) {
         // A reload during the call asks for a further call, because this one may miss a change.
         const woken = new Promise((resolve) => (wake.current = () => resolve(null)));
+        let pauseMs = intervalMs;
         try {
           const data = await load();
           if (!hasEnded) setState({ key, data, failure: null });
         } catch (thrown) {
           const failure = Failure.from(thrown);
           if (hasEnded) return;
+          // Brokers log each denial.
+          if (failure.code.endsWith("AUTHORIZATION_FAILED")) pauseMs = Infinity;
           setState((last) => ({ key, data: failure.isLasting || last.key !== key ? null : last.data, failure }));
         }
-        await (intervalMs === Infinity ? woken : Promise.race([woken, sleep(intervalMs)]));
+        await (pauseMs === Infinity ? woken : Promise.race([woken, sleep(pauseMs)]));
       }
     })();
     return () => void (hasEnded = true);

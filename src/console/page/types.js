@@ -4,13 +4,14 @@
 /** @typedef {{time: number, warnings: string[]}} Sample `time` is monotonic, in milliseconds. */
 /**
  * @typedef {{user: string?, login: "none" | "password" | "certificate", readOnly: boolean, hasControls: boolean,
- *   hasRegistry: boolean, node: number?, clusterId: string?, version: string}} Session
+ *   hasRegistry: boolean, takesTokens: boolean, node: number?, clusterId: string?, version: string}} Session
  */
 /** @typedef {{id: number, rack: string?, state: "running" | "unreachable" | "fenced"}} Broker */
 /** @typedef {{path: string, totalBytes: number, usedBytes: number}} Disk */
 /** @typedef {{index: number, leader: number?, replicas: number[], isr: number[]}} Placement */
 /**
- * @typedef {Sample & {controller: number?, topics: number, partitions: number, groups: number, offline: number,
+ * @typedef {Sample & {controller: number?,
+ *   hasController: boolean, topics: number, partitions: number, groups: number?, offline: number,
  *   underReplicated: number, troubled: (Placement & {topic: string})[],
  *   brokers: (Broker & {address: string?, replicas: number, leaders: number, disks: Disk[]})[]}} Cluster
  */
@@ -21,7 +22,8 @@
 /** @typedef {Placement & {start: string?, end: string?, bytes: number?, remoteBytes: number?}} Partition */
 /** @typedef {{id: string, kind: string, state: string, lag: number?}} GroupRow */
 /**
- * @typedef {Sample & {name: string, id: string, internal: boolean, compacted: boolean, tiered: boolean,
+ * @typedef {Sample & {name: string, id: string, internal: boolean, compacted: boolean,
+ *   onlyCompacted: boolean, tiered: boolean,
  *   brokers: Broker[], partitions: Partition[], groups: GroupRow[]}} Topic
  */
 /** @typedef {{name: string, value: string?, own: boolean, sensitive: boolean}} Option */

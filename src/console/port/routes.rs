@@ -243,12 +243,14 @@ impl ConsolePort {
             (true, Some(it)) if !it.logins.takes_credentials() => "certificate",
             (true, _) => "password",
         };
+        let takes_tokens = console.as_ref().is_some_and(|it| it.logins.takes_tokens());
         let user = caller.as_ref().map(|it| it.principal.to_string());
         let ctx = console
             .zip(caller)
             .and_then(|(console, caller)| console.context(caller).ok());
         Ok(json!({
             "login": login,
+            "takesTokens": takes_tokens,
             "readOnly": self.settings.is_read_only,
             "hasControls": self.settings.has_controls,
             "hasRegistry": ctx.as_ref().is_some_and(|it| it.has_registry()),

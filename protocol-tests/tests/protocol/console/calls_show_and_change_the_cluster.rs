@@ -230,6 +230,7 @@ fn share_and_streams_groups_are_shown_and_reset() {
     assert_eq!(streams::join(&mut client, "application", "t"), 0);
     let groups = console.call("groups", json!({}))["groups"].take();
     assert_eq!(column(&groups, "kind"), ["streams", "share", "classic"]);
+    assert_eq!(groups[0]["lag"], Value::Null, "a group without offsets");
     for id in ["application", "queue"] {
         assert_eq!(
             rows(&console.call("group", json!({"id": id}))["members"]).len(),
@@ -339,6 +340,25 @@ fn one_node_shows_the_whole_cluster_while_others_freeze_and_end() {
     assert_eq!(
         console.call("topics", json!({}))["topics"][0]["records"],
         Value::Null
+    );
+}
+
+#[test]
+fn a_lost_quorum_is_named() {
+    skip_unless_barnabas!();
+    let nodes = [Roles::Controller, Roles::Broker].map(|it| (BrokerKind::Barnabas, it));
+    let mut cluster = Cluster::prepare(&nodes, &[]);
+    let console = Console::enable(cluster.node_mut(2));
+    cluster.start_all();
+    console.wait_until_open();
+    console.wait_for("cluster", json!({}), |it| it["hasController"] == true);
+    cluster.kill(1);
+    let state = console.wait_for("cluster", json!({}), |it| it["hasController"] == false);
+    assert!(
+        state["controller"].is_null()
+            && state["warnings"]
+                .to_string()
+                .contains("no active controller")
     );
 }
 

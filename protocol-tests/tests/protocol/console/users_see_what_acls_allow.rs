@@ -116,6 +116,14 @@ fn no_answer_names_what_the_acls_hide() {
             console.call("clients", json!({}))["clients"] == json!([]),
             refusals.is_empty()
         );
+        // The page polls these, so they must not fill the log.
+        for api in [
+            "DescribeLogDirs",
+            "DescribeConfigs",
+            "ListPartitionReassignments",
+        ] {
+            assert!(!broker.output().contains(api), "{api}");
+        }
         grant_ann(&mut client, &["Allow Describe Cluster"]);
         console.wait_for("cluster", json!({}), |it| it["warnings"] == json!([]));
     }
@@ -141,11 +149,10 @@ fn no_answer_names_what_the_acls_hide() {
         ("reset-offsets", json!({"id": "open", "changes": changes})),
         ("delete-group", json!({"id": "open"})),
     ] {
+        let failure = console.try_call(name, &arguments).to_string();
         assert!(
-            console
-                .failure(name, arguments)
-                .ends_with("_AUTHORIZATION_FAILED"),
-            "{name}"
+            failure.contains("_AUTHORIZATION_FAILED") && failure.contains("This needs"),
+            "{failure}"
         );
     }
     grant_ann(&mut client, &["Allow All Topic open"]);

@@ -9,7 +9,7 @@ import { button } from "./forms.js";
 /** @type {[RegExp, string][]} */
 const ADVICE = [
   [/^unreachable$/, "Check that the node runs, or open the console of another node."],
-  [/^unavailable$/, "Check under Cluster that the brokers run."],
+  [/^unavailable$/, "If this lasts, check that the brokers run."],
   [/AUTHORIZATION_FAILED$/, "Ask an administrator for an ACL that allows this."],
   [/^UNKNOWN_TOPIC/, "Look for it in the list of topics."],
   [/^GROUP_ID_NOT_FOUND$/, "Look for it in the list of groups."],

@@ -17,7 +17,8 @@ export const ClusterView = component((/** @type {{session: Session}} */ { sessio
     return [
       stats([
         ["Running brokers", `${running} of ${brokers.length}`, running < brokers.length ? "bad" : ""],
-        ["Controller", controller === null ? UNKNOWN : `Node ${controller}`],
+        cluster.hasController ? ["Controller", controller === null ? "Active" : `Node ${controller}`]
+          : ["Controller", "None", "bad"],
         ["Topics", count(cluster.topics)],
         ["Partitions", count(cluster.partitions)],
         ["Groups", count(cluster.groups)],
@@ -34,7 +35,9 @@ export const ClusterView = component((/** @type {{session: Session}} */ { sessio
         && h("p.muted", `These are the first ${troubled.length}. The list of topics marks all.`),
       Table({
         label: "Partitions that need attention", rows: troubled, isMain: true,
-        none: empty("Every partition has a leader, and all replicas are in sync.", "There is nothing to do."),
+        none: cluster.hasController && !brokers.some(({ state }) => state === "unreachable")
+          ? empty("Every partition has a leader, and all replicas are in sync.", "There is nothing to do.")
+          : empty("The state of the partitions is not certain.", "Mend what the warnings above name."),
         columns: [
           { title: "Topic", value: ({ topic }) => topic, cell: ({ topic }) => link("topics", topic, "partitions"), style: "wraps" },
           numberColumn("Partition", ({ index }) => index),

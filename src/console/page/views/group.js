@@ -25,6 +25,12 @@ export const GroupView = component((/** @type {{session: Session, id: string, ta
   const tab = Object.keys(TABS).find((tab) => tab === properties.tab) ?? "lag";
   const polled = useCall("group", { id });
   const points = useHistory(polled.data, ({ lag }) => lag, POINTS_MAX);
+  // The jump of a reset is no trend.
+  const [resetAt, setResetAt] = useState(0);
+  function wasReset() {
+    setResetAt(Date.now());
+    polled.reload();
+  }
   const [dialog, setDialog] = useState("");
   const close = () => setDialog("");
   const group = polled.data;
@@ -40,7 +46,7 @@ export const GroupView = component((/** @type {{session: Session, id: string, ta
     loaded(polled, (group) => [
       stats([
         ["Lag", count(group.lag)],
-        ["Trend", ...trend(points)],
+        ["Trend", ...trend(points.filter(({ at }) => at >= resetAt))],
         ["Members", count(group.members?.length)],
         ["Assignor", group.assignor || UNKNOWN],
       ]),
@@ -48,7 +54,7 @@ export const GroupView = component((/** @type {{session: Session, id: string, ta
       tab === "lag" && [card("Lag over time", Chart({ label: "Lag", points, format: count })), partitions(group)],
       tab === "members" && members(group),
       tab === "rebalances" && rebalances(group),
-      dialog === "reset" && ResetOffsets({ group, close, changed: polled.reload }),
+      dialog === "reset" && ResetOffsets({ group, close, changed: wasReset }),
       dialog === "delete" && deleteGroup(group, close),
     ]),
   ];

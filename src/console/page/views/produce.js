@@ -25,6 +25,7 @@ export const Produce = component((/** @type {Properties} */ { topic, original, c
   const { headers } = record;
 
   async function act() {
+    if (topic.compacted && record.key.encoding === "null") throw new Failure("invalid", "a compacted topic needs a key");
     const { partition, offset } = await call("produce", {
       topic: topic.name,
       partition: numberOrNull(record.partition),
@@ -45,7 +46,7 @@ export const Produce = component((/** @type {Properties} */ { topic, original, c
       button("Remove", () => change({ headers: headers.filter((other) => other !== header) }),
         { "aria-label": `Remove header ${at + 1}` }));
   };
-  const partitions = [["", "By the key, or any"], ...topic.partitions.map(({ index }) => [String(index)])];
+  const partitions = [["", "As Java's producer chooses"], ...topic.partitions.map(({ index }) => [String(index)])];
   const addHeader = () => change({ headers: [...headers, { name: "", value: { encoding: "text", text: "" } }] });
   return ActionDialog({
     title: `Produce to ${topic.name}`, verb: "Produce", isWide: true, act, close,

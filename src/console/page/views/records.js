@@ -170,8 +170,9 @@ function progress(reading) {
 }
 
 /** @param {Reading} reading @param {boolean} mayWrite */
-function none({ phase }, mayWrite) {
+function none({ phase, warnings, losses }, mayWrite) {
   if (phase === "loading" || phase === "searching") return loading();
+  if (warnings.length + losses.length > 0) return empty("Not all records could be read.", "The warnings above say why.");
   if (phase === "following") return empty("No record has arrived yet.", "New records appear here at once.");
   if (phase === "newest") {
     return empty("There are no records.", `${mayWrite ? "Produce one, or follow" : "Follow"} the topic to see them arrive.`);

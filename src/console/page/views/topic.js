@@ -19,6 +19,7 @@ import { Produce } from "./produce.js";
 import { Records } from "./records.js";
 import { health } from "./topics.js";
 
+const COMPACTED = "A compacted topic cannot be emptied. First set cleanup.policy to compact,delete under Options.";
 const TABS = { records: "Records", partitions: "Partitions", groups: "Groups", options: "Options" };
 
 export const TopicView = component((/** @type {{session: Session, name: string, tab?: string}} */ properties) => {
@@ -59,7 +60,7 @@ export const TopicView = component((/** @type {{session: Session, name: string, 
       tab === "options" && Options({ name, mayWrite: !session.readOnly }),
       tab === "groups" && Table({
         label: "Groups", rows: topic.groups, columns: groupColumns(), isMain: true, order: "-Lag",
-        none: empty("No group reads this topic.", "A group appears here when it commits an offset of the topic."),
+        none: empty("No group has offsets in this topic.", "A group appears here when it commits an offset of the topic."),
       }),
       dialog === "produce" && Produce({ topic, close, changed }),
     ]),
@@ -91,12 +92,13 @@ const EmptyTopic = component((/** @type {{name: string, close: () => void, chang
     return `Deleted ${records} of ${name}.`;
   }
   return ActionDialog({
-    title: `Empty ${name}`, verb: "Delete the records", destroys: true, isBlocked: known.length === 0, act, close,
-    content: loaded(polled, (topic) => [
+    title: `Empty ${name}`, verb: "Delete the records", destroys: true, act, close,
+    isBlocked: known.length === 0 || polled.data?.onlyCompacted,
+    content: loaded(polled, (topic) => topic.onlyCompacted ? h("p", COMPACTED) : [
       h("p", "This deletes ", h("strong", records), " for good. The topic, its options and later records stay."),
       known.length < topic.partitions.length
         && h("p", `The records of ${counted(topic.partitions.length - known.length, "partition")} without a leader stay.`),
-      readers(topic, "Unread records are lost to"),
+      readers({ groups: topic.groups.filter(({ lag }) => lag !== 0) }, "Unread records are lost to"),
       Table({
         label: "Records to delete", rows: known, pageRows: 8,
         columns: [
@@ -133,9 +135,9 @@ const DeleteTopic = component((/** @type {{name: string, close: () => void}} */ 
   });
 });
 
-/** @param {Topic} topic @param {string} effect */
+/** @param {Pick<Topic, "groups">} topic @param {string} effect */
 function readers({ groups }, effect) {
-  if (groups.length === 0) return h("p", "No group that you may see reads this topic.");
+  if (groups.length === 0) return h("p", "Consumers without committed offsets, and groups that you may not see, can lose records.");
   const names = groups.slice(0, 10).map(({ id, lag }) => `${named(id)} (lag ${count(lag)})`);
   return h("p", `${effect} ${counted(groups.length, "group")}: ${names.join(", ")}${groups.length > 10 ? ", …" : "."}`);
 }
