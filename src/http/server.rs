@@ -21,9 +21,10 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use parking_lot::Mutex;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::sync::{Notify, Semaphore};
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 
 use super::client_connection::ClientConnection;
 use super::deadline::{CLIENT_TIMEOUT, DeadlineStream};
@@ -275,13 +276,9 @@ impl Connections {
         let tls = listeners
             .get(name)
             .ok_or_else(|| format!("the listener {name} no longer has TLS"))?;
-        let handshake = Box::pin(TlsAcceptor::from(tls.server_config()).accept(stream));
-        let handshake = clock::timeout(CLIENT_TIMEOUT, handshake)
-            .await
-            .map_err(|_| "the client is too slow".to_owned())?;
-        let stream = handshake.map_err(|why| {
-            tls_error(&why).map(|it| format!("the handshake of TLS has failed: {it}"))
-        })?;
+        let handshake = Box::pin(accept_tls(tls.server_config().into(), stream));
+        let handshake = clock::timeout(CLIENT_TIMEOUT, handshake).await;
+        let stream = handshake.map_err(|_| "the client is too slow".to_owned())??;
         let principal = tls
             .principal(stream.get_ref().1.peer_certificates())
             .map_err(|why| why.to_string())?;
@@ -305,4 +302,24 @@ impl Connections {
             warn!(%peer, cause, omitted = line.omitted, "HTTP connection closed");
         }
     }
+}
+
+/// A browser that has got a URL without `https` shows the response to its plain request.
+async fn accept_tls(
+    acceptor: TlsAcceptor,
+    stream: TcpStream,
+) -> Result<TlsStream<BufReader<TcpStream>>, Option<String>> {
+    // The buffer takes a browser's whole request, since a close with unread bytes discards the response.
+    let mut stream = BufReader::with_capacity(4 << 10, stream);
+    let first = stream.fill_buf().await.map_err(|_| None)?.first();
+    // HTTP begins with a method, and TLS with the byte 22.
+    if first.is_some_and(u8::is_ascii_uppercase) {
+        let response = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n\
+            This port uses TLS. Begin the URL with https://.\n";
+        let _ = stream.write_all(response.as_bytes()).await;
+        return Err(Some("the client sent HTTP without TLS".to_owned()));
+    }
+    let accepted = acceptor.accept(stream).await;
+    accepted
+        .map_err(|why| tls_error(&why).map(|it| format!("the handshake of TLS has failed: {it}")))
 }

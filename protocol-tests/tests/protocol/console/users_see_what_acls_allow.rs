@@ -216,6 +216,8 @@ fn a_certificate_is_a_login() {
         serde_json::from_slice(&run("curl", curl.args(options).arg(url), b"", LIMIT).stdout)
             .unwrap()
     };
+    let plain = console.send("GET /", &["Host: localhost"], "");
+    assert!(plain.status == 400 && plain.body.contains("https://"));
     assert_eq!(call("topics", &[])["error"], "login_needed");
     assert_eq!(call("session", &[])["login"], "certificate");
     assert!(

@@ -160,7 +160,7 @@ fn a_certificate_is_a_login() {
         let url = format!("{scheme}://{}/subjects/s/versions", registry.address);
         run("curl", curl.args(options).arg(url), b"", LIMIT).text()
     };
-    assert_eq!(status("http", &[]), "000");
+    assert_eq!(status("http", &[]), "400");
     assert_eq!(status("https", &[]), "401");
     assert_eq!(status("https", &["--cert", "client.pem"]), "403");
     broker.wait_for_log("Principal = User:CN=client");
