@@ -1,5 +1,6 @@
 // Uses the console of `barnabas dev` with two nodes: the login, the schemas and the controls. The arguments are the
-// URLs of the console and of the registry, and that of a read-only console of another cluster with the topic `orders`.
+// URLs of the console and of the registry, and that of a read-only console of another cluster with the topic `orders`,
+// the share group `queue` and the streams group `application`.
 "use strict";
 
 const assert = require("node:assert/strict");
@@ -90,7 +91,9 @@ async function leadersMoveAndNodesStop(tab) {
   await tab.press("Crash node 2");
   await tab.sees("Node 2 has crashed.");
   await eventually(async () => assert.deepEqual((await admin.describeCluster()).brokers.map(({ nodeId }) => nodeId), [1]));
-  await tab.press("Start node 2");
+  await tab.page.getByRole("button", { name: "Start node 2" }).waitFor();
+  // The button that undoes an action has the focus.
+  await tab.page.keyboard.press("Enter");
   await tab.sees("Node 2 runs.");
   await eventually(async () => assert.equal((await admin.describeCluster()).brokers.length, 2));
 }
@@ -123,6 +126,21 @@ async function aReadOnlyConsoleOffersNoChange(tab) {
   assert.equal(await offered(), 0);
 }
 
+async function theKeyboardOpensEachKindOfGroup(tab) {
+  for (const [id, kind] of [["application", "streams"], ["queue", "share"]]) {
+    await tab.open("Groups");
+    await tab.seesRow("Groups", { Group: id, Kind: kind });
+    await tab.page.keyboard.press("/");
+    await tab.page.keyboard.type(id);
+    await tab.seesRows("Groups", ["Group"], [[id]]);
+    await tab.page.keyboard.press("Enter");
+    await tab.page.getByRole("heading", { name: id, level: 1 }).waitFor();
+    await tab.follow("Rebalances");
+    await tab.seesRow("Rebalances", {});
+    await tab.audit();
+  }
+}
+
 async function theThemeOutlastsAReload(tab) {
   const background = () => tab.page.evaluate("getComputedStyle(document.body).backgroundColor");
   const light = await background();
@@ -139,6 +157,7 @@ withTab(async (tab) => {
   await tab.page.goto(url);
   await runSteps([
     aLoginShowsWhatTheAclsAllow, schemasDecodeRecords, faultsHitClients, leadersMoveAndNodesStop,
-    theClockAdvancesAndTheClusterResets, aReadOnlyConsoleOffersNoChange, theThemeOutlastsAReload,
+    theClockAdvancesAndTheClusterResets, aReadOnlyConsoleOffersNoChange, theKeyboardOpensEachKindOfGroup,
+    theThemeOutlastsAReload,
   ], tab);
 });

@@ -8,10 +8,10 @@ use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::dev::DevCluster;
 use protocol_tests::process::{RunningProgram, run};
 use protocol_tests::registry::Registry;
-use protocol_tests::skip_unless_barnabas;
 use protocol_tests::timeouts::SHORT_SESSION;
 use protocol_tests::tools::start_node_script;
 use protocol_tests::wait::LIMIT;
+use protocol_tests::{share, skip_unless_barnabas, streams};
 
 #[test]
 fn a_browser_does_the_ten_tasks_also_with_a_node_killed() {
@@ -62,6 +62,9 @@ fn a_browser_logs_in_reads_schemas_and_uses_the_controls() {
     );
     let read_only = DevCluster::start_with(1, &["--override=console.read.only=true"]);
     read_only.create_topic_on("orders", &[1]);
+    let mut client = read_only.connect(1);
+    let _member = share::Member::join(&mut client, "queue", &["orders"]);
+    assert_eq!(streams::join(&mut client, "application", "orders"), 0);
 
     let urls = [
         console_url(&secured),

@@ -58,7 +58,10 @@ export const Table = component((/** @type {Properties<any>} */ properties) => {
   const filterName = `Filter ${label.toLowerCase()}`;
   return h("div.table",
     hasFilter && h("div.tools",
-      h("input", { type: "search", value: state.filter, onInput, placeholder: `${filterName}  ( / )`, "aria-label": filterName }),
+      h("input", {
+        type: "search", value: state.filter, onInput, onKeyDown: openFirstRow, placeholder: `${filterName}  ( / )`,
+        "aria-label": filterName,
+      }),
       tools,
       h("span.muted.total", matching.length < rows.length && `${count(matching.length)} of `, count(rows.length))),
     shown.length === 0
@@ -95,6 +98,12 @@ export function offsetColumn(title, offset, style = "") {
     return digits === null ? null : BigInt(digits);
   };
   return { title, value, style: `number ${style}` };
+}
+
+/** @param {KeyboardEvent & {currentTarget: HTMLElement}} event */
+function openFirstRow({ key, isComposing, currentTarget }) {
+  if (key !== "Enter" || isComposing) return;
+  currentTarget.closest(".table")?.querySelector("tbody tr")?.querySelector("a")?.click();
 }
 
 /** @template R @param {Column<R>} column @param {R} row */

@@ -46,15 +46,16 @@ function useControl(reload) {
 const Nodes = component((/** @type {Properties} */ { state, reload }) => {
   const { send, busy, failure } = useControl(reload);
   const buttons = (/** @type {State["nodes"][0]} */ { id, state }) => {
-    /** @type {(verb: string, result: string, path: string, request: object) => import("../libraries.js").Child} */
-    const offer = (verb, result, path, request) =>
+    // A button has the key of the one that it undoes, and so keeps its focus.
+    /** @type {(key: string, verb: string, result: string, path: string, request: object) => import("../libraries.js").Child} */
+    const offer = (key, verb, result, path, request) =>
       button(verb, () => send(`Node ${id} ${result}.`, "POST", `nodes/${id}/${path}`, request),
-        { ...busy, "aria-label": `${verb} node ${id}` });
+        { ...busy, key, "aria-label": `${verb} node ${id}` });
     return h("div.actions", state === "running" ? [
-      offer("Stop", "has stopped", "stop", { mode: "orderly" }),
-      offer("Crash", "has crashed", "stop", { mode: "crash" }),
-      offer("Freeze", "is frozen", "stop", { mode: "freeze" }),
-    ] : offer(state === "frozen" ? "Resume" : "Start", "runs", "start", {}));
+      offer("stopped", "Stop", "has stopped", "stop", { mode: "orderly" }),
+      offer("crashed", "Crash", "has crashed", "stop", { mode: "crash" }),
+      offer("frozen", "Freeze", "is frozen", "stop", { mode: "freeze" }),
+    ] : [offer(state === "stopping" ? "stopped" : state, state === "frozen" ? "Resume" : "Start", "runs", "start", {})]);
   };
   return card("Nodes", failure, Table({
     label: "Nodes", rows: state.nodes,
