@@ -26,7 +26,7 @@ use super::reads::{
 use super::store::{Store, URL, first_local_segment, let_rounds_pass};
 
 const SHORT_WAIT: (&str, &str) = ("remote.fetch.max.wait.ms", "20");
-/// The log line that tells an operator which records are lost.
+/// The log line that names the lost records.
 const LOST_RECORDS: &str = "a remote segment cannot be read";
 
 /// The ways in which an object can be lost. The last one keeps its size.

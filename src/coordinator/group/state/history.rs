@@ -16,7 +16,7 @@ use barnabas_machine::Now;
 
 const REBALANCES_OF_GROUP_MAX: usize = 20;
 const LATE_MEMBERS_MAX: usize = 5;
-/// A shorter wait is the time of a few requests, and makes nobody late.
+/// A shorter wait is the time of a few requests, and does not make a member late.
 const LATE_AFTER: Duration = Duration::from_millis(500);
 const ID_BYTES_MAX: usize = 200;
 const CLIENT_REASON_BYTES_MAX: usize = 255;
