@@ -7,14 +7,16 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::ApiKey;
+use serde_json::{Value, json};
 
 use super::activity;
-use super::context::{BrokerServices, NodeContext, RequestContext};
-use super::definition::Api;
+use super::context::{BrokerServices, NodeContext, NodeServices, RequestContext};
+use super::definition::{Api, find_api};
 use super::dispatch::call_broker_without_connection;
 use super::serve::{Refuse, Reply, response_chunks};
 use super::text::invalid_request;
 use barnabas_base::NodeId;
+use barnabas_client::ControllerChannel;
 use barnabas_net::memory_pool::Reservation;
 use barnabas_os::per_worker::WorkerRef;
 use barnabas_os::{clock, tasks};
@@ -47,7 +49,7 @@ const READS: [i16; 16] = [
     STREAMS_GROUP_DESCRIBE_KEY,
     ApiKey::DescribeShareGroupOffsets as i16,
 ];
-/// The changes that need a leader or a coordinator. A console sends all others to its own broker.
+/// The changes that need a leader or a coordinator. All others go to the controller in an Envelope.
 const CHANGES: [ApiKey; 5] = [
     ApiKey::Produce,
     ApiKey::OffsetCommit,
@@ -67,6 +69,9 @@ pub enum Task {
     Rebalances(String),
     /// Those of a topic.
     RemoteBytes(String),
+    HasRegistry,
+    /// A GET of this path at the schema registry.
+    Registry(String),
 }
 
 /// Executes a task on this broker.
@@ -77,7 +82,9 @@ pub fn execute(
     caller: &Caller,
     task: Task,
 ) -> BoxFuture<'static, Result<Bytes, Refusal>> {
-    let ctx = context(broker, caller);
+    let common = context(broker.node.clone(), ListenerKind::Broker, caller);
+    let (broker, caller) = (WorkerRef::new(broker), caller.clone());
+    let ctx = RequestContext { broker, common };
     Box::pin(async move {
         let answer = match task {
             Task::Request(frame) => return execute_request(apis, ctx, frame).await,
@@ -85,17 +92,64 @@ pub fn execute(
             Task::Refusals => activity::refusals(&ctx),
             Task::Rebalances(group) => activity::rebalances(&ctx, &group).await?,
             Task::RemoteBytes(topic) => activity::remote_bytes(&ctx, &topic)?,
+            Task::HasRegistry => has_registry(&ctx.node).into(),
+            Task::Registry(target) => read_registry(&ctx, &caller, target).await?,
         };
         Ok(answer.to_string().into())
     })
 }
 
+/// The topic `_schemas` alone proves nothing, since it may belong to a registry with other rules.
+pub fn has_registry(node: &NodeServices) -> bool {
+    node.options.startup_config().registry.is_some()
+}
+
+async fn read_registry(
+    ctx: &RequestContext,
+    caller: &Caller,
+    target: String,
+) -> Result<Value, Refusal> {
+    if !has_registry(&ctx.node) {
+        return Err(invalid_request("it serves no schema registry"));
+    }
+    let request = barnabas_registry::Request {
+        method: "GET".to_owned(),
+        target,
+        body: Bytes::new(),
+    };
+    let response = ctx.broker.registry.serve(caller, &request).await;
+    Ok(json!({"status": response.status, "body": String::from_utf8_lossy(&response.body)}))
+}
+
+/// Whether a request is a change that the active controller executes.
+pub fn changes_metadata(apis: &[Api], frame: &Bytes) -> bool {
+    let api = RequestPrefix::parse(frame).and_then(|it| find_api(apis, it.api_key));
+    api.is_some_and(|it| it.handlers.is_forwarded && !READS.contains(&it.key))
+}
+
+/// Sends such a change from a node that has no broker to forward it.
+#[inline(never)]
+pub fn forward<'a>(
+    node: Arc<NodeServices>,
+    channel: &'a ControllerChannel,
+    caller: &Caller,
+    frame: Bytes,
+) -> BoxFuture<'a, Result<Bytes, Refusal>> {
+    let ctx = context(node, ListenerKind::Controller, caller);
+    Box::pin(async move { ctx.send_envelope(channel, frame).await })
+}
+
 /// Decides what a console may show to its user, or do for this user, without a request.
-pub struct Permissions(RequestContext);
+pub struct Permissions(NodeContext);
 
 impl Permissions {
-    pub fn new(broker: Arc<BrokerServices>, caller: &Caller) -> Self {
-        Self(context(broker, caller))
+    pub fn new(node: Arc<NodeServices>, caller: &Caller) -> Self {
+        // A controller runs before it has loaded the ACLs, and then allows only super users.
+        let kind = match node.options.startup_config().roles.broker {
+            true => ListenerKind::Broker,
+            false => ListenerKind::Controller,
+        };
+        Self(context(node, kind, caller))
     }
 
     pub fn allow(&self, operation: Operation, resource: Resource<'_>) -> bool {
@@ -104,15 +158,14 @@ impl Permissions {
 }
 
 /// Every broker has the listener between brokers, so responses name the addresses of that one.
-fn context(broker: Arc<BrokerServices>, caller: &Caller) -> RequestContext {
-    let node = broker.node.clone();
+fn context(node: Arc<NodeServices>, kind: ListenerKind, caller: &Caller) -> NodeContext {
     let listener = &node.options.startup_config().endpoints.inter_broker;
     let session = Session {
         peer: SocketAddr::new(caller.host, 0),
-        ..Session::without_connection(listener, ListenerKind::Broker, caller.principal.clone())
+        ..Session::without_connection(listener, kind, caller.principal.clone())
     };
     let metadata = WorkerRef::new(node.metadata.borrow().clone());
-    let common = NodeContext {
+    NodeContext {
         node: WorkerRef::new(node),
         session: Arc::new(session),
         api_name: "ConsoleMessage",
@@ -121,9 +174,7 @@ fn context(broker: Arc<BrokerServices>, caller: &Caller) -> RequestContext {
         metadata,
         throttle: None,
         estimated_bytes: 0,
-    };
-    let broker = WorkerRef::new(broker);
-    RequestContext { broker, common }
+    }
 }
 
 async fn execute_request(
@@ -193,10 +244,10 @@ impl Refuse for ConsoleMessageRequest {
     }
 }
 
-/// Executes the task of a console on another broker.
+/// Executes the task of a console on another node.
 ///
-/// The message can name any principal. Its sender therefore needs Alter on the cluster too: whoever
-/// can change the ACLs gains no permission by that. The audit log names the sender of each change.
+/// The message can name any principal. Its sender therefore needs Alter on the cluster too: a principal
+/// that can change the ACLs gains no permission by that. The audit log names the sender of each change.
 pub async fn console_message(
     apis: &'static [Api],
     ctx: RequestContext,
@@ -204,11 +255,15 @@ pub async fn console_message(
 ) -> Result<Reply<PrivateResponse>, Refusal> {
     ctx.authorize_on_cluster(Operation::ClusterAction)?;
     ctx.authorize_on_cluster(Operation::Alter)?;
-    if *ctx.session.listener != *ctx.node.options.startup_config().endpoints.inter_broker {
-        return Err(invalid_request("this is not the listener between brokers"));
+    let inter_broker = &ctx.node.options.startup_config().endpoints.inter_broker;
+    if *ctx.session.listener != **inter_broker {
+        return Err(invalid_request(format!(
+            "its listener between brokers is {inter_broker}; set inter.broker.listener.name on the \
+             node of the console"
+        )));
     }
-    if ctx.image().brokers.sorted().len() == 1 {
-        return Err(invalid_request("this broker knows no other one"));
+    if ctx.image().brokers.sorted().len() == 1 && ctx.node.quorum.is_only_voter() {
+        return Err(invalid_request("this broker knows no other node"));
     }
     let message = decode(request.0.clone());
     let (node, caller, task) =
@@ -249,6 +304,8 @@ pub fn encode(node: NodeId, caller: &Caller, task: &Task) -> ConsoleMessageReque
         Task::Refusals => (2, &[][..]),
         Task::Rebalances(group) => (3, group.as_bytes()),
         Task::RemoteBytes(topic) => (4, topic.as_bytes()),
+        Task::HasRegistry => (5, &[][..]),
+        Task::Registry(target) => (6, target.as_bytes()),
     };
     let (mut out, principal) = (BytesMut::new(), &caller.principal);
     out.put_i32(node.0);
@@ -280,6 +337,8 @@ fn decode(mut message: Bytes) -> Option<(NodeId, Caller, Task)> {
         2 => Task::Refusals,
         3 => Task::Rebalances(String::from_utf8(message.into()).ok()?),
         4 => Task::RemoteBytes(String::from_utf8(message.into()).ok()?),
+        5 => Task::HasRegistry,
+        6 => Task::Registry(String::from_utf8(message.into()).ok()?),
         _ => return None,
     };
     let host: IpAddr = host.parse().ok()?;
@@ -304,6 +363,8 @@ mod tests {
             Task::Refusals,
             Task::Rebalances("a\ngroup".to_owned()),
             Task::RemoteBytes(String::new()),
+            Task::HasRegistry,
+            Task::Registry("/subjects".to_owned()),
         ] {
             let message = encode(NodeId(7), &caller, &task).0;
             let (node, read, read_task) = decode(message.clone()).unwrap();

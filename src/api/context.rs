@@ -258,7 +258,11 @@ impl NodeContext {
         let advertised = self.node.advertised.as_ref();
         let replaced = advertised.and_then(|it| it.of_node(node.id, &self.session));
         let (host, port) = replaced.unwrap_or_else(|| {
-            let host = self.client_visible_host(node.id, &self.session.listener, node.host);
+            // A console finds a broker by its registered address.
+            let host = match self.session.has_connection() {
+                true => self.client_visible_host(node.id, &self.session.listener, node.host),
+                false => node.host.to_owned(),
+            };
             (host, node.port)
         });
         NodeAddress {

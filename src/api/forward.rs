@@ -111,7 +111,7 @@ impl NodeContext {
         decode_response::<R>(response, version, 0).map_err(|error| self.not_forwarded(&error))
     }
 
-    async fn send_envelope(
+    pub(crate) async fn send_envelope(
         &self,
         channel: &ControllerChannel,
         request: Bytes,

@@ -31,14 +31,19 @@ impl BrokerConfig {
         )
     }
 
-    /// A port is never more open than a listener with logins, if the broker has one.
+    /// A port is never more open than a listener with logins, if the node has one. The listeners for
+    /// controllers count only on a node that has no others.
     fn login_listener(
         &self,
         port: &str,
         option: &str,
         given: &str,
     ) -> Result<LoginListener, ConfigError> {
-        let listeners = self.endpoints.listeners.iter().filter_map(|it| {
+        let listeners = match self.roles.broker {
+            true => &self.endpoints.listeners,
+            false => &self.endpoints.controllers,
+        };
+        let listeners = listeners.iter().filter_map(|it| {
             let protocol = self.endpoints.protocol(&it.listener)?;
             let mut without_certificates = self.tls_listeners_without_client_auth();
             let has_certificates =
@@ -71,7 +76,7 @@ impl BrokerConfig {
                 best.name
             )),
             Some((chosen, _)) => Ok(chosen.clone()),
-            None => refuse("the broker has no such listener"),
+            None => refuse("the node has no such listener"),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The console of one broker. It executes the calls that a port has admitted.
+//! The console of one node. It executes the calls that a port has admitted.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,14 +6,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::Semaphore;
 
-use crate::brokers::Brokers;
+use crate::brokers::{Brokers, Role};
 use crate::calls::{Call, Effect};
 use crate::context::{Context, Shared};
 use crate::failure::Failure;
 use crate::worker::Worker;
-use barnabas_api::context::BrokerServices;
+use barnabas_api::context::NodeServices;
 use barnabas_api::definition::Api;
 use barnabas_client::{ConnectionPool, NodeConnector};
+use barnabas_config::SecurityProtocol;
 use barnabas_coordinator::leaders::LeaderConnections;
 use barnabas_http::Logins;
 use barnabas_os::clock;
@@ -24,10 +25,11 @@ const BROKER_TIMEOUT: Duration = Duration::from_secs(15);
 /// With two, a leader that does not respond does not stop the searches in other topics.
 const READERS_MAX: usize = 2;
 
-/// The parts of a broker that its console uses.
+/// The parts of a node that its console uses.
 pub struct ConsoleLinks<'a> {
     pub apis: &'static [Api],
-    pub broker: &'a Arc<BrokerServices>,
+    pub node: &'a Arc<NodeServices>,
+    pub role: Role,
     pub brokers: NodeConnector,
     pub logins: Logins,
 }
@@ -39,22 +41,28 @@ pub struct Console {
 }
 
 impl Console {
-    /// The console ends when the listeners of its broker close.
+    /// The console ends when the listeners of its node close.
     pub fn new(links: ConsoleLinks<'_>) -> Arc<Self> {
-        let node = &links.broker.node;
+        let node = links.node;
         let metadata = node.metadata.clone();
         let image = Arc::new(move || metadata.borrow().image.clone());
-        let pool = ConnectionPool::new(links.brokers, format!("broker-{}-console", node.node_id));
+        let pool = ConnectionPool::new(links.brokers, format!("node-{}-console", node.node_id));
+        let listener = match links.role {
+            Role::Broker(_) => &links.logins.listener.name,
+            Role::Controller(_) => &node.options.startup_config().endpoints.inter_broker,
+        };
         let shared = Arc::new(Shared {
             brokers: Arc::new(Brokers {
                 apis: links.apis,
-                own: Arc::downgrade(links.broker),
+                node: Arc::downgrade(node),
+                role: links.role,
+                preferred: 0.into(),
                 others: LeaderConnections::new(pool, image, BROKER_TIMEOUT),
             }),
             samples: Default::default(),
             readers: Semaphore::new(READERS_MAX),
             paused_until: clock::now().into(),
-            listener: links.logins.listener.name.clone(),
+            listener: listener.clone(),
         });
         let swept = shared.clone();
         Arc::new(Self {
@@ -62,6 +70,27 @@ impl Console {
             logins: links.logins,
             shared,
         })
+    }
+
+    /// Fails with the way out if the console has no login although its cluster is secured.
+    pub(crate) fn check_logins(&self) -> Result<(), &'static str> {
+        self.logins.check_listeners()?;
+        let brokers = &self.shared.brokers;
+        if self.logins.listener.needs_login || matches!(brokers.role, Role::Broker(_)) {
+            return Ok(());
+        }
+        // A controller does not know whether the TLS of a broker demands certificates.
+        let node = brokers.node().map_err(|_| "the node has stopped")?;
+        let image = node.metadata.borrow().image.clone();
+        let registered = image.brokers.sorted();
+        let mut endpoints = registered.iter().flat_map(|it| &it.endpoints);
+        match endpoints.all(|it| it.security_protocol == SecurityProtocol::Plaintext.id()) {
+            true => Ok(()),
+            false => Err(
+                "brokers use SASL or TLS, and the listener of this controller has no logins. Give it \
+                logins, or use the console of a broker",
+            ),
+        }
     }
 
     pub(crate) fn context(&self, caller: Caller) -> Result<Context, Failure> {
@@ -76,6 +105,7 @@ impl Console {
     ) -> Result<String, Failure> {
         let shared = self.shared.clone();
         let work = async move {
+            shared.brokers.check_reachable()?;
             let ctx = Context::new(shared, caller)?;
             let answer = (call.execute)(&ctx, &body).await;
             if call.effect == Effect::Changes {

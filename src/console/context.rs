@@ -3,21 +3,24 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::StreamExt;
 use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::Semaphore;
 
-use crate::brokers::Brokers;
+use crate::brokers::{Brokers, Role};
 use crate::failure::Failure;
 use crate::samples::{Samples, TimedSample};
 use barnabas_admin::topics::Topic;
 use barnabas_admin::{Admin, Attempts};
-use barnabas_api::console::{Permissions, Task};
-use barnabas_api::context::BrokerServices;
+use barnabas_api::console::{Permissions, Task, has_registry};
+use barnabas_api::context::NodeServices;
 use barnabas_base::NodeId;
 use barnabas_client::Cluster;
 use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::names::SCHEMAS_TOPIC;
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::text::STRING_BYTES_MAX;
@@ -42,18 +45,18 @@ pub(crate) struct Shared {
 
 pub(crate) struct Context {
     pub(crate) shared: Arc<Shared>,
-    pub(crate) broker: Arc<BrokerServices>,
+    pub(crate) node: Arc<NodeServices>,
     pub(crate) caller: Caller,
     pub(crate) permissions: Permissions,
 }
 
 impl Context {
     pub(crate) fn new(shared: Arc<Shared>, caller: Caller) -> Result<Self, Failure> {
-        let broker = shared.brokers.own()?;
+        let node = shared.brokers.node()?;
         Ok(Self {
-            permissions: Permissions::new(broker.clone(), &caller),
+            permissions: Permissions::new(node.clone(), &caller),
             shared,
-            broker,
+            node,
             caller,
         })
     }
@@ -84,24 +87,35 @@ impl Context {
             .await
     }
 
-    /// A sample can be older than an ACL, and ListGroups shows all groups to whoever may describe the
-    /// cluster. So each name from a sample is checked again.
+    /// A sample can be older than an ACL, and ListGroups shows all groups to a user who may describe
+    /// the cluster. So each name from a sample is checked again.
     pub(crate) fn sees(&self, resource: Resource<'_>) -> bool {
         self.permissions.allow(Operation::Describe, resource)
     }
 
     pub(crate) fn image(&self) -> Arc<MetadataImage> {
-        self.broker.node.metadata.borrow().image.clone()
+        self.node.metadata.borrow().image.clone()
     }
 
-    /// The topic `_schemas` alone proves nothing, since it may belong to a registry with other rules.
-    pub(crate) fn has_registry(&self) -> bool {
-        self.broker.node.options.startup_config().registry.is_some()
+    /// A broker that serves the schema registry; the own one if it does.
+    pub(crate) async fn registry(&self) -> Option<NodeId> {
+        if matches!(self.shared.brokers.role, Role::Broker(_)) && has_registry(&self.node) {
+            return Some(self.node.node_id);
+        }
+        self.image().topics.topic_id(SCHEMAS_TOPIC)?;
+        let serves = async |id| (self.ask(id, Task::HasRegistry).await.ok()? == true).then_some(id);
+        let brokers = self.shared.brokers.alive().ok()?;
+        let mut answers = FuturesUnordered::from_iter(brokers.into_iter().map(serves));
+        loop {
+            if let Some(id) = answers.next().await? {
+                return Some(id);
+            }
+        }
     }
 
     /// The active controller, unless it has failed to respond for this sample.
     pub(crate) fn controller(&self, sample: &Sample) -> Option<NodeId> {
-        let leader = self.broker.node.quorum.leadership().borrow().leader;
+        let leader = self.node.quorum.leadership().borrow().leader;
         leader.filter(|_| sample.is_restricted || !sample.lacks_reassignments)
     }
 
@@ -109,7 +123,7 @@ impl Context {
     pub(crate) fn warnings(&self, sample: &Sample) -> Vec<String> {
         let mut warnings = Vec::new();
         if self.controller(sample).is_none() {
-            let text = "This broker reaches no active controller, so leaders and replicas may be out of date. Check that most controllers run.";
+            let text = "This node reaches no active controller, so leaders and replicas may be out of date. Check that most controllers run.";
             warnings.push(text.to_owned());
         }
         for (id, state) in &sample.brokers {
@@ -146,8 +160,7 @@ impl Context {
 
     /// Puts a question to all brokers that run. Each missing answer adds a warning.
     pub(crate) async fn ask_all(&self, question: &Task, warnings: &mut Vec<String>) -> Vec<Value> {
-        let image = self.image();
-        let nodes = Vec::from_iter(image.alive_brokers().map(|it| it.id));
+        let nodes = self.shared.brokers.alive().unwrap_or_default();
         let answers = join_all(nodes.iter().map(|id| self.ask(*id, question.clone()))).await;
         let answers = answers.into_iter();
         let answers = answers.filter_map(|it| it.map_err(|why| warnings.push(why)).ok());

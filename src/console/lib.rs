@@ -1,11 +1,11 @@
-//! The web console of a broker. The page in `page/` sends calls as JSON, and the console executes each
+//! The web console of a node. The page in `page/` sends calls as JSON, and the console executes each
 //! with the admin client of the tools, as the user who has logged in.
 //!
 //! The console keeps nothing for a tab. A search is a series of short calls, of which each returns
 //! where the next one begins, and the page computes rates and histories from what it polls.
 //!
 //! - `port`: HTTP, the files of the page, logins, and the checks against other web pages.
-//! - `console`: the console of one broker.
+//! - `console`: the console of one node.
 //! - `worker`: the thread that executes calls.
 //! - `calls`: the calls of the page.
 //! - `context`: what a call can use.
@@ -24,5 +24,6 @@ mod samples;
 mod values;
 mod worker;
 
+pub use self::brokers::Role;
 pub use self::console::{Console, ConsoleLinks};
 pub use self::port::{ConsolePort, ConsoleSource, PortSettings};

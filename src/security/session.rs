@@ -77,6 +77,10 @@ impl Session {
             client: Default::default(),
         }
     }
+
+    pub fn has_connection(&self) -> bool {
+        self.local.port() != 0
+    }
 }
 
 /// Who has sent the first request of a session.

@@ -35,7 +35,9 @@ impl NodeSasl {
         let own: Vec<_> = own.map(|it| &it.listener).filter(uses_sasl).collect();
         let of_controllers = endpoints.controller_names.first().filter(uses_sasl);
         let mut sasl = Self::default();
-        if own.is_empty() && of_controllers.is_none() {
+        let of_brokers = Some(&endpoints.inter_broker).filter(uses_sasl);
+        let has_console = config.console.is_some();
+        if own.is_empty() && of_controllers.is_none() && !(has_console && of_brokers.is_some()) {
             return Ok(sasl);
         }
         let java = java::read_environment(config.system_properties.clone());
@@ -43,12 +45,13 @@ impl NodeSasl {
             let listener = ListenerSasl::load(config, &java, name).map_err(fault(name))?;
             sasl.listeners.insert(name.clone(), Arc::new(listener));
         }
-        if let Some(name) = Some(&endpoints.inter_broker).filter(uses_sasl) {
+        if let Some(name) = of_brokers {
             let option = "sasl.mechanism.inter.broker.protocol";
             match load_login(config, &java, name, option) {
                 Ok(login) => sasl.add_inter_broker_login(config, name, login, is_only_voter),
                 Err(error) if config.roles.broker => return Err(fault(name)(error)),
-                // A controller connects to brokers only to detect their exit sooner.
+                Err(cause) if has_console => warn_of_console(name, &cause),
+                // Otherwise, a controller connects to brokers only to detect their exit sooner.
                 Err(_) => {}
             }
         }
@@ -75,6 +78,9 @@ impl NodeSasl {
         is_only_voter: bool,
     ) {
         match login.missing_credentials() {
+            Some(cause) if !config.roles.broker && config.console.is_some() => {
+                return warn_of_console(listener, cause);
+            }
             Some(_) if !config.roles.broker => return,
             Some(cause) if !is_only_voter => {
                 warn!(listener, %cause, "this broker cannot log in at other brokers to replicate");
@@ -110,6 +116,10 @@ pub fn load_login(
     Login::load(&SaslOptions::of_listener(
         config, java, listener, mechanism,
     )?)
+}
+
+fn warn_of_console(listener: &str, cause: &ConfigError) {
+    warn!(listener, %cause, "the console of this controller cannot log in at the brokers");
 }
 
 fn fault(listener: &str) -> impl FnOnce(ConfigError) -> Fault {

@@ -1,13 +1,15 @@
-//! Creates the console of a broker, and opens its port.
+//! Creates the console of a node, and opens its port.
 
 use std::sync::Arc;
 
 use super::fault::Fault;
 use super::parts::NodeParts;
+use super::settings;
 use barnabas_base::logging::{info, warn};
+use barnabas_client::ControllerRoute;
 use barnabas_config::BrokerConfig;
 use barnabas_config::listeners::HttpAddress;
-use barnabas_console::{Console, ConsoleLinks, ConsolePort, PortSettings};
+use barnabas_console::{Console, ConsoleLinks, ConsolePort, PortSettings, Role};
 use barnabas_http::HttpServer;
 use barnabas_os::net::BoundSocket;
 use barnabas_router::APIS;
@@ -16,19 +18,29 @@ const LOGGER: &str = "barnabas::console";
 
 /// `barnabas dev` serves the console of each broker at its own address.
 pub(super) fn is_wanted(config: &BrokerConfig) -> bool {
-    config.console.is_some() || config.dev_brokers.is_some()
+    config.console.is_some() || (config.dev_brokers.is_some() && config.roles.broker)
 }
 
-/// Returns `None` unless the node is a broker with a console.
-pub(super) fn create(node: &NodeParts) -> Result<Option<Arc<Console>>, Fault> {
-    let parts = node.view.broker.get().zip(node.view.broker_connector.get());
-    let Some((broker, brokers)) = parts.filter(|_| is_wanted(node.options.startup_config())) else {
+/// Returns `None` unless the node has a console. Its broker or its controller must have started.
+pub(super) fn create(
+    node: &NodeParts,
+    route: &ControllerRoute,
+) -> Result<Option<Arc<Console>>, Fault> {
+    let config = node.options.startup_config();
+    if !is_wanted(config) {
         return Ok(None);
+    }
+    let (services, role) = match (node.view.broker.get(), node.view.controller.get()) {
+        (Some(broker), _) => (&broker.node, Role::Broker(Arc::downgrade(broker))),
+        (None, Some(controller)) => (&controller.node, Role::Controller(route.channel().into())),
+        (None, None) => return Ok(None),
     };
+    let listener = &config.endpoints.inter_broker;
     Ok(Some(Console::new(ConsoleLinks {
         apis: APIS,
-        broker,
-        brokers: brokers.clone(),
+        node: services,
+        role,
+        brokers: settings::connector(&node.options, &node.tls, &node.sasl, listener),
         logins: node.logins("console", BrokerConfig::console_listener)?,
     })))
 }
@@ -46,12 +58,6 @@ impl BoundConsole {
         let Some(address) = config.console.clone() else {
             return Ok(None);
         };
-        if !config.roles.broker {
-            warn!(
-                "console.address has no effect on this node, since only brokers serve the console"
-            );
-            return Ok(None);
-        }
         let socket = HttpServer::bind(&address).await;
         let (bound, socket) = match socket.and_then(|it| Ok((it.local_addr()?, it))) {
             Ok(bound) => bound,

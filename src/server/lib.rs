@@ -28,7 +28,7 @@
 //! - `dirs`: opens the data directories at the start.
 //! - `disks`: watches their disks, and reacts to one that is slow or hangs.
 //! - `cut_off`: sends clients away from a broker that can no longer follow the metadata.
-//! - `console`: the console of a broker, and its port.
+//! - `console`: the console of a node, and its port.
 //! - `registry`: the schema registry of a broker, and its port.
 //! - `tiered`: starts tiered storage, and refuses logs whose remote records it cannot reach.
 //! - `unsupported`: warnings about requested features that this release does not support.

@@ -120,7 +120,7 @@ impl Node {
         if let Some((port, services)) = inputs.registry_port.zip(parts.view.broker.get()) {
             user_ports.push(Box::pin(port.open(&parts, &services.registry, schemas)).await?);
         }
-        let console = console::create(&parts)?;
+        let console = console::create(&parts, &route)?;
         if let Some((port, console)) = inputs.console_port.zip(console.clone()) {
             user_ports.push(port.open(console)?);
         }

@@ -42,7 +42,7 @@ macro_rules! node_keys {
     "schema.registry.address" schema_registry_address: String = "", Any, ReadOnly, Own;
     /// The listener whose TLS and logins the schema registry uses; by default the most secure one.
     "schema.registry.listener.name" schema_registry_listener_name: String = "", Any, ReadOnly, Own;
-    /// The address of the [console](../monitor/console.md) on a broker, as `host:port`; without a host,
+    /// The address of the [console](../monitor/console.md), as `host:port`; without a host,
     /// every interface. If it is empty, the node serves no console.
     "console.address" console_address: String = "", Any, ReadOnly, Own;
     /// The listener whose TLS and logins the console uses; by default the most secure one.

@@ -1,4 +1,4 @@
-//! Subjects, and the decoding of records. The registry of the broker applies the user's ACLs.
+//! Subjects, and the decoding of records. The registry applies the user's ACLs.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -6,47 +6,40 @@ use std::time::{Duration, Instant};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tokio::sync::OnceCell;
 
 use crate::context::Context;
 use crate::failure::{Answer, Failure};
 use crate::values::Nothing;
+use barnabas_api::console::Task;
+use barnabas_base::NodeId;
 use barnabas_consumer::{Found, look_up_schema};
 use barnabas_os::clock;
-use barnabas_registry::Request;
 use barnabas_schemas::framing::SchemaId;
 use barnabas_schemas::json::Json;
 use barnabas_schemas::schema::Schema;
 
-const REGISTRY_TIMEOUT: Duration = Duration::from_secs(3);
 /// The limits for all records of one call. Few bytes can decode to much text.
 const DECODING_TIME: Duration = Duration::from_secs(2);
 const DECODED_BYTES: usize = 4 << 20;
 const SCHEMAS_MAX: usize = 50;
 
-async fn get(ctx: &Context, target: String) -> Result<Option<String>, Failure> {
-    if !ctx.has_registry() {
-        return Err(Failure::invalid(
-            "This broker serves no schema registry. Set its schema.registry.address.",
-        ));
-    }
-    let request = Request {
-        method: "GET".to_owned(),
-        target,
-        body: Default::default(),
-    };
-    let served = clock::timeout(
-        REGISTRY_TIMEOUT,
-        ctx.broker.registry.serve(&ctx.caller, &request),
-    );
-    let response = served
+async fn find_registry(ctx: &Context) -> Result<NodeId, Failure> {
+    let message = "No broker that runs serves a schema registry (schema.registry.address).";
+    ctx.registry()
         .await
-        .map_err(|_| Failure::unavailable("The schema registry does not respond."))?;
-    let text = String::from_utf8_lossy(&response.body).into_owned();
-    match response.status {
-        200 => Ok(Some(text)),
+        .ok_or_else(|| Failure::invalid(message))
+}
+
+async fn get(ctx: &Context, registry: NodeId, target: String) -> Result<Option<String>, Failure> {
+    let response = ctx.ask(registry, Task::Registry(target)).await;
+    let response = response.map_err(Failure::unavailable)?;
+    let text = response["body"].as_str().unwrap_or_default();
+    match response["status"].as_u64().unwrap_or(500) {
+        200 => Ok(Some(text.to_owned())),
         404 => Ok(None),
         status => {
-            let error = Json::parse(&text).unwrap_or_default();
+            let error = Json::parse(text).unwrap_or_default();
             let code = if status < 500 {
                 "invalid"
             } else {
@@ -61,15 +54,16 @@ async fn get(ctx: &Context, target: String) -> Result<Option<String>, Failure> {
     }
 }
 
-async fn get_json(ctx: &Context, target: String) -> Answer {
-    let text = get(ctx, target).await?;
+async fn get_json(ctx: &Context, registry: NodeId, target: String) -> Answer {
+    let text = get(ctx, registry, target).await?;
     let text = text
         .ok_or_else(|| Failure::new("not_found", "The subject or its version does not exist."))?;
     serde_json::from_str(&text).map_err(Failure::unavailable)
 }
 
 pub(super) async fn subjects(ctx: &Context, _: Nothing) -> Answer {
-    Ok(json!({"subjects": get_json(ctx, "/subjects".to_owned()).await?}))
+    let registry = find_registry(ctx).await?;
+    Ok(json!({"subjects": get_json(ctx, registry, "/subjects".to_owned()).await?}))
 }
 
 #[derive(Deserialize)]
@@ -82,9 +76,20 @@ pub(super) struct Subject {
 pub(super) async fn subject(ctx: &Context, Subject { name, version }: Subject) -> Answer {
     let name = utf8_percent_encode(&name, NON_ALPHANUMERIC).to_string();
     let version = version.map_or_else(|| "latest".to_owned(), |it| it.to_string());
-    let versions = get_json(ctx, format!("/subjects/{name}/versions")).await?;
-    let schema = get_json(ctx, format!("/subjects/{name}/versions/{version}")).await?;
-    let level = get_json(ctx, format!("/config/{name}?defaultToGlobal=true")).await;
+    let registry = find_registry(ctx).await?;
+    let versions = get_json(ctx, registry, format!("/subjects/{name}/versions")).await?;
+    let schema = get_json(
+        ctx,
+        registry,
+        format!("/subjects/{name}/versions/{version}"),
+    )
+    .await?;
+    let level = get_json(
+        ctx,
+        registry,
+        format!("/config/{name}?defaultToGlobal=true"),
+    )
+    .await;
     Ok(json!({
         "versions": versions,
         "version": schema["version"],
@@ -99,7 +104,8 @@ pub(super) async fn subject(ctx: &Context, Subject { name, version }: Subject) -
 /// Decodes the records of one call. No schema is kept longer, since the next user may not read it.
 pub(super) struct Decoder<'a> {
     ctx: &'a Context,
-    pub(super) has_registry: bool,
+    /// Looked for at the first record that needs it.
+    registry: OnceCell<Option<NodeId>>,
     schemas: HashMap<SchemaId, Result<Schema, String>>,
     deadline: Instant,
     decoded_bytes: usize,
@@ -109,11 +115,15 @@ impl<'a> Decoder<'a> {
     pub(super) fn new(ctx: &'a Context) -> Self {
         Self {
             ctx,
-            has_registry: ctx.has_registry(),
+            registry: OnceCell::new(),
             schemas: HashMap::new(),
             deadline: clock::now() + DECODING_TIME,
             decoded_bytes: 0,
         }
+    }
+
+    pub(super) async fn registry(&self) -> Option<NodeId> {
+        *self.registry.get_or_init(|| self.ctx.registry()).await
     }
 
     /// Returns JSON, or a sentence that says why there is none.
@@ -138,9 +148,10 @@ impl<'a> Decoder<'a> {
     }
 
     async fn load(&self, id: SchemaId) -> Result<Schema, String> {
-        let ctx = self.ctx;
+        let (ctx, registry) = (self.ctx, self.registry().await);
+        let registry = registry.ok_or("There is no schema registry.")?;
         let get = async |target| -> Found<Json> {
-            let text = get(ctx, target).await.map_err(|it| it.message)?;
+            let text = get(ctx, registry, target).await.map_err(|it| it.message)?;
             Ok(text.and_then(|it| Json::parse(&it).ok()))
         };
         let found = look_up_schema(id, &|target| Box::pin(get(target))).await?;

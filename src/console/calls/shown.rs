@@ -120,7 +120,7 @@ impl ShownRecord {
             ("value", &self.value, VALUE_HEADER),
         ] {
             json[side] = data.as_ref().map(Data::to_json).into();
-            let Some(data) = data.as_ref().filter(|_| decoder.has_registry) else {
+            let Some(data) = data else {
                 continue;
             };
             let header = self
@@ -128,7 +128,9 @@ impl ShownRecord {
                 .iter()
                 .rfind(|it| it.0.bytes == header.as_bytes());
             let header = header.and_then(|it| Some(&it.1.as_ref()?.bytes[..]));
-            if let Some((id, payload)) = framing::split(header, &data.bytes) {
+            if let Some((id, payload)) = framing::split(header, &data.bytes)
+                && decoder.registry().await.is_some()
+            {
                 json[side]["schema"] = id.to_string().into();
                 let decoded = match data.is_cut() {
                     true => Err("Only its beginning is loaded.".to_owned()),

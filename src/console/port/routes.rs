@@ -86,7 +86,7 @@ impl ConsolePort {
         })
     }
 
-    /// Opens a port that has only the console of one broker.
+    /// Opens a port that has only the console of one node.
     pub fn serve(
         settings: PortSettings,
         console: Arc<Console>,
@@ -172,7 +172,7 @@ impl ConsolePort {
     }
 
     /// The controls can delete all data, so they need the permission that changes ACLs. While no
-    /// broker runs, the last decision for the session holds, or nobody could start one.
+    /// broker runs, the last decision for the session holds, so that its user can start one.
     async fn admit_control(&self, head: &Parts) -> Result<(), Failure> {
         self.check_call(head)?;
         let console = (self.source)();
@@ -201,7 +201,7 @@ impl ConsolePort {
     async fn caller(&self, head: &Parts, console: Option<&Console>) -> Result<Caller, Failure> {
         let login_needed = |why| Failure::new("login_needed", format_args!("Log in: {why}."));
         let (peer, logins) = (peer(head), console.map(|it| &it.logins));
-        if let Some(Err(why)) = logins.map(|it| it.check_listeners()) {
+        if let Some(Err(why)) = console.map(Console::check_logins) {
             return Err(Failure::new(
                 "closed",
                 format_args!("This page is closed, because {why}."),
@@ -248,14 +248,18 @@ impl ConsolePort {
         let ctx = console
             .zip(caller)
             .and_then(|(console, caller)| console.context(caller).ok());
+        let has_registry = match &ctx {
+            Some(ctx) => ctx.registry().await.is_some(),
+            None => false,
+        };
         Ok(json!({
             "login": login,
             "takesTokens": takes_tokens,
             "readOnly": self.settings.is_read_only,
             "hasControls": self.settings.has_controls,
-            "hasRegistry": ctx.as_ref().is_some_and(|it| it.has_registry()),
-            "node": ctx.as_ref().map(|it| it.broker.node.node_id.0),
-            "clusterId": ctx.as_ref().map(|it| &it.broker.node.cluster_id),
+            "hasRegistry": has_registry,
+            "node": ctx.as_ref().map(|it| it.node.node_id.0),
+            "clusterId": ctx.as_ref().map(|it| &it.node.cluster_id),
             "version": if user.is_some() { env!("CARGO_PKG_VERSION") } else { "" },
             "user": user,
         }))

@@ -18,7 +18,10 @@ impl PortSettings {
     /// The settings of a port that listens on the address `bound`.
     pub fn new(config: &BrokerConfig, bound: IpAddr) -> Result<Self, ConfigError> {
         let mut names = config.console_allowed_hosts.clone();
-        names.extend(config.endpoints.advertised.iter().map(|it| it.host.clone()));
+        let endpoints = &config.endpoints;
+        let advertised = endpoints.advertised.iter();
+        let advertised = advertised.chain(&endpoints.advertised_controllers);
+        names.extend(advertised.map(|it| it.host.clone()));
         names.extend(config.console.iter().map(|it| it.host.clone()));
         let needs_login = config.console_listener()?.needs_login;
         let is_local = bound.to_canonical().is_loopback();
@@ -36,7 +39,7 @@ impl PortSettings {
         match self.is_closed {
             true => Err(
                 "the console has no login, and other machines could reach its address. Let it \
-                listen on 127.0.0.1, give the broker a listener with logins, or set \
+                listen on 127.0.0.1, give the node a listener with logins, or set \
                 console.allow.anonymous=true",
             ),
             false => Ok(()),

@@ -344,6 +344,20 @@ fn one_node_shows_the_whole_cluster_while_others_freeze_and_end() {
 }
 
 #[test]
+fn a_broker_that_advertises_no_host_is_found() {
+    skip_unless_barnabas!();
+    let mut broker = Broker::prepare(&[]);
+    let listener = format!("PLAINTEXT://:{}", broker.port());
+    broker.set_option("advertised.listeners", &listener);
+    let console = Console::enable(&mut broker);
+    broker.restart();
+    console.wait_until_open();
+    console.call("create-topic", json!({"name": "t"}));
+    console.call("produce", json!({"topic": "t", "value": ""}));
+    assert_eq!(Connection::open(&broker).end_offset("t", 0), 1);
+}
+
+#[test]
 fn a_lost_quorum_is_named() {
     skip_unless_barnabas!();
     let nodes = [Roles::Controller, Roles::Broker].map(|it| (BrokerKind::Barnabas, it));

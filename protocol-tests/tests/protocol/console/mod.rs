@@ -1,5 +1,6 @@
 //! The calls of the web console, without a browser.
 
+mod a_controller_serves_it_too;
 mod calls_show_and_change_the_cluster;
 mod only_brokers_act_for_users;
 mod other_pages_are_refused;
