@@ -13,6 +13,7 @@ const ADVICE = [
   [/AUTHORIZATION_FAILED$/, "Ask an administrator for an ACL that allows this."],
   [/^UNKNOWN_TOPIC/, "Look for it in the list of topics."],
   [/^GROUP_ID_NOT_FOUND$/, "Look for it in the list of groups."],
+  [/^COORDINATOR_/, "If this lasts, look for a broker that is down under Cluster."],
   [/^page$/, "This is a bug of the console. Load the page again, and please report it."],
   [/^changed$/, "Close this dialog and open it again to see the present effect."],
 ];

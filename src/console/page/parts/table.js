@@ -59,7 +59,7 @@ export const Table = component((/** @type {Properties<any>} */ properties) => {
   return h("div.table",
     hasFilter && h("div.tools",
       h("input", {
-        type: "search", value: state.filter, onInput, onKeyDown: openFirstRow, placeholder: `${filterName}  ( / )`,
+        type: "search", value: state.filter, onInput, onKeyDown: openMatch, placeholder: `${filterName}  ( / )`,
         "aria-label": filterName,
       }),
       tools,
@@ -100,10 +100,12 @@ export function offsetColumn(title, offset, style = "") {
   return { title, value, style: `number ${style}` };
 }
 
-/** @param {KeyboardEvent & {currentTarget: HTMLElement}} event */
-function openFirstRow({ key, isComposing, currentTarget }) {
+/** Opens the row with exactly that name, or else the first. @param {KeyboardEvent & {currentTarget: HTMLInputElement}} event */
+function openMatch({ key, isComposing, currentTarget }) {
   if (key !== "Enter" || isComposing) return;
-  currentTarget.closest(".table")?.querySelector("tbody tr")?.querySelector("a")?.click();
+  const links = [...currentTarget.closest(".table")?.querySelectorAll("td:first-child a") ?? []];
+  const match = links.find(({ textContent }) => textContent === currentTarget.value.trim()) ?? links[0];
+  if (match instanceof HTMLElement) match.click();
 }
 
 /** @template R @param {Column<R>} column @param {R} row */

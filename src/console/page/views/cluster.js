@@ -23,7 +23,7 @@ export const ClusterView = component((/** @type {{session: Session}} */ { sessio
         ["Partitions", count(cluster.partitions)],
         ["Groups", count(cluster.groups)],
         ["Without a leader", count(offline), offline > 0 ? "bad" : ""],
-        ["Out of sync", count(underReplicated), underReplicated > 0 ? "warning" : ""],
+        ["Online, but out of sync", count(underReplicated), underReplicated > 0 ? "warning" : ""],
       ]),
       h("h2", "Brokers"),
       h("div.racks", byRack(brokers).map(({ title, brokers }) => h("div", { style: { flexGrow: brokers.length } },

@@ -2,7 +2,7 @@
 
 /** @import { Fault } from "../types.js" */
 import { control } from "../api.js";
-import { component, h, useState } from "../libraries.js";
+import { component, h, useRef, useState } from "../libraries.js";
 import { ActionDialog } from "../parts/dialog.js";
 import { DIGITS, button, form, input, numberOrNull, select, useFields } from "../parts/forms.js";
 import { card, heading, stateBadge } from "../parts/layout.js";
@@ -120,6 +120,12 @@ const Faults = component((/** @type {Properties} */ { state, reload }) => {
     count: numberOrNull(values.count) ?? undefined,
     ...(effect === "error" ? { error: values.error } : isTimed ? { [effect]: Number(values.ms) } : { disconnect: effect }),
   });
+  const adding = useRef(/** @type {HTMLElement?} */ (null));
+  function remove(/** @type {Fault["id"]} */ id) {
+    // The button that has the focus goes with its row.
+    adding.current?.focus();
+    send("Removed the fault rule.", "DELETE", `faults/${id}`);
+  }
   const any = { placeholder: "any" };
   return card("Faults", failure,
     form("form.fields", submit,
@@ -131,7 +137,7 @@ const Faults = component((/** @type {Properties} */ { state, reload }) => {
       effect === "error" && input("Error", bind("error"), { required: true, class: "long" }),
       isTimed && input("Milliseconds", bind("ms"), { ...DIGITS, required: true }),
       input("Times", bind("count"), { ...DIGITS, placeholder: "always", class: "short" }),
-      h("button", busy, "Add the rule")),
+      h("button", { ...busy, ref: adding }, "Add the rule")),
     Table({
       label: "Fault rules", rows: state.faults, rowKey: ({ id }) => String(id), pageRows: 20,
       none: h("p.muted", "There are no fault rules. A rule makes the matching requests of clients fail or wait."),
@@ -141,8 +147,7 @@ const Faults = component((/** @type {Properties} */ { state, reload }) => {
         { title: "Effect", cell: effectOf, style: "wraps" },
         numberColumn("Hits", ({ hits }) => hits),
         numberColumn("Limit", ({ count }) => count ?? null, undefined, "minor"),
-        { title: "Action", cell: ({ id }) => button("Remove", () => send("Removed the fault rule.", "DELETE", `faults/${id}`),
-          { class: "quiet", "aria-label": `Remove rule ${id}` }) },
+        { title: "Action", cell: ({ id }) => button("Remove", () => remove(id), { class: "quiet", "aria-label": `Remove rule ${id}` }) },
       ],
     }));
 });
