@@ -3,6 +3,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures_util::future::BoxFuture;
@@ -10,7 +11,9 @@ use kafka_protocol::messages::ApiKey;
 use serde_json::{Value, json};
 
 use super::activity;
-use super::context::{BrokerServices, NodeContext, NodeServices, RequestContext};
+use super::context::{
+    BrokerServices, NodeContext, NodeServices, RequestContext, wait_until_applied,
+};
 use super::definition::{Api, find_api};
 use super::dispatch::call_broker_without_connection;
 use super::serve::{Refuse, Reply, response_chunks};
@@ -58,6 +61,8 @@ const CHANGES: [ApiKey; 5] = [
     ApiKey::AlterShareGroupOffsets,
 ];
 const STREAMS_GROUP_DESCRIBE_KEY: i16 = 89;
+/// Without a quorum, a broker may never learn of the last records.
+const CATCH_UP_TIME: Duration = Duration::from_millis(250);
 
 /// A request of Kafka's protocol, or a question that this protocol lacks and that JSON answers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,6 +74,8 @@ pub enum Task {
     Rebalances(String),
     /// Those of a topic.
     RemoteBytes(String),
+    /// Waits briefly until the broker has applied the metadata before this offset.
+    CatchUp(i64),
     HasRegistry,
     /// A GET of this path at the schema registry.
     Registry(String),
@@ -92,6 +99,10 @@ pub fn execute(
             Task::Refusals => activity::refusals(&ctx),
             Task::Rebalances(group) => activity::rebalances(&ctx, &group).await?,
             Task::RemoteBytes(topic) => activity::remote_bytes(&ctx, &topic)?,
+            Task::CatchUp(end_offset) => {
+                let applied = wait_until_applied(&ctx.node.metadata, end_offset);
+                clock::timeout(CATCH_UP_TIME, applied).await.is_ok().into()
+            }
             Task::HasRegistry => has_registry(&ctx.node).into(),
             Task::Registry(target) => read_registry(&ctx, &caller, target).await?,
         };
@@ -258,8 +269,7 @@ pub async fn console_message(
     let inter_broker = &ctx.node.options.startup_config().endpoints.inter_broker;
     if *ctx.session.listener != **inter_broker {
         return Err(invalid_request(format!(
-            "its listener between brokers is {inter_broker}; set inter.broker.listener.name on the \
-             node of the console"
+            "its listener between brokers is {inter_broker}"
         )));
     }
     if ctx.image().brokers.sorted().len() == 1 && ctx.node.quorum.is_only_voter() {
@@ -298,6 +308,7 @@ fn admit_request(ctx: &RequestContext, caller: &Caller, frame: &Bytes) -> Result
 
 /// A message has the id of its receiver, the caller, the kind of the task, and its argument.
 pub fn encode(node: NodeId, caller: &Caller, task: &Task) -> ConsoleMessageRequest {
+    let offset;
     let (kind, argument) = match task {
         Task::Request(frame) => (0, &frame[..]),
         Task::Clients => (1, &[][..]),
@@ -306,6 +317,10 @@ pub fn encode(node: NodeId, caller: &Caller, task: &Task) -> ConsoleMessageReque
         Task::RemoteBytes(topic) => (4, topic.as_bytes()),
         Task::HasRegistry => (5, &[][..]),
         Task::Registry(target) => (6, target.as_bytes()),
+        Task::CatchUp(end_offset) => {
+            offset = end_offset.to_be_bytes();
+            (7, &offset[..])
+        }
     };
     let (mut out, principal) = (BytesMut::new(), &caller.principal);
     out.put_i32(node.0);
@@ -339,6 +354,7 @@ fn decode(mut message: Bytes) -> Option<(NodeId, Caller, Task)> {
         4 => Task::RemoteBytes(String::from_utf8(message.into()).ok()?),
         5 => Task::HasRegistry,
         6 => Task::Registry(String::from_utf8(message.into()).ok()?),
+        7 => Task::CatchUp(message.try_get_i64().ok()?),
         _ => return None,
     };
     let host: IpAddr = host.parse().ok()?;
@@ -363,6 +379,7 @@ mod tests {
             Task::Refusals,
             Task::Rebalances("a\ngroup".to_owned()),
             Task::RemoteBytes(String::new()),
+            Task::CatchUp(-1),
             Task::HasRegistry,
             Task::Registry("/subjects".to_owned()),
         ] {

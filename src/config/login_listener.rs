@@ -76,7 +76,8 @@ impl BrokerConfig {
                 best.name
             )),
             Some((chosen, _)) => Ok(chosen.clone()),
-            None => refuse("the node has no such listener"),
+            None if self.roles.broker => refuse("the broker has no such listener"),
+            None => refuse("a node without a broker can use only its listeners for controllers"),
         }
     }
 }

@@ -1,6 +1,5 @@
 //! The way to the brokers on behalf of a user. The own broker executes a task directly, and the others
-//! get it over the listener between brokers (`api/console.rs`). A node that is only a controller sends
-//! everything to others.
+//! get it over the listener between brokers (`api/console.rs`).
 
 use std::borrow::Cow;
 use std::sync::atomic::{AtomicI32, Ordering};
@@ -15,9 +14,9 @@ use barnabas_api::console::{self, Task};
 use barnabas_api::context::{BrokerServices, NodeServices};
 use barnabas_api::definition::Api;
 use barnabas_base::NodeId;
-use barnabas_base::order::OrderBy;
-use barnabas_client::{ClusterOptions, ControllerChannel, Relay, Security};
+use barnabas_client::{ClientError, ClusterOptions, ControllerChannel, Relay, Security};
 use barnabas_coordinator::leaders::LeaderConnections;
+use barnabas_metadata::image::MetadataImage;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::session::Caller;
 
@@ -39,13 +38,17 @@ pub(crate) struct Brokers {
     pub(crate) node: Weak<NodeServices>,
     pub(crate) role: Role,
     pub(crate) others: LeaderConnections,
-    /// Where a controller begins its search for a broker that responds.
-    pub(crate) preferred: AtomicI32,
+    /// The broker for the requests that any one can execute: the own one, or that of `first_broker`.
+    pub(crate) first: AtomicI32,
 }
 
 impl Brokers {
     pub(crate) fn node(&self) -> Result<Arc<NodeServices>, Refusal> {
         self.node.upgrade().ok_or_else(stopped)
+    }
+
+    pub(crate) fn image(&self) -> Result<Arc<MetadataImage>, Refusal> {
+        Ok(self.node()?.metadata.borrow().image.clone())
     }
 
     pub(crate) async fn ask(
@@ -61,12 +64,15 @@ impl Brokers {
             return console::execute(self.apis, own, caller, task).await;
         }
         let message = console::encode(node, caller, &task);
-        let Some(response) = self.others.call(node, &message).await else {
-            return Err(unavailable(format!(
-                "broker {node} does not respond, refuses the login of this node, or is of a release \
-                 without a console"
-            )));
-        };
+        let response = self.others.try_call(node, &message).await;
+        let response = response.ok_or_else(|| unavailable(format!("broker {node} is fenced")))?;
+        let response = response.map_err(|why| {
+            let state = match matches!(why, ClientError::Disconnected { .. }) {
+                true => "has stopped, expects TLS or a login, or is of a release without a console",
+                false => "cannot be used",
+            };
+            unavailable(format!("broker {node} {state}: {why}"))
+        })?;
         ErrorCode::check(response.error_code).map_err(|code| {
             self.others.record_refusal(node);
             let why = match code == ErrorCode::ClusterAuthorizationFailed {
@@ -90,62 +96,17 @@ impl Brokers {
         {
             return console::forward(self.node()?, channel, caller, request).await;
         }
-        let task = Task::Request(request);
-        match (address, &self.role) {
-            (ANY_BROKER, Role::Controller(_)) => self.ask_any(caller, task).await,
-            (ANY_BROKER, Role::Broker(_)) => {
-                let own = self.node()?.node_id;
-                self.ask(own, caller, task).await
-            }
-            _ => self.ask(self.at(address)?, caller, task).await,
-        }
-    }
-
-    /// Asks the brokers in turn, until one executes the task. It must change nothing.
-    async fn ask_any(&self, caller: &Caller, task: Task) -> Result<Bytes, Refusal> {
-        let (mut ids, first) = (self.alive()?, self.preferred.load(Ordering::Relaxed));
-        ids.order_by(|a, b| (a.0 < first, a).cmp(&(b.0 < first, b)));
-        let mut refusal = unavailable("no broker runs");
-        for id in ids {
-            // If this broker hangs until the client gives up, the next request goes to another one.
-            self.preferred
-                .store(id.0.saturating_add(1), Ordering::Relaxed);
-            match self.ask(id, caller, task.clone()).await {
-                Ok(answer) => {
-                    self.preferred.store(id.0, Ordering::Relaxed);
-                    return Ok(answer);
-                }
-                Err(why) => refusal = why,
-            }
-        }
-        Err(refusal)
+        let broker = match address {
+            ANY_BROKER => NodeId(self.first.load(Ordering::Relaxed)),
+            _ => self.at(address)?,
+        };
+        self.ask(broker, caller, Task::Request(request)).await
     }
 
     /// The brokers that are not fenced.
-    pub(crate) fn alive(&self) -> Result<Vec<NodeId>, Refusal> {
-        let image = self.node()?.metadata.borrow().image.clone();
-        Ok(Vec::from_iter(image.alive_brokers().map(|it| it.id)))
-    }
-
-    /// Fails with the way out if a controller has no broker to ask. A client would find that out only
-    /// after many attempts, and log each.
-    pub(crate) fn check_reachable(&self) -> Result<(), Refusal> {
-        let Role::Controller(_) = self.role else {
-            return Ok(());
-        };
-        let node = self.node()?;
-        let listener = &node.options.startup_config().endpoints.inter_broker;
-        let image = node.metadata.borrow().image.clone();
-        if image.alive_brokers().next().is_none() {
-            return Err(unavailable("No broker runs."));
-        }
-        match image.alive_broker_addresses(listener).next() {
-            Some(_) => Ok(()),
-            None => Err(unavailable(format!(
-                "The brokers have no listener {listener}. Give this controller their \
-                 inter.broker.listener.name, with its protocol and its credentials."
-            ))),
-        }
+    pub(crate) fn alive(&self) -> Vec<NodeId> {
+        let ids = |image: Arc<MetadataImage>| image.alive_brokers().map(|it| it.id).collect();
+        self.image().map(ids).unwrap_or_default()
     }
 
     /// The options of a client whose requests the brokers execute as those of `caller`.
@@ -169,7 +130,7 @@ impl Brokers {
     fn at(&self, (host, port): (&str, u16)) -> Result<NodeId, Refusal> {
         let node = self.node()?;
         let listener = &node.options.startup_config().endpoints.inter_broker;
-        let image = node.metadata.borrow().image.clone();
+        let image = self.image()?;
         let brokers = image.all_broker_addresses(listener);
         let brokers = brokers.filter(|it| it.port == port && it.host == host);
         // A fenced broker may have left its address to another one.
@@ -178,7 +139,7 @@ impl Brokers {
     }
 }
 
-fn unavailable(why: impl Into<Cow<'static, str>>) -> Refusal {
+pub(crate) fn unavailable(why: impl Into<Cow<'static, str>>) -> Refusal {
     Refusal::new(ErrorCode::BrokerNotAvailable, why)
 }
 

@@ -7,14 +7,14 @@ use bytes::Bytes;
 use tokio::sync::Semaphore;
 
 use crate::brokers::{Brokers, Role};
-use crate::calls::{Call, Effect};
+use crate::calls::{self, Call, Effect};
 use crate::context::{Context, Shared};
-use crate::failure::Failure;
+use crate::controller;
+use crate::failure::{Answer, Failure};
 use crate::worker::Worker;
 use barnabas_api::context::NodeServices;
 use barnabas_api::definition::Api;
 use barnabas_client::{ConnectionPool, NodeConnector};
-use barnabas_config::SecurityProtocol;
 use barnabas_coordinator::leaders::LeaderConnections;
 use barnabas_http::Logins;
 use barnabas_os::clock;
@@ -56,13 +56,15 @@ impl Console {
                 apis: links.apis,
                 node: Arc::downgrade(node),
                 role: links.role,
-                preferred: 0.into(),
+                first: node.node_id.0.into(),
                 others: LeaderConnections::new(pool, image, BROKER_TIMEOUT),
             }),
             samples: Default::default(),
             readers: Semaphore::new(READERS_MAX),
             paused_until: clock::now().into(),
             listener: listener.clone(),
+            needs_login: links.logins.listener.needs_login,
+            registry: Default::default(),
         });
         let swept = shared.clone();
         Arc::new(Self {
@@ -75,21 +77,11 @@ impl Console {
     /// Fails with the way out if the console has no login although its cluster is secured.
     pub(crate) fn check_logins(&self) -> Result<(), &'static str> {
         self.logins.check_listeners()?;
-        let brokers = &self.shared.brokers;
-        if self.logins.listener.needs_login || matches!(brokers.role, Role::Broker(_)) {
-            return Ok(());
-        }
-        // A controller does not know whether the TLS of a broker demands certificates.
-        let node = brokers.node().map_err(|_| "the node has stopped")?;
-        let image = node.metadata.borrow().image.clone();
-        let registered = image.brokers.sorted();
-        let mut endpoints = registered.iter().flat_map(|it| &it.endpoints);
-        match endpoints.all(|it| it.security_protocol == SecurityProtocol::Plaintext.id()) {
-            true => Ok(()),
-            false => Err(
-                "brokers use SASL or TLS, and the listener of this controller has no logins. Give it \
-                logins, or use the console of a broker",
-            ),
+        match self.shared.brokers.role {
+            Role::Controller(_) if !self.shared.needs_login => {
+                controller::check_brokers_are_open(&self.shared.brokers)
+            }
+            Role::Controller(_) | Role::Broker(_) => Ok(()),
         }
     }
 
@@ -105,9 +97,11 @@ impl Console {
     ) -> Result<String, Failure> {
         let shared = self.shared.clone();
         let work = async move {
-            shared.brokers.check_reachable()?;
             let ctx = Context::new(shared, caller)?;
-            let answer = (call.execute)(&ctx, &body).await;
+            let answer = match ctx.shared.brokers.role {
+                Role::Broker(_) => (call.execute)(&ctx, &body).await,
+                Role::Controller(_) => execute_on_controller(&ctx, call, &body).await,
+            };
             if call.effect == Effect::Changes {
                 ctx.shared.samples.forget(&ctx.caller);
             }
@@ -120,5 +114,17 @@ impl Console {
             })
         };
         self.worker.run(Box::pin(work)).await
+    }
+}
+
+async fn execute_on_controller(ctx: &Context, call: &Call, body: &[u8]) -> Answer {
+    let found = controller::first_broker(&ctx.shared.brokers, &ctx.caller).await;
+    // The first broker may have registered since the port admitted the call.
+    if !ctx.shared.needs_login {
+        controller::check_brokers_are_open(&ctx.shared.brokers).map_err(Failure::closed)?;
+    }
+    match found {
+        Ok(()) => (call.execute)(ctx, body).await,
+        Err(why) => calls::without_brokers(ctx, call, why.into()),
     }
 }

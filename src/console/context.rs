@@ -3,9 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures_util::StreamExt;
 use futures_util::future::join_all;
-use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::Semaphore;
@@ -20,7 +18,6 @@ use barnabas_api::context::NodeServices;
 use barnabas_base::NodeId;
 use barnabas_client::Cluster;
 use barnabas_metadata::image::MetadataImage;
-use barnabas_metadata::names::SCHEMAS_TOPIC;
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::text::STRING_BYTES_MAX;
@@ -30,6 +27,8 @@ use barnabas_security::session::Caller;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(12);
+/// The first view of the page waits for this search.
+const REGISTRY_SEARCH_TIME: Duration = Duration::from_secs(1);
 
 /// What all calls share.
 pub(crate) struct Shared {
@@ -41,6 +40,9 @@ pub(crate) struct Shared {
     pub(crate) paused_until: Mutex<Instant>,
     /// The listener whose addresses the page shows.
     pub(crate) listener: String,
+    pub(crate) needs_login: bool,
+    /// The broker on which the schema registry was last found.
+    pub(crate) registry: Mutex<Option<NodeId>>,
 }
 
 pub(crate) struct Context {
@@ -97,20 +99,22 @@ impl Context {
         self.node.metadata.borrow().image.clone()
     }
 
-    /// A broker that serves the schema registry; the own one if it does.
+    /// A broker that serves the schema registry; the own one if it does. While no other one does, a
+    /// broker that has failed stays the answer, so that the page names the failure.
     pub(crate) async fn registry(&self) -> Option<NodeId> {
         if matches!(self.shared.brokers.role, Role::Broker(_)) && has_registry(&self.node) {
             return Some(self.node.node_id);
         }
-        self.image().topics.topic_id(SCHEMAS_TOPIC)?;
-        let serves = async |id| (self.ask(id, Task::HasRegistry).await.ok()? == true).then_some(id);
-        let brokers = self.shared.brokers.alive().ok()?;
-        let mut answers = FuturesUnordered::from_iter(brokers.into_iter().map(serves));
-        loop {
-            if let Some(id) = answers.next().await? {
-                return Some(id);
-            }
-        }
+        let ask = async |id| {
+            let answer = clock::timeout(REGISTRY_SEARCH_TIME, self.ask(id, Task::HasRegistry));
+            Some((id, answer.await.ok()?.ok()? == true))
+        };
+        let answers = join_all(self.shared.brokers.alive().into_iter().map(ask)).await;
+        let serving = answers.iter().flatten().find(|it| it.1).map(|it| it.0);
+        let mut last = self.shared.registry.lock();
+        last.take_if(|id| answers.contains(&Some((*id, false))));
+        *last = serving.or(*last);
+        *last
     }
 
     /// The active controller, unless it has failed to respond for this sample.
@@ -133,7 +137,7 @@ impl Context {
         }
         if sample.lacks_groups {
             warnings.push(
-                "A coordinator has not listed its groups, so some may be missing.".to_owned(),
+                "Some groups may be missing, because their coordinator is down or still loads them.".to_owned(),
             );
         }
         warnings
@@ -160,7 +164,7 @@ impl Context {
 
     /// Puts a question to all brokers that run. Each missing answer adds a warning.
     pub(crate) async fn ask_all(&self, question: &Task, warnings: &mut Vec<String>) -> Vec<Value> {
-        let nodes = self.shared.brokers.alive().unwrap_or_default();
+        let nodes = self.shared.brokers.alive();
         let answers = join_all(nodes.iter().map(|id| self.ask(*id, question.clone()))).await;
         let answers = answers.into_iter();
         let answers = answers.filter_map(|it| it.map_err(|why| warnings.push(why)).ok());

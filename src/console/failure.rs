@@ -40,6 +40,13 @@ impl Failure {
         Self::new("unavailable", message)
     }
 
+    pub(crate) fn closed(why: &str) -> Self {
+        Self::new(
+            "closed",
+            format_args!("This page is closed, because {why}."),
+        )
+    }
+
     /// The effect would differ from the one that the user has seen.
     pub(crate) fn changed(what: &str) -> Self {
         let message = format!("{what} since the preview, so nothing was done. Look at it again.");

@@ -10,6 +10,7 @@
 //! - `calls`: the calls of the page.
 //! - `context`: what a call can use.
 //! - `brokers`: the way to the brokers on behalf of a user.
+//! - `controller`: what a node without a broker does before each call.
 //! - `samples`: the recent state of the cluster for each user.
 //! - `failure`: why a call has failed.
 //! - `values`: the arguments of calls, and integers and bytes in JSON.
@@ -18,6 +19,7 @@ mod brokers;
 mod calls;
 mod console;
 mod context;
+mod controller;
 mod failure;
 mod port;
 mod samples;

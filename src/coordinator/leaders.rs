@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use barnabas_base::NodeId;
 use barnabas_base::logging::debug;
 use barnabas_client::Callable;
-use barnabas_client::{ConnectionPool, HostAndPort};
+use barnabas_client::{ClientError, ConnectionPool, HostAndPort};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_os::clock;
 use barnabas_os::node_denial::NodeDenialLog;
@@ -46,6 +46,17 @@ impl LeaderConnections {
 
     /// Sends a request once; `None` if the broker does not respond, or is fenced before it does.
     pub async fn call<R: Callable>(&self, leader: NodeId, request: &R) -> Option<R::Response> {
+        let response = self.try_call(leader, request).await?;
+        let log = |error: &ClientError| debug!(%error, "a request to a broker has failed");
+        response.inspect_err(log).ok()
+    }
+
+    /// The same with the cause of a failure; `None` if the broker is fenced or lacks the listener.
+    pub async fn try_call<R: Callable>(
+        &self,
+        leader: NodeId,
+        request: &R,
+    ) -> Option<Result<R::Response, ClientError>> {
         let address = self.address(leader)?;
         let fenced = async {
             while (self.image)().is_alive(leader) {
@@ -54,9 +65,7 @@ impl LeaderConnections {
         };
         tokio::select! {
             biased;
-            response = self.pool.call(leader, &address, request, self.timeout) => {
-                response.inspect_err(|error| debug!(%error, "a request to a broker has failed")).ok()
-            }
+            response = self.pool.call(leader, &address, request, self.timeout) => Some(response),
             () = fenced => None,
         }
     }

@@ -52,9 +52,9 @@ impl Logins {
     pub fn check_listeners(&self) -> Result<(), &'static str> {
         match (self.select)(&self.options.current().config) {
             Ok(current) if self.listener.needs_login || !current.needs_login => Ok(()),
-            Ok(_) | Err(_) => Err(
-                "the listeners of the broker have changed; put them in its file, and restart it",
-            ),
+            Ok(_) | Err(_) => {
+                Err("the listeners of the node have changed; put them in its file, and restart it")
+            }
         }
     }
 

@@ -7,7 +7,9 @@ use serde_json::{Value, json};
 use crate::context::Context;
 use crate::failure::Answer;
 use crate::values::Nothing;
+use barnabas_base::NodeId;
 use barnabas_config::listeners::HttpAddress;
+use barnabas_os::clock;
 use barnabas_sampling::sample::{BrokerState, Partition, Sample};
 use barnabas_security::acl::Resource;
 
@@ -15,7 +17,41 @@ const TROUBLED_MAX: usize = 200;
 
 pub(super) async fn describe(ctx: &Context, _: Nothing) -> Answer {
     let timed = ctx.sample().await?;
-    let sample = &timed.sample;
+    let warnings = ctx.warnings_with_sizes(&timed.sample);
+    Ok(to_json(ctx, &timed.sample, timed.time, warnings))
+}
+
+/// Describes what the metadata of this node contains, which lacks disks and groups.
+pub(super) fn describe_from_metadata(ctx: &Context, warning: String) -> Value {
+    let (image, mut sample) = (ctx.image(), Sample::default());
+    sample.lacks_groups = true;
+    for broker in image.brokers.sorted() {
+        let state = match image.is_alive(broker.id) {
+            true => BrokerState::Unreachable(String::new()),
+            false => BrokerState::Missing,
+        };
+        sample.brokers.insert(broker.id.0, state);
+        let rack = broker.rack.clone().map(|rack| (broker.id.0, rack));
+        sample.racks.extend(rack);
+    }
+    let ids = |nodes: &[NodeId]| nodes.iter().map(|id| id.0).collect();
+    for topic in image.topics.iter() {
+        let sampled = sample.topics.entry(topic.name.to_string()).or_default();
+        for (index, it) in &topic.partitions {
+            let partition = Partition {
+                leader: it.has_leader().then_some(it.leader.0),
+                replicas: ids(&it.replicas),
+                isr: ids(&it.isr),
+                adding: ids(&it.adding),
+                ..Partition::default()
+            };
+            sampled.partitions.insert(*index, partition);
+        }
+    }
+    to_json(ctx, &sample, clock::wall_ms(), vec![warning])
+}
+
+fn to_json(ctx: &Context, sample: &Sample, time: i64, warnings: Vec<String>) -> Value {
     let (mut replicas, mut leaders) = (HashMap::<i32, usize>::new(), HashMap::<i32, usize>::new());
     let (mut topics, mut partitions, mut troubled) = (0, 0, Vec::new());
     for (name, topic) in &sample.topics {
@@ -65,9 +101,9 @@ pub(super) async fn describe(ctx: &Context, _: Nothing) -> Answer {
         .listed_groups
         .keys()
         .filter(|it| ctx.sees(Resource::Group(it)));
-    Ok(json!({
-        "time": timed.time,
-        "warnings": ctx.warnings_with_sizes(sample),
+    json!({
+        "time": time,
+        "warnings": warnings,
         "controller": controller.filter(|_| ctx.sees(Resource::Cluster)).map(|it| it.0),
         "hasController": controller.is_some(),
         "topics": topics,
@@ -77,7 +113,7 @@ pub(super) async fn describe(ctx: &Context, _: Nothing) -> Answer {
         "offline": offline.len(),
         "underReplicated": behind.len(),
         "troubled": Value::from_iter(listed),
-    }))
+    })
 }
 
 pub(super) fn broker(sample: &Sample, id: i32) -> Value {

@@ -27,7 +27,7 @@ mod topics;
 use futures_util::future::BoxFuture;
 
 use crate::context::Context;
-use crate::failure::Answer;
+use crate::failure::{Answer, Failure};
 use crate::values::parse;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -77,4 +77,12 @@ calls! {
     "subject"           Reads   schemas::subject,           "";
     "clients"           Reads   activity::clients,          "";
     "refusals"          Reads   activity::refusals,         "";
+}
+
+/// The answer of a controller that reaches no broker. It knows enough for the view of the cluster.
+pub(crate) fn without_brokers(ctx: &Context, call: &Call, failure: Failure) -> Answer {
+    match call.name {
+        "cluster" => Ok(cluster::describe_from_metadata(ctx, failure.message)),
+        _ => Err(failure),
+    }
 }

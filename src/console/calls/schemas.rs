@@ -25,7 +25,7 @@ const DECODED_BYTES: usize = 4 << 20;
 const SCHEMAS_MAX: usize = 50;
 
 async fn find_registry(ctx: &Context) -> Result<NodeId, Failure> {
-    let message = "No broker that runs serves a schema registry (schema.registry.address).";
+    let message = "No broker that responds serves a schema registry (schema.registry.address).";
     ctx.registry()
         .await
         .ok_or_else(|| Failure::invalid(message))

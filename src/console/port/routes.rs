@@ -20,6 +20,7 @@ use super::sessions::Sessions;
 use super::settings::PortSettings;
 use super::unsent::Unsent;
 use super::{files, guard};
+use crate::brokers::unavailable;
 use crate::calls::{CALLS, Effect};
 use crate::console::Console;
 use crate::failure::{Answer, Failure};
@@ -152,13 +153,7 @@ impl ConsolePort {
 
     fn check_call(&self, head: &Parts) -> Result<(), Failure> {
         guard::check_call(head, &self.settings.names)?;
-        let closed = |why| {
-            Failure::new(
-                "closed",
-                format_args!("This page is closed, because {why}."),
-            )
-        };
-        self.settings.check_open().map_err(closed)
+        self.settings.check_open().map_err(Failure::closed)
     }
 
     fn check_effect(&self, effect: Effect) -> Result<(), Failure> {
@@ -194,19 +189,15 @@ impl ConsolePort {
     }
 
     fn console(&self) -> Result<Arc<Console>, Failure> {
-        (self.source)()
-            .ok_or_else(|| Failure::unavailable("No broker runs. Start one under Controls."))
+        let none = || unavailable("No broker runs. Start one under Controls.").into();
+        (self.source)().ok_or_else(none)
     }
 
     async fn caller(&self, head: &Parts, console: Option<&Console>) -> Result<Caller, Failure> {
         let login_needed = |why| Failure::new("login_needed", format_args!("Log in: {why}."));
         let (peer, logins) = (peer(head), console.map(|it| &it.logins));
-        if let Some(Err(why)) = console.map(Console::check_logins) {
-            return Err(Failure::new(
-                "closed",
-                format_args!("This page is closed, because {why}."),
-            ));
-        }
+        let checked = console.map_or(Ok(()), Console::check_logins);
+        checked.map_err(Failure::closed)?;
         let principal = match logins {
             Some(it) if !it.takes_credentials() => {
                 it.without_credentials(peer).map_err(login_needed)?

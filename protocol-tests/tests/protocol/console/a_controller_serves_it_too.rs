@@ -1,14 +1,18 @@
 //! The console of a node that has no broker.
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
 use serde_json::json;
 
 use protocol_tests::acls::{self, AUTHORIZER, acl};
-use protocol_tests::broker::{BrokerKind, free_port};
-use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles};
-use protocol_tests::console::{Console, column, rows};
+use protocol_tests::broker::{Broker, BrokerKind, free_port};
+use protocol_tests::cluster::{Cluster, Roles};
+use protocol_tests::console::{Console, column};
 use protocol_tests::registry::Registry;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::transactions::stable_offset;
+use protocol_tests::wait::wait_until;
 use protocol_tests::wire::str_bytes;
 
 use super::calls_show_and_change_the_cluster::commit;
@@ -40,22 +44,20 @@ fn it_shows_and_changes_the_cluster_through_its_only_broker() {
         it["controller"] == 1 && it["brokers"][0]["address"] == cluster.node(2).bootstrap()
     });
     console.call("create-topic", json!({"name": "t"}));
-    let id = console.wait_for("topic", json!({"name": "t"}), |_| true)["id"].take();
+    let id = console.call("topic", json!({"name": "t"}))["id"].take();
     let values = json!({"name": "t", "values": {"segment.ms": "7000"}});
     console.call("set-topic-options", values);
-    console.wait_for("topic-options", json!({"name": "t"}), |it| {
-        column(&it["options"], "value").contains(&"7000".to_owned())
-    });
+    let options = console.call("topic-options", json!({"name": "t"}));
+    assert!(column(&options["options"], "value").contains(&"7000".to_owned()));
     let invalid = json!({"name": "t", "values": {"segment.ms": "x"}});
     assert_eq!(
         console.failure("set-topic-options", invalid),
         "INVALID_CONFIG"
     );
 
-    assert_eq!(console.call("session", json!({}))["hasRegistry"], false);
     registry.wait_until_open();
-    assert_eq!(registry.register("s", r#""long""#), 1);
     console.wait_for("session", json!({}), |it| it["hasRegistry"] == true);
+    assert_eq!(registry.register("s", r#""long""#), 1);
     console.call("produce", json!({"topic": "t", "value": "AAAAAAEO"}));
     assert_eq!(client.end_offset("t", 0), 1);
     let newest = console.call("newest", json!({"topic": "t", "limit": 1}));
@@ -70,9 +72,20 @@ fn it_shows_and_changes_the_cluster_through_its_only_broker() {
     assert_eq!(stable_offset(&mut client, "g", "t"), Some(0));
     assert_ne!(console.call("clients", json!({}))["clients"], json!([]));
     console.call("delete-topic", json!({"name": "t", "id": id}));
-    cluster.wait_until("the topic is gone", || {
-        cluster.partitions_at(2, "t").is_none()
+    let failure = console.failure("topic", json!({"name": "t"}));
+    assert_eq!(failure, "UNKNOWN_TOPIC_OR_PARTITION");
+
+    cluster.stop(2);
+    let state = console.wait_for("cluster", json!({}), |it| {
+        it["warnings"][0] == "No broker runs."
     });
+    assert_eq!(column(&state["brokers"], "state"), ["fenced"]);
+    assert!(
+        state["controller"] == 1
+            && state["offline"] == state["partitions"]
+            && state["offline"] != 0
+    );
+    assert_eq!(console.call("session", json!({}))["hasRegistry"], true);
 }
 
 #[test]
@@ -83,34 +96,56 @@ fn it_asks_another_broker_when_one_hangs() {
     let mut cluster = prepare(&[Roles::Controller, Roles::Broker, Roles::Broker], &options);
     let console = Console::enable(cluster.node_mut(1));
     cluster.start_all();
-    cluster.create_topic_on("t", &[&[3]], &[]);
-    cluster.connect(3).produce("t", -1, &[b"v"]);
-    let newest = json!({"topic": "t", "limit": 1});
-    console.wait_for("newest", newest.clone(), |_| true);
-    cluster.freeze(2);
-    console.wait_for("newest", newest, |it| rows(&it["records"]).len() == 1);
+    for (frozen, name) in [(2, "t"), (3, "u")] {
+        console.wait_for("topics", json!({}), |_| true);
+        cluster.freeze(frozen);
+        console.call("create-topic", json!({"name": name}));
+        cluster.resume(frozen);
+    }
 }
 
 #[test]
-fn it_names_the_option_that_leads_to_the_brokers() {
+fn it_names_the_options_that_lead_to_the_brokers() {
     skip_unless_barnabas!();
-    let mut cluster = prepare(&[Roles::Controller, Roles::Broker], QUICK_FAILOVER);
-    let console = Console::enable(cluster.node_mut(1));
-    let map = "CONTROLLER:PLAINTEXT,OTHER:PLAINTEXT";
-    let controller = cluster.node_mut(1);
-    controller.set_option("listener.security.protocol.map", map);
-    controller.set_option("inter.broker.listener.name", "OTHER");
-    cluster.start_all();
-    cluster.wait_until("the failure names the listener", || {
+    let map = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,NODES:PLAINTEXT,OTHER:PLAINTEXT";
+    for (name, cause) in [
+        ("OTHER", "no listener OTHER, but PLAINTEXT, NODES"),
+        ("PLAINTEXT", "its listener between brokers is NODES"),
+    ] {
+        let options = [("listener.security.protocol.map", map)];
+        let mut cluster = prepare(&[Roles::Controller, Roles::Broker], &options);
+        add_listener_for_nodes(cluster.node_mut(2));
+        let controller = cluster.node_mut(1);
+        controller.set_option("inter.broker.listener.name", name);
+        let console = Console::enable(controller);
+        cluster.start_all();
+        wait_for_failure(&console, cause);
+        assert!(!cluster.node(1).output().contains("Connection to node"));
+    }
+}
+
+#[track_caller]
+fn wait_for_failure(console: &Console, cause: &str) {
+    wait_until(cause, || {
         let failure = console.try_call("topics", &json!({})).to_string();
-        failure.contains("no listener OTHER") && failure.contains("inter.broker.listener.name")
+        failure.contains(cause) && failure.contains("inter.broker.listener.name")
     });
 }
+
+fn add_listener_for_nodes(broker: &mut Broker) {
+    let (own, port) = (broker.bootstrap(), free_port());
+    broker.set_option(
+        "listeners",
+        &format!("PLAINTEXT://{own},NODES://127.0.0.1:{port}"),
+    );
+    broker.set_option("inter.broker.listener.name", "NODES");
+}
+
+const USERS: &str = r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="n" user_node="n" user_ann="secret";"#;
 
 /// Nodes log in at the brokers as `node`. The last node is the only broker.
 fn with_logins_at_the_broker(controllers: usize, controller_protocol: &str) -> Cluster {
     let map = format!("PLAINTEXT:PLAINTEXT,NODES:SASL_PLAINTEXT,CONTROLLER:{controller_protocol}");
-    let users = r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="n" user_node="n" user_ann="secret";"#;
     let options = [
         AUTHORIZER,
         ("super.users", "User:ANONYMOUS;User:node"),
@@ -119,17 +154,12 @@ fn with_logins_at_the_broker(controllers: usize, controller_protocol: &str) -> C
         ("sasl.enabled.mechanisms", "PLAIN"),
         ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
         ("sasl.mechanism.controller.protocol", "PLAIN"),
-        ("listener.name.nodes.plain.sasl.jaas.config", users),
-        ("listener.name.controller.plain.sasl.jaas.config", users),
+        ("listener.name.nodes.plain.sasl.jaas.config", USERS),
+        ("listener.name.controller.plain.sasl.jaas.config", USERS),
     ];
     let roles = [vec![Roles::Controller; controllers], vec![Roles::Broker]].concat();
     let mut cluster = prepare(&roles, &options);
-    let broker = cluster.node_mut(cluster.brokers()[0]);
-    let (own, port) = (broker.bootstrap(), free_port());
-    broker.set_option(
-        "listeners",
-        &format!("PLAINTEXT://{own},NODES://127.0.0.1:{port}"),
-    );
+    add_listener_for_nodes(cluster.node_mut(cluster.brokers()[0]));
     cluster
 }
 
@@ -137,11 +167,47 @@ fn with_logins_at_the_broker(controllers: usize, controller_protocol: &str) -> C
 fn it_is_closed_if_only_the_brokers_have_logins() {
     skip_unless_barnabas!();
     let mut cluster = with_logins_at_the_broker(1, "PLAINTEXT");
+    cluster
+        .node_mut(2)
+        .set_option("inter.broker.listener.name", "PLAINTEXT");
+    cluster
+        .node_mut(1)
+        .set_option("inter.broker.listener.name", "PLAINTEXT");
     let console = Console::enable(cluster.node_mut(1));
+    cluster.start_nodes(&[1]);
+    console.wait_until_open();
+    console.wait_for("session", json!({}), |_| true);
+    // The server asks for the body when it has admitted the call.
+    let (mut early, body) = (
+        TcpStream::connect(&console.address).unwrap(),
+        r#"{"name":"t"}"#,
+    );
+    let head = "POST /api/create-topic HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
+        Content-Type: application/json\r\nExpect: 100-continue\r\nContent-Length: 12\r\n\r\n";
+    early.write_all(head.as_bytes()).unwrap();
+    early.read_exact(&mut [0]).unwrap();
     cluster.start_all();
-    for name in ["session", "topics", "create-topic"] {
+    let mut response = String::new();
+    // On a slow machine, the server may have given up.
+    let _ = early.write_all(body.as_bytes());
+    let _ = early.read_to_string(&mut response);
+    assert!(!response.ends_with("{}"), "{response}");
+    for name in ["session", "topics", "cluster", "create-topic"] {
         assert_eq!(console.failure(name, json!({"name": "t"})), "closed");
     }
+}
+
+#[test]
+fn it_names_a_login_that_the_brokers_refuse() {
+    skip_unless_barnabas!();
+    let mut cluster = with_logins_at_the_broker(1, "SASL_PLAINTEXT");
+    let wrong = USERS.replace(r#"password="n""#, r#"password="wrong""#);
+    let controller = cluster.node_mut(1);
+    controller.set_option("listener.name.nodes.plain.sasl.jaas.config", &wrong);
+    let stranger = Console::enable(controller);
+    cluster.start_all();
+    let ann = stranger.log_in(json!({"user": "ann", "password": "secret"}));
+    wait_for_failure(&ann, "Invalid username or password");
 }
 
 #[test]

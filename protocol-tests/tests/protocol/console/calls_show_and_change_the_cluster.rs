@@ -389,7 +389,7 @@ fn the_console_of_dev_outlasts_its_brokers() {
         );
         assert_eq!(console.call("session", json!({}))["node"], next);
     }
-    assert_eq!(console.failure("topics", json!({})), "unavailable");
+    assert_eq!(console.failure("topics", json!({})), "BROKER_NOT_AVAILABLE");
     console.call("controls/reset", json!({}));
     assert_eq!(console.call("topics", json!({}))["topics"], json!([]));
 }

@@ -1,0 +1,83 @@
+//! What the console does on a node that is only a controller, before each call.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::select_ok;
+
+use crate::brokers::{Brokers, unavailable};
+use barnabas_api::console::Task;
+use barnabas_base::NodeId;
+use barnabas_config::SecurityProtocol;
+use barnabas_os::clock;
+use barnabas_protocol::error::Refusal;
+use barnabas_security::session::Caller;
+
+/// The time that the broker of the last call has, before all others are asked too.
+const HEAD_START: Duration = Duration::from_millis(500);
+const SEARCH_TIME: Duration = Duration::from_secs(3);
+
+const OPTIONS: &str = "This controller needs the options with which brokers connect to each other: \
+    inter.broker.listener.name, its entry in listener.security.protocol.map, and those of TLS or SASL.";
+
+/// Chooses a broker that responds, and lets it catch up, so that the call sees all earlier changes.
+/// A client would repeat a refused request until its time limit, and log each attempt.
+pub(crate) async fn first_broker(brokers: &Brokers, caller: &Caller) -> Result<(), Refusal> {
+    let node = brokers.node()?;
+    let published = node.metadata.borrow().clone();
+    let listener = &node.options.startup_config().endpoints.inter_broker;
+    let Some(any) = published.image.alive_brokers().next() else {
+        return Err(unavailable("No broker runs."));
+    };
+    let ids = published.image.alive_broker_addresses(listener);
+    let ids = Vec::from_iter(ids.map(|it| it.id));
+    if ids.is_empty() {
+        let names = Vec::from_iter(any.endpoints.iter().map(|it| it.name.as_str())).join(", ");
+        let why = format!("The brokers have no listener {listener}, but {names}. {OPTIONS}");
+        return Err(unavailable(why));
+    }
+    let last = NodeId(brokers.first.load(Ordering::Relaxed));
+    let last = if ids.contains(&last) { last } else { ids[0] };
+    let ask = async |id| {
+        if id != last {
+            clock::sleep(HEAD_START).await;
+        }
+        let asked = brokers.ask(id, caller, Task::CatchUp(published.end_offset));
+        let late = |_| unavailable(format!("broker {id} does not respond"));
+        let answer = clock::timeout(SEARCH_TIME, asked).await.map_err(late)?;
+        answer.map(|_| id)
+    };
+    let found = select_ok(ids.iter().map(|id| ask(*id).boxed())).await;
+    let (id, _) = found.map_err(|why| {
+        let why = why.message_or_default().trim_end_matches('.');
+        unavailable(format!("No broker serves this node; {why}. {OPTIONS}"))
+    })?;
+    brokers.first.store(id.0, Ordering::Relaxed);
+    Ok(())
+}
+
+/// Fails with the way out unless a console without logins is sure that the brokers have none either.
+/// It cannot know whether the TLS of a broker demands certificates.
+pub(crate) fn check_brokers_are_open(brokers: &Brokers) -> Result<(), &'static str> {
+    let node = brokers.node().map_err(|_| "the node has stopped")?;
+    let published = node.metadata.borrow().clone();
+    let (own, open) = (
+        &node.options.startup_config().endpoints,
+        SecurityProtocol::Plaintext,
+    );
+    let registered = published.image.brokers.sorted();
+    let mut endpoints = registered.iter().flat_map(|it| &it.endpoints);
+    if own.protocol(&own.inter_broker).is_some_and(|it| it != open)
+        || endpoints.any(|it| it.security_protocol != open.id())
+    {
+        return Err(
+            "brokers use SASL or TLS, and the listener of this controller has no logins. Use the \
+             console of a broker, or give that listener SASL or ssl.client.auth=required",
+        );
+    }
+    match node.quorum.is_caught_up(&published) {
+        true => Ok(()),
+        false => Err("this controller waits for the metadata, and so for the other controllers"),
+    }
+}
