@@ -234,14 +234,24 @@ impl AsRef<[u8]> for Records {
     }
 }
 
+/// Reads in parts of about 50 µs, after each of which the thread of a client can have the core.
 fn read_frame(chunks: &Chunks, size: usize) -> Option<Vec<u8>> {
-    let mut frame = vec![0; size];
-    let mut rest = &mut frame[..];
+    const PART_BYTES: usize = 128 << 10;
+    let mut frame = Vec::with_capacity(size);
     for chunk in chunks {
-        let part = rest.split_off_mut(..chunk.len())?;
         match chunk {
-            Chunk::Bytes(bytes) => part.copy_from_slice(bytes),
-            Chunk::File(slice) => slice.file.read_exact_at(part, slice.position).ok()?,
+            Chunk::Bytes(bytes) => frame.extend_from_slice(bytes),
+            Chunk::File(slice) => {
+                for done in (0..chunk.len()).step_by(PART_BYTES) {
+                    let (start, position) = (frame.len(), slice.position + done as u64);
+                    frame.resize(start + PART_BYTES.min(chunk.len() - done), 0);
+                    slice
+                        .file
+                        .read_exact_at(&mut frame[start..], position)
+                        .ok()?;
+                    std::thread::yield_now();
+                }
+            }
         }
     }
     Some(frame)

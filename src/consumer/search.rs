@@ -1,6 +1,7 @@
 //! Finds records in batches without copying the others.
 
 use std::ops::Range;
+use std::thread;
 
 use memchr::memmem::Finder;
 
@@ -9,6 +10,9 @@ use barnabas_protocol::records::any_batch::AnyBatches;
 
 /// A batch that is larger after its decompression is skipped, since a search runs within a broker.
 const DECOMPRESSED_BYTES_MAX: u64 = 24 << 20;
+/// A search offers its core to other threads after so many bytes, which take about 50 µs. The
+/// scheduler would let the thread of a client wait for a millisecond.
+const BYTES_BETWEEN_YIELDS: u64 = 64 << 10;
 
 /// The conditions that a record must all meet. Each takes time in proportion to the record's size.
 #[derive(Default)]
@@ -77,7 +81,7 @@ pub fn search(
     searched: &mut Searched,
     found: &mut dyn FnMut(&RecordView<'_>) -> bool,
 ) {
-    let mut unpacked = 0;
+    let (mut unpacked, mut last_yield) = (0, 0);
     for batch in AnyBatches::new(batches) {
         let batch = match batch {
             Ok(batch) => batch,
@@ -109,6 +113,10 @@ pub fn search(
         offsets.start = offsets.start.max(end.min(offsets.end));
         if offsets.is_empty() || unpacked >= DECOMPRESSED_BYTES_MAX {
             return;
+        }
+        if unpacked - last_yield >= BYTES_BETWEEN_YIELDS {
+            last_yield = unpacked;
+            thread::yield_now();
         }
     }
 }
