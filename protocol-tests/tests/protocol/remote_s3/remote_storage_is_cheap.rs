@@ -9,7 +9,7 @@ use protocol_tests::topics::{create_topic, delete_topic, set_option};
 use protocol_tests::wait::{LIMIT, pause, wait_until};
 use protocol_tests::wire::{Connection, batch, fetch};
 
-use super::minio::{OWNER, curl_arguments, set_bucket_and_keys, start_broker};
+use super::minio::{OWNER, curl_arguments, prepare_broker, set_bucket_and_keys, start_broker};
 use super::proxy::{ALL, Proxy, Trouble};
 use super::topic::{EARLIEST_LOCAL, LATEST_TIERED, SMALL, TIERED, Topic};
 
@@ -26,7 +26,11 @@ fn a_consumer_gets_0_7_times_the_rate_of_a_parallel_download() {
     const RANGE_BYTES: usize = 4 << 20;
     let minio = start_minio!();
     let proxy = Proxy::to(&minio);
-    let broker = start_broker(&proxy.address);
+    // As in a long replay, the cache is full, and each download replaces an older one. A growing
+    // cache would measure the machine: a virtual one can need seconds to provide a new GiB of memory.
+    let mut broker = prepare_broker(&proxy.address);
+    broker.set_option("remote.log.index.file.cache.total.size.bytes", "200000000");
+    broker.restart();
     let (mut client, topic, end) = (Connection::open(&broker), HUNDRED_MB, 100 * SEGMENTS);
     create_topic(&mut client, topic.name, &topic.options(&TIERED));
     topic.write(&mut client, 0..end + 1);
