@@ -34,6 +34,7 @@ fn it_shows_and_changes_the_cluster_through_its_only_broker() {
     let registry = Registry::enable(cluster.node_mut(2));
     cluster.start_nodes(&[1]);
     console.wait_until_open();
+    console.wait_for("session", json!({}), |_| true);
     assert_eq!(
         console.try_call("topics", &json!({}))["message"],
         "No broker runs."
