@@ -186,7 +186,7 @@ impl Shared {
             shared: &self,
             tasks: None,
         };
-        let node = match Box::pin(Node::start_for_dev(config, parts)).await {
+        let node = match Node::start_for_dev(config, parts).await {
             Ok(node) => node,
             Err(fault) => return drop(failure.send(fault.to_string())),
         };
@@ -204,7 +204,7 @@ impl Shared {
             () = node.wait_for_failure() => NodeState::Failed,
         };
         self.change(NodeState::Running, NodeState::Stopping);
-        Box::pin(node.stop()).await;
+        node.stop().await;
         self.end(end);
     }
 

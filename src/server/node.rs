@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 
 use super::authentication::NodeSasl;
@@ -66,13 +67,18 @@ pub struct Node {
 
 impl Node {
     /// Starts a node. A broker has joined its cluster and serves clients when this returns.
-    pub async fn start(config: BrokerConfig) -> Result<Self, Fault> {
-        Self::start_with(config, None).await
+    #[inline(never)]
+    pub fn start(config: BrokerConfig) -> BoxFuture<'static, Result<Self, Fault>> {
+        Box::pin(Self::start_with(config, None))
     }
 
     /// Starts a node of `barnabas dev`.
-    pub async fn start_for_dev(config: BrokerConfig, dev: DevParts) -> Result<Self, Fault> {
-        Self::start_with(config, Some(dev)).await
+    #[inline(never)]
+    pub fn start_for_dev(
+        config: BrokerConfig,
+        dev: DevParts,
+    ) -> BoxFuture<'static, Result<Self, Fault>> {
+        Box::pin(Self::start_with(config, Some(dev)))
     }
 
     async fn start_with(config: BrokerConfig, dev: Option<DevParts>) -> Result<Self, Fault> {
@@ -174,7 +180,12 @@ impl Node {
     }
 
     /// Moves leaderships away, sends pending responses, stops listeners and closes the logs.
-    pub async fn stop(mut self) {
+    #[inline(never)]
+    pub fn stop(self) -> BoxFuture<'static, ()> {
+        Box::pin(self.stop_parts())
+    }
+
+    async fn stop_parts(mut self) {
         self.parts.view.stopping.set(());
         info!("stopping the node");
         self.event_log_tasks.stop_and_wait().await;

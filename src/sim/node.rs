@@ -185,14 +185,14 @@ impl SimNode {
 
     async fn serve(&self, config: BrokerConfig) -> Result<(), String> {
         let stop_signal = self.stop_signal.borrow().clone();
-        let started = Box::pin(Node::start(config)).await;
+        let started = Node::start(config).await;
         let node = started.map_err(|fault| fault.to_string())?;
         let result = tokio::select! {
             biased;
             () = stop_signal.cancelled() => Ok(()),
             () = node.wait_for_failure() => Err("one of its parts failed".to_owned()),
         };
-        Box::pin(node.stop()).await;
+        node.stop().await;
         result
     }
 
