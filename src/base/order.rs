@@ -38,6 +38,24 @@ pub trait CollectTree: Iterator + Sized {
 
 impl<I: Iterator> CollectTree for I {}
 
+/// Returns the positions of the `count` least of `len` items, the least first. The others are not
+/// sorted. `compare` takes two positions.
+#[inline(never)]
+pub fn least_positions(
+    len: usize,
+    count: usize,
+    compare: &dyn Fn(usize, usize) -> Ordering,
+) -> Vec<usize> {
+    let compare = |a: &usize, b: &usize| compare(*a, *b).then(a.cmp(b));
+    let mut positions: Vec<usize> = (0..len).collect();
+    if count < len {
+        positions.select_nth_unstable_by(count, compare);
+        positions.truncate(count);
+    }
+    positions.sort_unstable_by(compare);
+    positions
+}
+
 /// Returns the pairs of positions whose swaps sort `len` items. `compare` takes two positions.
 #[inline(never)]
 fn sorting_swaps(
@@ -87,6 +105,19 @@ mod tests {
             expected.sort_by_key(|(key, _)| *key);
             list.order_by_key(|(key, _)| *key);
             assert_eq!(list, expected);
+        }
+    }
+
+    #[test]
+    fn the_least_are_the_beginning_of_a_stable_sort() {
+        for list in short_lists() {
+            let mut sorted = list.clone();
+            sorted.sort_by_key(|(key, _)| *key);
+            for count in 0..=list.len() + 1 {
+                let least = least_positions(list.len(), count, &|a, b| list[a].0.cmp(&list[b].0));
+                let least = Vec::from_iter(least.into_iter().map(|at| list[at]));
+                assert_eq!(least, sorted[..count.min(list.len())]);
+            }
         }
     }
 

@@ -5,6 +5,7 @@ use std::hash::Hash;
 use std::time::{Duration, Instant};
 
 use barnabas_base::FastMap;
+use barnabas_base::order::least_positions;
 
 /// Traffic counts half after this time. Scores depend on time and not on the number of scrapes, so
 /// several servers can scrape one node.
@@ -92,15 +93,10 @@ type Scored<K> = (usize, Score, Candidate<K>);
 /// The `count` candidates with the highest ranks, in that order. The others are not sorted.
 fn best<'a, K: Ord>(all: impl Iterator<Item = &'a Scored<K>>, count: usize) -> Vec<&'a Scored<K>> {
     // Floats that are not negative have the order of their bits.
-    let ranked = all.map(|it| ((it.1.rank().to_bits(), it.2.precedence), it));
-    let key = |&(rank, it): &(_, &'a Scored<K>)| (Reverse(rank), &it.2.key);
-    let mut ranked = Vec::from_iter(ranked);
-    if count < ranked.len() {
-        ranked.select_nth_unstable_by_key(count, key);
-        ranked.truncate(count);
-    }
-    ranked.sort_unstable_by_key(key);
-    ranked.into_iter().map(|(_, it)| it).collect()
+    let ranked = Vec::from_iter(all.map(|it| ((it.1.rank().to_bits(), it.2.precedence), it)));
+    let key = |at: usize| (Reverse(ranked[at].0), &ranked[at].1.2.key);
+    let best = least_positions(ranked.len(), count, &|a, b| key(a).cmp(&key(b)));
+    best.into_iter().map(|at| ranked[at].1).collect()
 }
 
 impl Score {
@@ -161,15 +157,19 @@ impl<K: Hash + Eq> Laggards<K> {
 }
 
 /// Keeps the `cap` items with the largest keys, in their order. Earlier items win a tie.
-pub(super) fn largest<T, K: Ord>(items: Vec<T>, cap: usize, key: impl Fn(&T) -> K) -> Vec<T> {
+pub(super) fn largest<T, K: Ord>(mut items: Vec<T>, cap: usize, key: impl Fn(&T) -> K) -> Vec<T> {
     if items.len() <= cap {
         return items;
     }
-    let mut items: Vec<_> = items.into_iter().enumerate().collect();
-    items.select_nth_unstable_by_key(cap, |(at, it)| (Reverse(key(it)), *at));
-    items.truncate(cap);
-    items.sort_unstable_by_key(|(at, _)| *at);
-    items.into_iter().map(|(_, item)| item).collect()
+    let mut is_kept = vec![false; items.len()];
+    for at in least_positions(items.len(), cap, &|a, b| {
+        key(&items[b]).cmp(&key(&items[a]))
+    }) {
+        is_kept[at] = true;
+    }
+    let mut is_kept = is_kept.into_iter();
+    items.retain(|_| is_kept.next() == Some(true));
+    items
 }
 
 #[cfg(test)]
