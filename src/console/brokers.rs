@@ -1,5 +1,5 @@
 //! The way to the brokers on behalf of a user. The own broker executes a task directly, and the others
-//! get it over the listener between brokers (`api/console.rs`).
+//! get it over the listener between brokers (`api/console`).
 
 use std::borrow::Cow;
 use std::sync::atomic::{AtomicI32, Ordering};
