@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -153,13 +154,20 @@ impl Context {
 
     /// Puts a question to one broker.
     pub(crate) async fn ask(&self, node: NodeId, question: Task) -> Result<Value, String> {
+        let answer = self.ask_for_bytes(node, question).await?;
+        serde_json::from_slice(&answer).map_err(|why| missing_answer(node, &why.to_string()))
+    }
+
+    pub(crate) async fn ask_for_bytes(
+        &self,
+        node: NodeId,
+        question: Task,
+    ) -> Result<Bytes, String> {
         let asked = self.shared.brokers.ask(node, &self.caller, question);
-        let answer = clock::timeout(READ_TIMEOUT, asked).await;
-        let answer = answer.map_err(|_| "it does not respond in time".to_owned());
-        let answer = answer.and_then(|it| it.map_err(|why| why.message_or_default().to_owned()));
-        let answer =
-            answer.and_then(|it| serde_json::from_slice(&it).map_err(|why| why.to_string()));
-        answer.map_err(|why| format!("The answer of broker {node} is missing: {why}."))
+        match clock::timeout(READ_TIMEOUT, asked).await {
+            Ok(answer) => answer.map_err(|why| missing_answer(node, why.message_or_default())),
+            Err(_) => Err(missing_answer(node, "it does not respond in time")),
+        }
     }
 
     /// Puts a question to all brokers that run. Each missing answer adds a warning.
@@ -170,6 +178,10 @@ impl Context {
         let answers = answers.filter_map(|it| it.map_err(|why| warnings.push(why)).ok());
         answers.collect()
     }
+}
+
+fn missing_answer(node: NodeId, why: &str) -> String {
+    format!("The answer of broker {node} is missing: {why}.")
 }
 
 /// The partitions of a topic as they are now.

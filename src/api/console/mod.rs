@@ -12,7 +12,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::ApiKey;
-use serde_json::{Value, json};
 
 use self::task::decode;
 pub use self::task::{Task, encode};
@@ -91,7 +90,7 @@ pub fn execute(
                 clock::timeout(CATCH_UP_TIME, applied).await.is_ok().into()
             }
             Task::HasRegistry => has_registry(&ctx.node).into(),
-            Task::Registry(target) => read_registry(&ctx, &caller, target).await?,
+            Task::Registry(target) => return read_registry(&ctx, &caller, target).await,
         };
         Ok(answer.to_string().into())
     })
@@ -106,7 +105,7 @@ async fn read_registry(
     ctx: &RequestContext,
     caller: &Caller,
     target: String,
-) -> Result<Value, Refusal> {
+) -> Result<Bytes, Refusal> {
     if !has_registry(&ctx.node) {
         return Err(invalid_request("it serves no schema registry"));
     }
@@ -116,7 +115,13 @@ async fn read_registry(
         body: Bytes::new(),
     };
     let response = ctx.broker.registry.serve(caller, &request).await;
-    Ok(json!({"status": response.status, "body": String::from_utf8_lossy(&response.body)}))
+    let parts = [&response.status.to_be_bytes()[..], &response.body];
+    let size = parts.iter().map(|it| it.len()).sum();
+    let _reservation = reserve_response(&ctx.node, &ctx.session, size).await?;
+    Ok(Bytes::from_owner(CountedResponse {
+        bytes: parts.concat(),
+        _reservation,
+    }))
 }
 
 /// Whether a request is a change that the active controller executes.
@@ -191,16 +196,11 @@ async fn execute_request(
         return Ok(frame.slice(SIZE_LEN..));
     }
     // The records are in files, and take no memory on their way to any other client.
-    let (budgets, size) = (&node.budgets, chunks.iter().map(Chunk::len).sum::<usize>());
-    if size > budgets.limits.one_response as usize {
-        let message =
-            format!("a response of {size} bytes needs too much memory (node.memory.bytes)");
-        return Err(invalid_request(message));
-    }
-    let _reservation = budgets.of_clients.reserve(size, &session).await;
+    let size = chunks.iter().map(Chunk::len).sum();
+    let _reservation = reserve_response(&node, &session, size).await?;
     let read = move || {
-        Some(Records {
-            frame: read_frame(&chunks, size)?,
+        Some(CountedResponse {
+            bytes: read_frame(&chunks, size)?,
             _reservation,
         })
     };
@@ -209,15 +209,28 @@ async fn execute_request(
     Ok(frame.slice(SIZE_LEN.min(size)..))
 }
 
+async fn reserve_response(
+    node: &NodeServices,
+    session: &Arc<Session>,
+    size: usize,
+) -> Result<Reservation, Refusal> {
+    if size > node.budgets.limits.one_response as usize {
+        let message =
+            format!("a response of {size} bytes needs too much memory (node.memory.bytes)");
+        return Err(invalid_request(message));
+    }
+    Ok(node.budgets.of_clients.reserve(size, session).await)
+}
+
 /// A response that counts for the memory of requests until it is passed on.
-struct Records {
-    frame: Vec<u8>,
+struct CountedResponse {
+    bytes: Vec<u8>,
     _reservation: Reservation,
 }
 
-impl AsRef<[u8]> for Records {
+impl AsRef<[u8]> for CountedResponse {
     fn as_ref(&self) -> &[u8] {
-        &self.frame
+        &self.bytes
     }
 }
 

@@ -22,7 +22,8 @@ pub enum Task {
     /// Waits briefly until the broker has applied the metadata before this offset.
     CatchUp(i64),
     HasRegistry,
-    /// A GET of this path at the schema registry.
+    /// A GET of this path at the schema registry. The answer is not JSON, but the HTTP status in two
+    /// bytes and then the body.
     Registry(String),
 }
 

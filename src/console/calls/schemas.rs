@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
+use bytes::Buf;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -32,14 +33,15 @@ async fn find_registry(ctx: &Context) -> Result<NodeId, Failure> {
 }
 
 async fn get(ctx: &Context, registry: NodeId, target: String) -> Result<Option<String>, Failure> {
-    let response = ctx.ask(registry, Task::Registry(target)).await;
-    let response = response.map_err(Failure::unavailable)?;
-    let text = response["body"].as_str().unwrap_or_default();
-    match response["status"].as_u64().unwrap_or(500) {
-        200 => Ok(Some(text.to_owned())),
+    let response = ctx.ask_for_bytes(registry, Task::Registry(target)).await;
+    let mut response = response.map_err(Failure::unavailable)?;
+    let status = response.try_get_u16().unwrap_or(500);
+    let text = String::from_utf8_lossy(&response);
+    match status {
+        200 => Ok(Some(text.into_owned())),
         404 => Ok(None),
         status => {
-            let error = Json::parse(text).unwrap_or_default();
+            let error = Json::parse(&text).unwrap_or_default();
             let code = if status < 500 {
                 "invalid"
             } else {

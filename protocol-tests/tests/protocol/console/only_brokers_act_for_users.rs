@@ -5,22 +5,29 @@ use bytes::Buf;
 use protocol_tests::acls::{self, AUTHORIZER, acl};
 use protocol_tests::broker::{Broker, BrokerKind};
 use protocol_tests::cluster::{Cluster, Roles};
+use protocol_tests::registry::Registry;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::wire::{Connection, create_topics, fetch, frame, metadata, produce, raw_frame};
 
 const KEY: i16 = 16964;
+const REQUEST: u8 = 0;
+const READ_REGISTRY: u8 = 6;
 const CLUSTER_AUTHORIZATION_FAILED: i16 = 31;
 const INVALID_REQUEST: i16 = 42;
 
 /// Asks broker 1 to execute a request as the user root. Returns the error code.
 fn execute_as_root(client: &mut Connection, request: &[u8]) -> i16 {
+    send_task(client, REQUEST, &request[4..])
+}
+
+fn send_task(client: &mut Connection, kind: u8, argument: &[u8]) -> i16 {
     let mut body = 1_i32.to_be_bytes().to_vec();
     for text in ["User", "root", "127.0.0.1"] {
         body.extend((text.len() as u64).to_be_bytes());
         body.extend(text.bytes());
     }
-    body.extend([0, 0]);
-    body.extend(&request[4..]);
+    body.extend([0, kind]);
+    body.extend(argument);
     client.send(&raw_frame(KEY, 0, false, &body)).unwrap();
     client.receive().unwrap().unwrap().slice(4..).get_i16()
 }
@@ -94,4 +101,28 @@ fn a_fetch_within_a_message_keeps_to_the_memory_of_the_node() {
         assert_eq!(execute_as_root(&mut client, &frame(12, 1, &request)), code);
     }
     assert!(cluster.node(1).peak_mib() < 45);
+}
+
+#[test]
+fn a_read_of_the_registry_keeps_to_the_memory_of_the_node() {
+    skip_unless_barnabas!();
+    let nodes = [Roles::Broker, Roles::Both].map(|it| (BrokerKind::Barnabas, it));
+    let mut cluster = Cluster::prepare(&nodes, &[]);
+    // The larger node stores the schemas.
+    let small = cluster.node_mut(1);
+    small.set_option("node.memory.bytes", "134217728");
+    Registry::enable(small);
+    let registry = Registry::enable(cluster.node_mut(2));
+    cluster.start_all();
+    cluster.create_topic_on("_schemas", &[&[2]], &[("cleanup.policy", "compact")]);
+    registry.wait_until_open();
+    let text = "x".repeat(1_000_000);
+    for number in 0..18 {
+        let schema = format!(r#"{{"type":"fixed","name":"f{number}","size":1,"note":"{text}"}}"#);
+        registry.register(&format!("s{number}"), &schema);
+    }
+    let mut client = cluster.connect(1);
+    for (path, code) in [("/schemas/ids/1", 0), ("/schemas", INVALID_REQUEST)] {
+        assert_eq!(send_task(&mut client, READ_REGISTRY, path.as_bytes()), code);
+    }
 }
