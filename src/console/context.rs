@@ -11,6 +11,7 @@ use tokio::sync::Semaphore;
 
 use crate::brokers::{Brokers, Role};
 use crate::failure::Failure;
+use crate::registry::{Process, RegistrySearch};
 use crate::samples::{Samples, TimedSample};
 use barnabas_admin::topics::Topic;
 use barnabas_admin::{Admin, Attempts};
@@ -42,8 +43,7 @@ pub(crate) struct Shared {
     /// The listener whose addresses the page shows.
     pub(crate) listener: String,
     pub(crate) needs_login: bool,
-    /// The broker on which the schema registry was last found.
-    pub(crate) registry: Mutex<Option<NodeId>>,
+    pub(crate) registry: Mutex<RegistrySearch>,
 }
 
 pub(crate) struct Context {
@@ -100,22 +100,21 @@ impl Context {
         self.node.metadata.borrow().image.clone()
     }
 
-    /// A broker that serves the schema registry; the own one if it does. While no other one does, a
-    /// broker that has failed stays the answer, so that the page names the failure.
+    /// A broker that serves the schema registry; the own one if it does.
     pub(crate) async fn registry(&self) -> Option<NodeId> {
         if matches!(self.shared.brokers.role, Role::Broker(_)) && has_registry(&self.node) {
             return Some(self.node.node_id);
         }
-        let ask = async |id| {
-            let answer = clock::timeout(REGISTRY_SEARCH_TIME, self.ask(id, Task::HasRegistry));
-            Some((id, answer.await.ok()?.ok()? == true))
+        let running = Vec::from_iter(self.image().alive_brokers().map(|it| (it.id, it.epoch)));
+        let candidates = self.shared.registry.lock().candidates(running);
+        let ask = async |broker: Process| {
+            let answer =
+                clock::timeout(REGISTRY_SEARCH_TIME, self.ask(broker.0, Task::HasRegistry));
+            Some((broker, answer.await.ok()?.ok()? == true))
         };
-        let answers = join_all(self.shared.brokers.alive().into_iter().map(ask)).await;
-        let serving = answers.iter().flatten().find(|it| it.1).map(|it| it.0);
-        let mut last = self.shared.registry.lock();
-        last.take_if(|id| answers.contains(&Some((*id, false))));
-        *last = serving.or(*last);
-        *last
+        let answers = join_all(candidates.into_iter().map(ask)).await;
+        let answers = Vec::from_iter(answers.into_iter().flatten());
+        self.shared.registry.lock().choose(&answers)
     }
 
     /// The active controller, unless it has failed to respond for this sample.

@@ -11,6 +11,7 @@
 //! - `context`: what a call can use.
 //! - `brokers`: the way to the brokers on behalf of a user.
 //! - `controller`: what a node without a broker does before each call.
+//! - `registry`: finds the broker with the schema registry.
 //! - `samples`: the recent state of the cluster for each user.
 //! - `failure`: why a call has failed.
 //! - `values`: the arguments of calls, and integers and bytes in JSON.
@@ -22,6 +23,7 @@ mod context;
 mod controller;
 mod failure;
 mod port;
+mod registry;
 mod samples;
 mod values;
 mod worker;

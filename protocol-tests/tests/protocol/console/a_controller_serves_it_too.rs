@@ -90,6 +90,19 @@ fn it_shows_and_changes_the_cluster_through_its_only_broker() {
 }
 
 #[test]
+fn it_finds_a_registry_that_a_broker_gets_with_a_restart() {
+    skip_unless_barnabas!();
+    let mut cluster = prepare(&[Roles::Controller, Roles::Broker], &[]);
+    let console = Console::enable(cluster.node_mut(1));
+    cluster.start_all();
+    console.wait_for("topics", json!({}), |_| true);
+    assert_eq!(console.call("session", json!({}))["hasRegistry"], false);
+    Registry::enable(cluster.node_mut(2));
+    cluster.restart(2);
+    console.wait_for("session", json!({}), |it| it["hasRegistry"] == true);
+}
+
+#[test]
 fn it_asks_another_broker_when_one_hangs() {
     skip_unless_barnabas!();
     // The hanging broker stays unfenced.
