@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use serde_json::Value;
 use tokio::sync::Semaphore;
 
 use crate::brokers::{Brokers, Role};
-use crate::calls::{self, Call, Effect};
+use crate::calls::{Call, Effect};
 use crate::context::{Context, Shared};
-use crate::controller;
+use crate::controller::{self, Progress};
 use crate::failure::{Answer, Failure};
 use crate::worker::Worker;
 use barnabas_api::context::NodeServices;
@@ -63,7 +64,6 @@ impl Console {
             readers: Semaphore::new(READERS_MAX),
             paused_until: clock::now().into(),
             listener: listener.clone(),
-            needs_login: links.logins.listener.needs_login,
             registry: Default::default(),
         });
         let swept = shared.clone();
@@ -78,7 +78,7 @@ impl Console {
     pub(crate) fn check_logins(&self) -> Result<(), &'static str> {
         self.logins.check_listeners()?;
         match self.shared.brokers.role {
-            Role::Controller(_) if !self.shared.needs_login => {
+            Role::Controller(_) if !self.logins.listener.needs_login => {
                 controller::check_brokers_are_open(&self.shared.brokers)
             }
             Role::Controller(_) | Role::Broker(_) => Ok(()),
@@ -95,12 +95,12 @@ impl Console {
         caller: Caller,
         body: Bytes,
     ) -> Result<String, Failure> {
-        let shared = self.shared.clone();
+        let (shared, needs_login) = (self.shared.clone(), self.logins.listener.needs_login);
         let work = async move {
             let ctx = Context::new(shared, caller)?;
             let answer = match ctx.shared.brokers.role {
                 Role::Broker(_) => (call.execute)(&ctx, &body).await,
-                Role::Controller(_) => execute_on_controller(&ctx, call, &body).await,
+                Role::Controller(_) => execute_on_controller(&ctx, call, &body, needs_login).await,
             };
             if call.effect == Effect::Changes {
                 ctx.shared.samples.forget(&ctx.caller);
@@ -117,14 +117,28 @@ impl Console {
     }
 }
 
-async fn execute_on_controller(ctx: &Context, call: &Call, body: &[u8]) -> Answer {
+async fn execute_on_controller(
+    ctx: &Context,
+    call: &Call,
+    body: &[u8],
+    needs_login: bool,
+) -> Answer {
     let found = controller::first_broker(&ctx.shared.brokers, &ctx.caller).await;
     // The first broker may have registered since the port admitted the call.
-    if !ctx.shared.needs_login {
+    if !needs_login {
         controller::check_brokers_are_open(&ctx.shared.brokers).map_err(Failure::closed)?;
     }
-    match found {
-        Ok(()) => (call.execute)(ctx, body).await,
-        Err(why) => calls::without_brokers(ctx, call, why.into()),
+    let progress = match (found, call.without_brokers) {
+        (Ok(progress), _) => progress,
+        (Err(why), Some(answer)) => return Ok(answer(ctx, Failure::from(why).message)),
+        (Err(why), None) => return Err(why.into()),
+    };
+    let mut answer = (call.execute)(ctx, body).await?;
+    if progress == Progress::Behind
+        && let Some(Value::Array(warnings)) = answer.get_mut("warnings")
+    {
+        let text = "No broker has the newest metadata, so recent changes may be missing. Check that the brokers reach the active controller.";
+        warnings.push(text.into());
     }
+    Ok(answer)
 }

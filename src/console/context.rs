@@ -42,7 +42,6 @@ pub(crate) struct Shared {
     pub(crate) paused_until: Mutex<Instant>,
     /// The listener whose addresses the page shows.
     pub(crate) listener: String,
-    pub(crate) needs_login: bool,
     pub(crate) registry: Mutex<RegistrySearch>,
 }
 

@@ -3,8 +3,8 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::FutureExt;
-use futures_util::future::select_ok;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 
 use crate::brokers::{Brokers, unavailable};
 use barnabas_api::console::Task;
@@ -21,9 +21,16 @@ const SEARCH_TIME: Duration = Duration::from_secs(3);
 const OPTIONS: &str = "This controller needs the options with which brokers connect to each other: \
     inter.broker.listener.name, its entry in listener.security.protocol.map, and those of TLS or SASL.";
 
-/// Chooses a broker that responds, and lets it catch up, so that the call sees all earlier changes.
-/// A client would repeat a refused request until its time limit, and log each attempt.
-pub(crate) async fn first_broker(brokers: &Brokers, caller: &Caller) -> Result<(), Refusal> {
+/// Whether a broker has applied all metadata that this controller had when the call began.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Progress {
+    CaughtUp,
+    Behind,
+}
+
+/// Chooses a broker that responds, and prefers one that has caught up, so that the call sees earlier
+/// changes. A client would repeat a refused request until its time limit, and log each attempt.
+pub(crate) async fn first_broker(brokers: &Brokers, caller: &Caller) -> Result<Progress, Refusal> {
     let node = brokers.node()?;
     let published = node.metadata.borrow().clone();
     let listener = &node.options.startup_config().endpoints.inter_broker;
@@ -46,15 +53,29 @@ pub(crate) async fn first_broker(brokers: &Brokers, caller: &Caller) -> Result<(
         let asked = brokers.ask(id, caller, Task::CatchUp(published.end_offset));
         let late = |_| unavailable(format!("broker {id} does not respond"));
         let answer = clock::timeout(SEARCH_TIME, asked).await.map_err(late)?;
-        answer.map(|_| id)
+        answer.map(|it| (id, it == "true"))
     };
-    let found = select_ok(ids.iter().map(|id| ask(*id).boxed())).await;
-    let (id, _) = found.map_err(|why| {
-        let why = why.message_or_default().trim_end_matches('.');
-        unavailable(format!("No broker serves this node; {why}. {OPTIONS}"))
-    })?;
+    let mut answers = FuturesUnordered::from_iter(ids.iter().map(|id| ask(*id)));
+    let (mut found, mut why) = (None, String::new());
+    while let Some(answer) = answers.next().await {
+        match answer {
+            Ok((id, true)) => {
+                found = Some((id, Progress::CaughtUp));
+                break;
+            }
+            Ok((id, false)) => found = found.or(Some((id, Progress::Behind))),
+            Err(refusal) => {
+                why = refusal
+                    .message_or_default()
+                    .trim_end_matches('.')
+                    .to_owned()
+            }
+        }
+    }
+    let (id, progress) = found
+        .ok_or_else(|| unavailable(format!("No broker serves this node; {why}. {OPTIONS}")))?;
     brokers.first.store(id.0, Ordering::Relaxed);
-    Ok(())
+    Ok(progress)
 }
 
 /// Fails with the way out unless a console without logins is sure that the brokers have none either.

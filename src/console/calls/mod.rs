@@ -25,9 +25,10 @@ mod topic_changes;
 mod topics;
 
 use futures_util::future::BoxFuture;
+use serde_json::Value;
 
 use crate::context::Context;
-use crate::failure::{Answer, Failure};
+use crate::failure::Answer;
 use crate::values::parse;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -42,21 +43,26 @@ pub(crate) struct Call {
     /// The permissions, which Kafka's messages do not name.
     pub(crate) needs: &'static str,
     pub(crate) execute: for<'a> fn(&'a Context, &'a [u8]) -> BoxFuture<'a, Answer>,
+    /// The answer of a controller that reaches no broker, given the reason.
+    pub(crate) without_brokers: Option<fn(&Context, String) -> Value>,
 }
 
 macro_rules! calls {
-    ($($name:literal $effect:ident $handler:path, $needs:literal;)*) => {
+    ($($name:literal $effect:ident $handler:path, $needs:literal $(, $fallback:path)?;)*) => {
         pub(crate) static CALLS: &[Call] = &[$(Call {
             name: $name,
             effect: Effect::$effect,
             needs: $needs,
             execute: |ctx, body| Box::pin(async move { $handler(ctx, parse(body)?).await }),
+            without_brokers: calls!(@option $($fallback)?),
         }),*];
     };
+    (@option) => { None };
+    (@option $fallback:path) => { Some($fallback) };
 }
 
 calls! {
-    "cluster"           Reads   cluster::describe,          "";
+    "cluster"           Reads   cluster::describe,          "", cluster::describe_from_metadata;
     "topics"            Reads   topics::list,               "";
     "topic"             Reads   topics::describe,           "Describe on the topic";
     "topic-options"     Reads   topics::options,            "DescribeConfigs on the topic";
@@ -77,12 +83,4 @@ calls! {
     "subject"           Reads   schemas::subject,           "";
     "clients"           Reads   activity::clients,          "";
     "refusals"          Reads   activity::refusals,         "";
-}
-
-/// The answer of a controller that reaches no broker. It knows enough for the view of the cluster.
-pub(crate) fn without_brokers(ctx: &Context, call: &Call, failure: Failure) -> Answer {
-    match call.name {
-        "cluster" => Ok(cluster::describe_from_metadata(ctx, failure.message)),
-        _ => Err(failure),
-    }
 }

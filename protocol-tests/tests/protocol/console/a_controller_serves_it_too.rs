@@ -3,12 +3,13 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use protocol_tests::acls::{self, AUTHORIZER, acl};
 use protocol_tests::broker::{Broker, BrokerKind, free_port};
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::console::{Console, column};
+use protocol_tests::link::Link;
 use protocol_tests::registry::Registry;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::transactions::stable_offset;
@@ -115,6 +116,45 @@ fn it_asks_another_broker_when_one_hangs() {
         cluster.freeze(frozen);
         console.call("create-topic", json!({"name": name}));
         cluster.resume(frozen);
+    }
+}
+
+#[test]
+fn it_prefers_a_broker_with_the_newest_metadata_and_warns_if_there_is_none() {
+    skip_unless_barnabas!();
+    let options = [("broker.session.timeout.ms", "600000")];
+    let mut cluster = prepare(&[Roles::Controller, Roles::Broker, Roles::Broker], &options);
+    let console = Console::enable(cluster.node_mut(1));
+    cluster.use_links();
+    cluster.start_all();
+    let create = |name| console.call("create-topic", json!({"name": name}));
+    let is_behind = |topics: &Value| topics["warnings"].to_string().contains("newest metadata");
+    console.wait_for("topics", json!({}), |_| true);
+    // The console uses one of the two at first.
+    for (behind, name) in [(2, "t"), (3, "u")] {
+        cluster.link(behind, 1).cut();
+        create(name);
+        console.wait_for("topic-options", json!({"name": name}), |_| true);
+        cluster.link(behind, 1).restore();
+    }
+    cluster.links().into_iter().for_each(Link::cut);
+    create("v");
+    console.wait_for("topics", json!({}), is_behind);
+    cluster.links().into_iter().for_each(Link::restore);
+    console.wait_for("topics", json!({}), |it| !is_behind(it));
+}
+
+#[test]
+fn it_accepts_the_name_that_it_advertises_as_a_host() {
+    skip_unless_barnabas!();
+    let mut cluster = prepare(&[Roles::Controller], &[]);
+    let controller = cluster.node_mut(1);
+    controller.set_option("advertised.listeners", "CONTROLLER://one.invalid:9093");
+    let console = Console::enable(controller);
+    cluster.start_all();
+    console.wait_until_open();
+    for (host, status) in [("Host: one.invalid", 200), ("Host: two.invalid", 403)] {
+        assert_eq!(console.send("GET /", &[host], "").status, status);
     }
 }
 
