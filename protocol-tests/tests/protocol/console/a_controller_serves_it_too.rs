@@ -98,6 +98,7 @@ fn it_finds_a_registry_that_a_broker_gets_with_a_restart() {
     cluster.start_all();
     console.wait_for("topics", json!({}), |_| true);
     assert_eq!(console.call("session", json!({}))["hasRegistry"], false);
+    cluster.stop(2);
     Registry::enable(cluster.node_mut(2));
     cluster.restart(2);
     console.wait_for("session", json!({}), |it| it["hasRegistry"] == true);
