@@ -8,6 +8,7 @@ from aiokafka.admin import AIOKafkaAdminClient, NewPartitions, NewTopic
 from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
 
 import tls
+from aiokafka_stop import stop_consumer
 from story import CODECS, FIRST_TIME, RECORDS, compare, records, same
 
 BOOTSTRAP, TASK = sys.argv[1:3]
@@ -73,7 +74,7 @@ async def read(topics):
     got = await collect(consumer, {partition: 13 for partition in partitions})
     for partition, messages in got.items():
         same([m.offset for m in messages], list(range(17, RECORDS)), partition.topic, "offsets from 17 on")
-    await consumer.stop()
+    await stop_consumer(consumer)
 
 
 async def collect(consumer, wanted):
@@ -101,7 +102,7 @@ async def look_up(topics):
             same((found.offset, found.timestamp), (offset, FIRST_TIME + 1000 * offset), topic, f"at {asked}")
         after = await consumer.offsets_for_times({first: FIRST_TIME + 29_001})
         same(after, {first: None}, topic, "after the last")
-    await consumer.stop()
+    await stop_consumer(consumer)
 
 
 async def administer(admin):

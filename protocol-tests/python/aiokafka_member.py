@@ -7,6 +7,7 @@ from aiokafka import AIOKafkaConsumer, ConsumerRebalanceListener
 from aiokafka.errors import KafkaError
 
 import tls
+from aiokafka_stop import stop_consumer
 from member import SESSION_TIMEOUT_MS, EventPrinter
 
 BOOTSTRAP, TOPIC, GROUP = sys.argv[1:4]
@@ -50,7 +51,7 @@ async def main():
                 events.committed(partition.partition, end)
             except KafkaError as error:
                 events.note(f"a commit failed: {error}")
-    await consumer.stop()
+    await stop_consumer(consumer)
     events.note("closed")
 
 
