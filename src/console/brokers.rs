@@ -65,7 +65,7 @@ impl Brokers {
         }
         let message = console::encode(node, caller, &task);
         let response = self.others.try_call(node, &message).await;
-        let response = response.ok_or_else(|| self.without_address(node))?;
+        let response = response.ok_or_else(|| self.missing_address_refusal(node))?;
         let response = response.map_err(|why| {
             let state = match matches!(why, ClientError::Disconnected { .. }) {
                 true => "has stopped, expects TLS or a login, or is of a release without a console",
@@ -84,7 +84,7 @@ impl Brokers {
         Ok(response.content)
     }
 
-    fn without_address(&self, node: NodeId) -> Refusal {
+    fn missing_address_refusal(&self, node: NodeId) -> Refusal {
         let why = match self.image().is_ok_and(|it| it.is_alive(node)) {
             true => "lacks the listener of this node's inter.broker.listener.name",
             false => "is fenced",

@@ -26,6 +26,9 @@ const BROKER_TIMEOUT: Duration = Duration::from_secs(15);
 /// With two, a leader that does not respond does not stop the searches in other topics.
 const READERS_MAX: usize = 2;
 
+const BROKERS_BEHIND: &str = "No broker that responds has the newest metadata, so recent changes may be \
+    missing. Check that the brokers reach the active controller.";
+
 /// The parts of a node that its console uses.
 pub struct ConsoleLinks<'a> {
     pub apis: &'static [Api],
@@ -134,11 +137,11 @@ async fn execute_on_controller(
         (Err(why), None) => return Err(why.into()),
     };
     let mut answer = (call.execute)(ctx, body).await?;
-    if progress == Progress::Behind
-        && let Some(Value::Array(warnings)) = answer.get_mut("warnings")
-    {
-        let text = "No broker has the newest metadata, so recent changes may be missing. Check that the brokers reach the active controller.";
-        warnings.push(text.into());
+    if progress == Progress::Behind {
+        match &mut answer["warnings"] {
+            Value::Array(warnings) => warnings.push(BROKERS_BEHIND.into()),
+            absent => *absent = [BROKERS_BEHIND].as_slice().into(),
+        }
     }
     Ok(answer)
 }

@@ -53,7 +53,9 @@ pub(crate) async fn first_broker(brokers: &Brokers, caller: &Caller) -> Result<P
         let asked = brokers.ask(id, caller, Task::CatchUp(published.end_offset));
         let late = |_| unavailable(format!("broker {id} does not respond"));
         let answer = clock::timeout(SEARCH_TIME, asked).await.map_err(late)?;
-        answer.map(|it| (id, it == "true"))
+        let has_caught_up = serde_json::from_slice::<bool>(&answer?);
+        let garbled = |why| unavailable(format!("broker {id} gives an invalid answer: {why}"));
+        Ok::<_, Refusal>((id, has_caught_up.map_err(garbled)?))
     };
     let mut answers = FuturesUnordered::from_iter(ids.iter().map(|id| ask(*id)));
     let (mut found, mut why) = (None, String::new());

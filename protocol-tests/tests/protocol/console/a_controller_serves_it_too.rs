@@ -129,7 +129,7 @@ fn it_prefers_a_broker_with_the_newest_metadata_and_warns_if_there_is_none() {
     cluster.use_links();
     cluster.start_all();
     let create = |name| console.call("create-topic", json!({"name": name}));
-    let is_behind = |topics: &Value| topics["warnings"].to_string().contains("newest metadata");
+    let is_behind = |answer: &Value| answer["warnings"].to_string().contains("newest metadata");
     console.wait_for("topics", json!({}), |_| true);
     // The console uses one of the two at first.
     for (behind, name) in [(2, "t"), (3, "u")] {
@@ -141,6 +141,10 @@ fn it_prefers_a_broker_with_the_newest_metadata_and_warns_if_there_is_none() {
     cluster.links().into_iter().for_each(Link::cut);
     create("v");
     console.wait_for("topics", json!({}), is_behind);
+    // This answer has no warnings of its own.
+    assert!(is_behind(
+        &console.call("topic-options", json!({"name": "t"}))
+    ));
     cluster.links().into_iter().for_each(Link::restore);
     console.wait_for("topics", json!({}), |it| !is_behind(it));
 }
@@ -177,6 +181,23 @@ fn it_names_the_options_that_lead_to_the_brokers() {
         wait_for_failure(&console, cause);
         assert!(!cluster.node(1).output().contains("Connection to node"));
     }
+}
+
+#[test]
+fn it_names_a_broker_that_lacks_the_listener_between_brokers() {
+    skip_unless_barnabas!();
+    let map = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,NODES:PLAINTEXT";
+    let options = [("listener.security.protocol.map", map)];
+    let mut cluster = prepare(&[Roles::Controller, Roles::Broker, Roles::Broker], &options);
+    add_listener_for_nodes(cluster.node_mut(2));
+    let controller = cluster.node_mut(1);
+    controller.set_option("inter.broker.listener.name", "NODES");
+    let console = Console::enable(controller);
+    cluster.start_all();
+    let cause = "broker 3 lacks the listener";
+    console.wait_for("clients", json!({}), |it| {
+        it["warnings"].to_string().contains(cause)
+    });
 }
 
 #[track_caller]
