@@ -393,12 +393,13 @@ impl Records {
         value.clear();
         match &self.payload {
             Payload::Letters(size) => {
-                while value.len() < *size {
-                    value.extend(
-                        next_random(&mut self.random)
-                            .to_le_bytes()
-                            .map(|it| b'A' + it % 26),
-                    );
+                // This crate is optimized for size, which inlines no closures.
+                value.resize(size.next_multiple_of(8), 0);
+                for word in value.as_chunks_mut().0 {
+                    *word = next_random(&mut self.random).to_le_bytes();
+                }
+                for byte in value.iter_mut() {
+                    *byte = b'A' + *byte % 26;
                 }
                 value.truncate(*size);
             }
