@@ -16,6 +16,7 @@ use super::txn::TxnMachine;
 use super::txn::records::by_topic;
 use super::txn::requests::{Event, Marker, MarkersMissing, MarkersWritten, WriteMarkers};
 use barnabas_base::logging::warn;
+use barnabas_base::order::OrderBy;
 use barnabas_base::{Backoff, NodeId, TopicPartition};
 use barnabas_machine::handle::{SendError, WeakHandle};
 use barnabas_metadata::names::GROUP_METADATA_TOPIC;
@@ -100,7 +101,7 @@ impl MarkerWriter {
             .into_iter()
             .map(|(leader, partitions)| self.write_at(leader, marker, partitions));
         let mut remaining = join_all(attempts).await.concat();
-        remaining.sort_unstable();
+        remaining.order_by(Ord::cmp);
         remaining
     }
 

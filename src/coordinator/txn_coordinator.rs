@@ -155,7 +155,8 @@ impl TxnCoordinator {
 
     /// The number of transactional ids in each state, in all loaded partitions.
     pub async fn count_by_state(&self) -> BTreeMap<&'static str, u64> {
-        let mut all = BTreeMap::from([(TxnState::Ongoing.name(), 0)]);
+        let mut all = BTreeMap::new();
+        all.insert(TxnState::Ongoing.name(), 0);
         let (by_partition, _) = self.shards.send_to_running(&CountTransactions).await;
         for (state, count) in by_partition.into_iter().flatten() {
             *all.entry(state).or_default() += count;

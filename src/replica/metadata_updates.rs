@@ -34,7 +34,8 @@ impl ReplicaManager {
     /// Blocks on disk I/O.
     pub(super) fn update_dir(&self, dir: &Arc<LogDir>, image: &MetadataImage, update: DirUpdate) {
         // A replica that moves has files in two directories.
-        let mut with_removals = BTreeMap::from([(dir.id(), dir.clone())]);
+        let mut with_removals = BTreeMap::new();
+        with_removals.insert(dir.id(), dir.clone());
         for (name, own_dir) in update.damaged {
             let _operation = dir.watch.begin();
             if let Some(deleted) = self.dirs.delete_damaged(&name) {

@@ -3,7 +3,7 @@
 //!
 //! - DescribeShareGroupOffsets: v1 the lag (KIP-1226)
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use kafka_protocol::messages::alter_share_group_offsets_response::{
@@ -21,6 +21,7 @@ use crate::context::RequestContext;
 use crate::serve::{Refuse, Reply};
 use crate::text::{error_message, to_arc_str};
 use barnabas_base::TopicId;
+use barnabas_base::order::CollectTree;
 use barnabas_coordinator::group::modern::assignment::Assignment;
 use barnabas_coordinator::group::requests::{
     AlterShareOffsets, DeleteShareOffsets, ListSharePartitions,
@@ -91,7 +92,7 @@ pub async fn describe(
     let found = found
         .iter()
         .map(|it| ((&*it.key.group, it.key.topic_id, it.key.partition), it));
-    let found = BTreeMap::from_iter(found);
+    let found = HashMap::<_, _>::from_iter(found);
     let groups = selections.into_iter().map(|(group, selection)| {
         let topics = match selection {
             Ok(topics) => topics.into_iter(),
@@ -275,7 +276,7 @@ pub async fn delete(
     let ids = topics.iter().filter_map(|(_, topic)| Some(topic.ok()?.id));
     let change = DeleteShareOffsets {
         group: group.clone(),
-        topics: BTreeSet::from_iter(ids),
+        topics: ids.collect_tree(),
     };
     let failures = ctx.broker.groups.send(&group, change).await??;
     let mut changes = Vec::new();

@@ -236,7 +236,7 @@ pub(super) fn uninitialized(group: &ShareGroup, image: &MetadataImage) -> Assign
         let known = group.partitions.initialized.get(&topic.id);
         let all = topic.partitions.keys().copied();
         let missing = all.filter(|index| !known.is_some_and(|it| it.contains(index)));
-        (topic.id, missing.collect::<BTreeSet<_>>())
+        (topic.id, missing.collect_tree::<BTreeSet<_>>())
     });
     missing.filter(|(_, it)| !it.is_empty()).collect_tree()
 }

@@ -17,6 +17,7 @@ use crate::group::records::{
     ShareGroupTargetAssignmentMetadataValue, consumer_records, streams_records,
 };
 use crate::group::requests::Client;
+use barnabas_base::order::CollectTree;
 
 /// The group epoch and the assignment epoch of a new group.
 const FIRST_EPOCH: i32 = 1;
@@ -191,7 +192,7 @@ impl ShareGroup {
             self.members.remove(id);
             return;
         };
-        let topics: BTreeSet<_> = value.subscribed_topic_names.iter().cloned().collect();
+        let topics: BTreeSet<_> = value.subscribed_topic_names.iter().cloned().collect_tree();
         for topic in &topics {
             *self.subscribers.entry(topic.clone()).or_default() += 1;
         }

@@ -60,7 +60,8 @@ impl StreamsSettings {
     /// The options whose change needs a new assignment, as the record of a group has them.
     pub(super) fn assignment_configs(&self) -> BTreeMap<Arc<str>, Arc<str>> {
         let replicas = self.standby_replicas.to_string();
-        let mut configs = BTreeMap::from([(STANDBY_REPLICAS.into(), replicas.into())]);
+        let mut configs = BTreeMap::new();
+        configs.insert(STANDBY_REPLICAS.into(), replicas.into());
         if !self.rack_tags.is_empty() {
             configs.insert(RACK_TAGS.into(), self.rack_tags.join(",").into());
         }

@@ -162,7 +162,7 @@ impl<'a> Counts<'a> {
             *is_fixed.entry(&topic.name).or_default() |= topic.partitions != 0;
         }
         let fixed = is_fixed.iter().filter(|(_, is_fixed)| **is_fixed);
-        let fixed_counts = fixed.map(|(topic, _)| self.of(topic)).collect();
+        let fixed_counts = fixed.map(|(topic, _)| self.of(topic)).collect_tree();
         for subtopology in all {
             for group in &subtopology.copartition_groups {
                 let sources = pick(&subtopology.source_topics, &group.source_topics);
