@@ -14,7 +14,6 @@ use super::requests::{
     DeleteState, InitializeState, ReadState, ReadSummary, SharePartitionKey, StateBatch,
     StateSummary, StoredState, WriteState,
 };
-use barnabas_base::order::OrderBy;
 use barnabas_base::{LeaderEpoch, TopicId};
 use barnabas_machine::request::Request;
 use barnabas_protocol::error::{ErrorCode, Refusal};
@@ -75,7 +74,7 @@ macro_rules! state_call {
                     message.group_id = first.key().group.to_string().into();
                 }
                 let mut calls: Vec<&Self> = calls.iter().collect();
-                calls.order_by_key(|call| call.key().topic_id);
+                calls.sort_by_key(|call| call.key().topic_id);
                 for calls in calls.chunk_by(|a, b| a.key().topic_id == b.key().topic_id) {
                     let topic = push_default(&mut message.topics);
                     topic.topic_id = calls[0].key().topic_id.into();
