@@ -117,10 +117,13 @@ async fn read_registry(
     let response = ctx.broker.registry.serve(caller, &request).await;
     let parts = [&response.status.to_be_bytes()[..], &response.body];
     let size = parts.iter().map(|it| it.len()).sum();
-    let _reservation = reserve_response(&ctx.node, &ctx.session, size).await?;
+    check_response_size(&ctx.node, size)?;
+    // The body exists already, so it would not be counted during a wait for memory.
+    let reservation = ctx.node.budgets.of_clients.try_reserve(size, &ctx.session);
+    let is_full = || invalid_request("its memory for requests is in use (node.memory.bytes)");
     Ok(Bytes::from_owner(CountedResponse {
+        _reservation: reservation.ok_or_else(is_full)?,
         bytes: parts.concat(),
-        _reservation,
     }))
 }
 
@@ -197,7 +200,8 @@ async fn execute_request(
     }
     // The records are in files, and take no memory on their way to any other client.
     let size = chunks.iter().map(Chunk::len).sum();
-    let _reservation = reserve_response(&node, &session, size).await?;
+    check_response_size(&node, size)?;
+    let _reservation = node.budgets.of_clients.reserve(size, &session).await;
     let read = move || {
         Some(CountedResponse {
             bytes: read_frame(&chunks, size)?,
@@ -209,17 +213,13 @@ async fn execute_request(
     Ok(frame.slice(SIZE_LEN.min(size)..))
 }
 
-async fn reserve_response(
-    node: &NodeServices,
-    session: &Arc<Session>,
-    size: usize,
-) -> Result<Reservation, Refusal> {
+fn check_response_size(node: &NodeServices, size: usize) -> Result<(), Refusal> {
     if size > node.budgets.limits.one_response as usize {
         let message =
             format!("a response of {size} bytes needs too much memory (node.memory.bytes)");
         return Err(invalid_request(message));
     }
-    Ok(node.budgets.of_clients.reserve(size, session).await)
+    Ok(())
 }
 
 /// A response that counts for the memory of requests until it is passed on.

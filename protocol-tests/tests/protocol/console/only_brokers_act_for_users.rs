@@ -104,7 +104,7 @@ fn a_fetch_within_a_message_keeps_to_the_memory_of_the_node() {
 }
 
 #[test]
-fn a_read_of_the_registry_keeps_to_the_memory_of_the_node() {
+fn a_response_of_the_registry_that_is_too_large_for_the_node_is_refused() {
     skip_unless_barnabas!();
     let nodes = [Roles::Broker, Roles::Both].map(|it| (BrokerKind::Barnabas, it));
     let mut cluster = Cluster::prepare(&nodes, &[]);
