@@ -96,7 +96,11 @@ pub const TOOL: Tool = Tool::with_options(
                 "Integer: bytes",
                 "The size of a batch in bytes.",
             ),
-            OptionSpec::with_value("batch-size", "Integer: bytes", "The same."),
+            OptionSpec::with_value(
+                "batch-size",
+                "Integer: bytes",
+                "The same as --max-partition-memory-bytes.",
+            ),
             OptionSpec::with_value(
                 "timeout",
                 "Long: ms",

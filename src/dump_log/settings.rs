@@ -75,7 +75,7 @@ pub(super) const SYNTAX: Syntax = Syntax {
         OptionSpec::with_optional_value(
             "value-decoder-class",
             "String",
-            "The same classes as for keys.",
+            "The same classes as for --key-decoder-class.",
         ),
     ],
 };
