@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use serde_json::Value;
 use tokio::sync::Semaphore;
 
 use crate::brokers::{Brokers, Role};
@@ -138,10 +137,8 @@ async fn execute_on_controller(
     };
     let mut answer = (call.execute)(ctx, body).await?;
     if progress == Progress::Behind {
-        match &mut answer["warnings"] {
-            Value::Array(warnings) => warnings.push(BROKERS_BEHIND.into()),
-            absent => *absent = [BROKERS_BEHIND].as_slice().into(),
-        }
+        // Not among the warnings, which in a read of records name what was left out.
+        answer["behind"] = BROKERS_BEHIND.into();
     }
     Ok(answer)
 }

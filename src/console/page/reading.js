@@ -26,6 +26,7 @@ import { sleep, untilVisible } from "./polling.js";
  * @property {number} skipped the offsets that following has passed over to keep up
  * @property {string[]} warnings what the last call could not read yet
  * @property {string[]} losses what any call has passed over for good
+ * @property {string} [behind] the notice of a controller that the brokers lack its newest metadata
  * @property {Failure?} failure
  */
 /** @typedef {(change: Partial<Reading>) => Reading} Update Throws if the reading was cancelled. */
@@ -118,9 +119,9 @@ async function readNewest({ topic, partition }, update) {
 async function search(selection, update) {
   const { topic, partition, from, value } = selection;
   update({ phase: "searching" });
-  const { cursor, warnings } = await call("seek", { topic, partition, from, value });
+  const { cursor, warnings, behind } = await call("seek", { topic, partition, from, value });
   // A partition that cannot be read now is not in the cursor.
-  update({ cursor, losses: warnings.map((why) => `${why} The search leaves it out.`), offsets: remaining(cursor) });
+  update({ cursor, behind, losses: warnings.map((why) => `${why} The search leaves it out.`), offsets: remaining(cursor) });
   await continueSearch(selection, update);
 }
 
@@ -139,6 +140,7 @@ async function continueSearch({ topic, filter }, update) {
       scannedBytes: state.scannedBytes + read.scannedBytes,
       warnings: read.warnings,
       losses: read.losses,
+      behind: read.behind,
     });
     if (remaining(read.cursor) === before) await sleep(PAUSE_MS).then(() => update({}));
   }
@@ -164,7 +166,8 @@ async function follow({ topic, partition, filter }, update) {
       const read = await call("records", { topic, cursor, filter, limit: CALL_RECORDS_MAX, follow: true, partition });
       const arrived = read.records.reverse().sort((a, b) => Number(b.timestamp) - Number(a.timestamp));
       const kept = fitting([...arrived, ...records].slice(0, FOLLOWED_MAX));
-      state = update({ records: kept, cursor: read.cursor, warnings: read.warnings, losses: read.losses, failure: null });
+      const { warnings, losses, behind } = read;
+      state = update({ records: kept, cursor: read.cursor, warnings, losses, behind, failure: null });
     } catch (thrown) {
       const failure = Failure.from(thrown);
       if (failure.isLasting) throw failure;

@@ -25,9 +25,10 @@ const ADVICE = [
  * @returns {Child}
  */
 export function loaded({ data, failure, reload }, draw) {
+  const { warnings: own = [], behind } = /** @type {{warnings?: string[], behind?: string}} */ (data ?? {});
   return [
     failed(failure, reload, data !== null),
-    warnings(data && "warnings" in data ? /** @type {string[]} */ (data.warnings) : []),
+    warnings([...own, behind]),
     data === null ? !failure && loading() : draw(data),
   ];
 }
@@ -51,8 +52,9 @@ export function failed(failure, retry, hasOldData = false) {
     retry && button("Try again", retry));
 }
 
-/** @param {string[]} texts */
-export function warnings(texts) {
+/** @param {(string | undefined)[]} candidates */
+export function warnings(candidates) {
+  const texts = candidates.filter((text) => text !== undefined);
   return texts.length > 0 && h("div.message.warning", h("div", texts.map((text) => h("p", sentence(text)))));
 }
 
