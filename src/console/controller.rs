@@ -1,10 +1,11 @@
 //! What the console does on a node that is only a controller, before each call.
 
+use std::future::ready;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{Stream, StreamExt};
 
 use crate::brokers::{Brokers, unavailable};
 use barnabas_api::console::Task;
@@ -16,13 +17,15 @@ use barnabas_security::session::Caller;
 
 /// The time that the broker of the last call has, before all others are asked too.
 const HEAD_START: Duration = Duration::from_millis(500);
+/// After this time, a broker that is behind is good enough. One that hangs would delay every call.
+const PREFERENCE_TIME: Duration = Duration::from_secs(1);
 const SEARCH_TIME: Duration = Duration::from_secs(3);
 
 const OPTIONS: &str = "This controller needs the options with which brokers connect to each other: \
     inter.broker.listener.name, its entry in listener.security.protocol.map, and those of TLS or SASL.";
 
 /// Whether a broker has applied all metadata that this controller had when the call began.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Progress {
     CaughtUp,
     Behind,
@@ -53,31 +56,40 @@ pub(crate) async fn first_broker(brokers: &Brokers, caller: &Caller) -> Result<P
         let asked = brokers.ask(id, caller, Task::CatchUp(published.end_offset));
         let late = |_| unavailable(format!("broker {id} does not respond"));
         let answer = clock::timeout(SEARCH_TIME, asked).await.map_err(late)?;
-        let has_caught_up = serde_json::from_slice::<bool>(&answer?);
-        let garbled = |why| unavailable(format!("broker {id} gives an invalid answer: {why}"));
-        Ok::<_, Refusal>((id, has_caught_up.map_err(garbled)?))
-    };
-    let mut answers = FuturesUnordered::from_iter(ids.iter().map(|id| ask(*id)));
-    let (mut found, mut why) = (None, String::new());
-    while let Some(answer) = answers.next().await {
-        match answer {
-            Ok((id, true)) => {
-                found = Some((id, Progress::CaughtUp));
-                break;
-            }
-            Ok((id, false)) => found = found.or(Some((id, Progress::Behind))),
-            Err(refusal) => {
-                why = refusal
-                    .message_or_default()
-                    .trim_end_matches('.')
-                    .to_owned()
-            }
+        match serde_json::from_slice(&answer?) {
+            Ok(true) => Ok((id, Progress::CaughtUp)),
+            Ok(false) => Ok((id, Progress::Behind)),
+            Err(why) => Err(unavailable(format!("broker {id} answers wrongly: {why}"))),
         }
-    }
-    let (id, progress) = found
-        .ok_or_else(|| unavailable(format!("No broker serves this node; {why}. {OPTIONS}")))?;
+    };
+    let answers = FuturesUnordered::from_iter(ids.iter().map(|id| ask(*id)));
+    let (id, progress) = best_answer(answers).await?;
     brokers.first.store(id.0, Ordering::Relaxed);
     Ok(progress)
+}
+
+/// Returns the first broker that has caught up, or else the first that is behind.
+async fn best_answer(
+    mut answers: impl Stream<Item = Result<(NodeId, Progress), Refusal>> + Unpin,
+) -> Result<(NodeId, Progress), Refusal> {
+    let began = clock::now();
+    let mut why = String::new();
+    let first = loop {
+        match answers.next().await {
+            Some(Ok(answer @ (_, Progress::CaughtUp))) => return Ok(answer),
+            Some(Ok(answer)) => break answer,
+            Some(Err(refusal)) => why = refusal.message_or_default().to_owned(),
+            None => {
+                let why = why.trim_end_matches('.');
+                let message = format!("No broker serves this node; {why}. {OPTIONS}");
+                return Err(unavailable(message));
+            }
+        }
+    };
+    let mut caught_up = answers.filter(|it| ready(matches!(it, Ok((_, Progress::CaughtUp)))));
+    let time_left = PREFERENCE_TIME.saturating_sub(clock::now() - began);
+    let better = clock::timeout(time_left, caught_up.next()).await;
+    better.ok().flatten().unwrap_or(Ok(first))
 }
 
 /// Fails with the way out unless a console without logins is sure that the brokers have none either.
@@ -91,16 +103,43 @@ pub(crate) fn check_brokers_are_open(brokers: &Brokers) -> Result<(), &'static s
     );
     let registered = published.image.brokers.sorted();
     let mut endpoints = registered.iter().flat_map(|it| &it.endpoints);
-    if own.protocol(&own.inter_broker).is_some_and(|it| it != open)
-        || endpoints.any(|it| it.security_protocol != open.id())
-    {
+    if endpoints.any(|it| it.security_protocol != open.id()) {
         return Err(
             "brokers use SASL or TLS, and the listener of this controller has no logins. Use the \
              console of a broker, or give that listener SASL or ssl.client.auth=required",
         );
     }
+    if own.protocol(&own.inter_broker).is_some_and(|it| it != open) {
+        return Err(
+            "listener.security.protocol.map of this controller has SASL or TLS for the listener \
+             between brokers, and its own listener has no logins. Correct that map, use the console \
+             of a broker, or give the own listener SASL or ssl.client.auth=required",
+        );
+    }
     match node.quorum.is_caught_up(&published) {
         true => Ok(()),
         false => Err("this controller waits for the metadata, and so for the other controllers"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::stream;
+
+    use super::Progress::{Behind, CaughtUp};
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_broker_that_hangs_is_not_awaited_once_another_has_answered() {
+        for (second, best) in [
+            (CaughtUp, (NodeId(2), CaughtUp)),
+            (Behind, (NodeId(1), Behind)),
+        ] {
+            let refusal = Err(unavailable("refused"));
+            let answers = [refusal, Ok((NodeId(1), Behind)), Ok((NodeId(2), second))];
+            let answers = stream::iter(answers).chain(stream::pending());
+            let found = clock::timeout(Duration::from_secs(60), best_answer(answers)).await;
+            assert_eq!(found.unwrap().unwrap(), best);
+        }
     }
 }

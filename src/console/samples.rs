@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::brokers::Brokers;
+use crate::brokers::{Brokers, Role};
 use crate::failure::Failure;
 use barnabas_os::clock;
 use barnabas_sampling::sample::Sample;
@@ -63,6 +63,10 @@ impl Samples {
             time,
             ended: clock::now(),
         });
+        // Only the broker behind the bootstrap address is checked for the newest metadata.
+        if matches!(brokers.role, Role::Controller(_)) && state.sampler.has_left_bootstrap() {
+            self.forget(caller);
+        }
         Ok(state.last.insert(sample).clone())
     }
 

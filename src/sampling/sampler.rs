@@ -104,6 +104,12 @@ impl Sampler {
         })
     }
 
+    /// Whether the next sample may get its layout from a broker that is no bootstrap server.
+    pub fn has_left_bootstrap(&self) -> bool {
+        let source = self.source.as_ref();
+        source.is_none_or(|(address, _)| !self.bootstrap.contains(address))
+    }
+
     /// Takes a sample. Fails, with a printable reason, only if no broker describes the cluster.
     pub async fn sample(&mut self) -> Result<Sample, String> {
         let layout = Box::pin(self.read_layout()).await;
