@@ -142,8 +142,16 @@ impl Brokers {
         let brokers = image.all_broker_addresses(listener);
         let brokers = brokers.filter(|it| it.port == port && it.host == host);
         // A fenced broker may have left its address to another one.
-        let broker = brokers.min_by_key(|it| it.fenced).map(|it| it.id);
-        broker.ok_or_else(|| unavailable("no broker has this address"))
+        let (fenced, running): (Vec<_>, Vec<_>) = brokers.partition(|it| it.fenced);
+        match (&running[..], &fenced[..]) {
+            ([broker], _) | ([], [broker, ..]) => Ok(broker.id),
+            ([], []) => Err(unavailable("no broker has this address")),
+            // The figures of one would be shown as those of both.
+            ([one, other, ..], _) => Err(unavailable(format!(
+                "brokers {} and {} advertise the same address; check advertised.listeners",
+                one.id, other.id
+            ))),
+        }
     }
 }
 

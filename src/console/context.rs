@@ -152,10 +152,12 @@ impl Context {
 
     /// Puts a question to one broker.
     pub(crate) async fn ask(&self, node: NodeId, question: Task) -> Result<Value, String> {
-        let answer = self.ask_for_bytes(node, question).await?;
+        let answer = self.ask_for_bytes(node, question).await;
+        let answer = answer.map_err(|why| missing_answer(node, &why))?;
         serde_json::from_slice(&answer).map_err(|why| missing_answer(node, &why.to_string()))
     }
 
+    /// Fails with a clause that gives the reason.
     pub(crate) async fn ask_for_bytes(
         &self,
         node: NodeId,
@@ -163,8 +165,8 @@ impl Context {
     ) -> Result<Bytes, String> {
         let asked = self.shared.brokers.ask(node, &self.caller, question);
         match clock::timeout(READ_TIMEOUT, asked).await {
-            Ok(answer) => answer.map_err(|why| missing_answer(node, why.message_or_default())),
-            Err(_) => Err(missing_answer(node, "it does not respond in time")),
+            Ok(answer) => answer.map_err(|why| why.message_or_default().to_owned()),
+            Err(_) => Err("it does not respond in time".to_owned()),
         }
     }
 

@@ -34,7 +34,12 @@ async fn find_registry(ctx: &Context) -> Result<NodeId, Failure> {
 
 async fn get(ctx: &Context, registry: NodeId, target: String) -> Result<Option<String>, Failure> {
     let response = ctx.ask_for_bytes(registry, Task::Registry(target)).await;
-    let mut response = response.map_err(Failure::unavailable)?;
+    let mut response = response.map_err(|why| {
+        Failure::unavailable(format!(
+            "The schema registry of broker {registry} cannot be read: {why}. \
+             It needs that broker, and the leader of the topic with the schemas."
+        ))
+    })?;
     let status = response.try_get_u16().unwrap_or(500);
     let text = String::from_utf8_lossy(&response);
     match status {

@@ -129,7 +129,7 @@ fn it_prefers_a_broker_with_the_newest_metadata_and_warns_if_there_is_none() {
     cluster.use_links();
     cluster.start_all();
     let create = |name| console.call("create-topic", json!({"name": name}));
-    let is_behind = |answer: &Value| answer["warnings"].to_string().contains("newest metadata");
+    let is_behind = |answer: &Value| answer["behind"].to_string().contains("newest metadata");
     console.wait_for("topics", json!({}), |_| true);
     // The console uses one of the two at first.
     for (behind, name) in [(2, "t"), (3, "u")] {
@@ -141,7 +141,10 @@ fn it_prefers_a_broker_with_the_newest_metadata_and_warns_if_there_is_none() {
     cluster.links().into_iter().for_each(Link::cut);
     create("v");
     console.wait_for("topics", json!({}), is_behind);
-    // This answer has no warnings of its own.
+    // The page takes each warning of a search for a partition that is left out.
+    let position = console.call("seek", json!({"topic": "t", "from": "earliest"}));
+    assert!(is_behind(&position), "{position}");
+    assert_eq!(position["warnings"], json!([]));
     assert!(is_behind(
         &console.call("topic-options", json!({"name": "t"}))
     ));
@@ -198,6 +201,57 @@ fn it_names_a_broker_that_lacks_the_listener_between_brokers() {
     console.wait_for("clients", json!({}), |it| {
         it["warnings"].to_string().contains(cause)
     });
+}
+
+#[test]
+fn it_names_two_brokers_that_advertise_the_same_address() {
+    skip_unless_barnabas!();
+    let mut cluster = prepare(&[Roles::Controller, Roles::Broker, Roles::Broker], &[]);
+    let copied = format!("PLAINTEXT://{}", cluster.node(2).bootstrap());
+    cluster
+        .node_mut(3)
+        .set_option("advertised.listeners", &copied);
+    let console = Console::enable(cluster.node_mut(1));
+    cluster.start_nodes(&[1, 2, 3]);
+    let cause = "brokers 2 and 3 advertise the same address";
+    console.wait_for("cluster", json!({}), |it| {
+        it["warnings"].to_string().contains(cause)
+    });
+}
+
+#[test]
+fn it_names_the_registry_when_its_only_broker_has_stopped() {
+    skip_unless_barnabas!();
+    let mut cluster = prepare(&[Roles::Controller, Roles::Broker, Roles::Broker], &[]);
+    let console = Console::enable(cluster.node_mut(1));
+    Registry::enable(cluster.node_mut(3));
+    cluster.start_all();
+    console.wait_for("session", json!({}), |it| it["hasRegistry"] == true);
+    cluster.stop(3);
+    let cause = "The schema registry of broker 3 cannot be read";
+    wait_until(cause, || {
+        console
+            .try_call("subjects", &json!({}))
+            .to_string()
+            .contains(cause)
+    });
+}
+
+#[test]
+fn it_is_closed_if_only_its_own_options_give_the_brokers_logins() {
+    skip_unless_barnabas!();
+    let mut cluster = prepare(&[Roles::Controller], &[]);
+    let controller = cluster.node_mut(1);
+    controller.set_option("inter.broker.listener.name", "NODES");
+    controller.set_option(
+        "listener.security.protocol.map",
+        "CONTROLLER:PLAINTEXT,NODES:SSL",
+    );
+    let console = Console::enable(controller);
+    cluster.start_all();
+    console.wait_until_open();
+    let failure = console.try_call("topics", &json!({})).to_string();
+    assert!(failure.contains("Correct that map"), "{failure}");
 }
 
 #[track_caller]
