@@ -350,16 +350,21 @@ impl<'a> Parser<'a> {
     fn string(&mut self) -> Result<String, Invalid> {
         let (bytes, mut text) = (self.text.as_bytes(), String::new());
         self.at += 1;
+        let mut start = self.at;
         loop {
-            let start = self.at;
-            while self.at < bytes.len() && !needs_escape(bytes[self.at]) {
-                self.at += 1;
-            }
+            let plain = bytes[self.at..].iter().take_while(|it| !needs_escape(**it));
+            self.at += plain.count();
             text.push_str(&self.text[start..self.at]);
             match bytes[self.at..] {
                 [b'"', ..] => {
                     self.at += 1;
                     return Ok(text);
+                }
+                // A stored schema is full of these. The quote is copied with the text after it.
+                [b'\\', b'"', ..] => {
+                    start = self.at + 1;
+                    self.at += 2;
+                    continue;
                 }
                 [b'\\', b'u', ..] => {
                     let units: Vec<_> = std::iter::from_fn(|| self.code_unit()).collect();
@@ -377,6 +382,7 @@ impl<'a> Parser<'a> {
                 }
                 _ => return self.expected("a closing quote"),
             }
+            start = self.at;
         }
     }
 
@@ -418,6 +424,13 @@ mod tests {
         let text = "\u{feff}{ \"b\": 1, \"a\": [1.50, 1e400, \"\\u00e9\\ud83d\\ude00\\/\\u001f\\n\"],\r\n\"b\": null }";
         let printed = Json::parse(text).unwrap().to_string();
         assert_eq!(printed, r#"{"b":null,"a":[1.50,1e400,"é😀/\u001F\n"]}"#);
+    }
+
+    #[test]
+    fn escaped_quotes_may_stand_anywhere() {
+        let json = Json::parse(r#""\"\"é\"\n\\\"\u0041\"""#).unwrap();
+        assert_eq!(json.as_str(), Some("\"\"é\"\n\\\"A\""));
+        assert!(Json::parse(r#""a\""#).is_err());
     }
 
     #[test]

@@ -1,6 +1,8 @@
 //! A parsed schema of any format.
 
-use std::hash::{DefaultHasher, Hasher};
+use std::hash::BuildHasher;
+
+use foldhash::quality::FixedState;
 
 use crate::avro::{self, Avro};
 use crate::comparison::Comparison;
@@ -183,32 +185,38 @@ impl Schema {
 /// A hash of the words of a schema, without their order and number. Another registry may have printed
 /// a schema in another way; this finds the candidates for its text without parsing them all.
 pub fn fingerprint(text: &str) -> u64 {
-    // Printers differ in which of these they write.
-    const IMPLIED: [&[u8]; 11] = [
-        b"type",
-        b"namespace",
-        b"syntax",
-        b"proto2",
-        b"message",
-        b"repeated",
-        b"map",
-        b"option",
-        b"map_entry",
-        b"key",
-        b"value",
-    ];
+    // A start does this for each schema, and hashes are quicker to sort than words. A collision only
+    // adds a candidate.
+    let hasher = FixedState::default();
     let words = text
         .as_bytes()
         .split(|it| !it.is_ascii_alphanumeric() && *it != b'_');
-    let mut words: Vec<_> = words.filter(|it| !it.is_empty()).collect();
-    words.sort_unstable();
-    words.dedup();
-    let mut hasher = DefaultHasher::new();
+    let mut hashes = Vec::new();
     for word in words {
-        if !IMPLIED.contains(&word) && word != b"true" && !word.ends_with(b"Entry") {
-            hasher.write(word);
-            hasher.write_u8(0);
+        if !word.is_empty() && !is_implied(word) {
+            hashes.push(hasher.hash_one(word));
         }
     }
-    hasher.finish()
+    hashes.sort_unstable();
+    hashes.dedup();
+    hasher.hash_one(hashes)
+}
+
+/// Whether printers differ in writing this word.
+fn is_implied(word: &[u8]) -> bool {
+    matches!(
+        word,
+        b"type"
+            | b"namespace"
+            | b"syntax"
+            | b"proto2"
+            | b"message"
+            | b"repeated"
+            | b"map"
+            | b"option"
+            | b"map_entry"
+            | b"key"
+            | b"value"
+            | b"true"
+    ) || word.ends_with(b"Entry")
 }
