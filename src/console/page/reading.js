@@ -160,7 +160,7 @@ async function follow({ topic, partition, filter }, update) {
     try {
       // Without a filter, a backlog would only pass through the list.
       if (!isFiltered && remaining(cursor) > 4 * FOLLOWED_MAX) {
-        state = update({ ...(await newest()), skipped: skipped + remaining(cursor), failure: null });
+        state = update({ behind: undefined, ...(await newest()), skipped: skipped + remaining(cursor), failure: null });
         continue;
       }
       const read = await call("records", { topic, cursor, filter, limit: CALL_RECORDS_MAX, follow: true, partition });
