@@ -393,7 +393,7 @@ impl Records {
         value.clear();
         match &self.payload {
             Payload::Letters(size) => {
-                // This crate is optimized for size, which inlines no closures.
+                // This crate is optimized for size, so a closure would be called for each letter.
                 value.resize(size.next_multiple_of(8), 0);
                 for word in value.as_chunks_mut().0 {
                     *word = next_random(&mut self.random).to_le_bytes();
