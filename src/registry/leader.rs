@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use crate::data::record::Record;
 use crate::error::Error;
 use crate::machine::{Advance, Outdated, Snapshot};
 use crate::routes::{self, Done, Environment, Permissions, Request, Response};
@@ -18,6 +17,7 @@ use barnabas_security::audit;
 use barnabas_security::authorizer::{Action, Authorizer};
 use barnabas_security::session::Caller;
 use barnabas_security::session::{ListenerKind, Session};
+use barnabas_subjects::record::Record;
 
 /// The name of the API in the logs of denials and changes.
 const API: &str = "SchemaRegistry";

@@ -3,7 +3,6 @@
 //! The leader of that topic executes all requests, and the other brokers forward theirs to it. Its
 //! leader epoch keeps a second writer out, and a response waits for the commit of its records.
 //!
-//! - `data`: the records, and the state that results from them; without I/O.
 //! - `routes`: turns a request into a response and records; without I/O.
 //! - `error`: the error codes.
 //! - `machine`: loads the topic and appends to it.
@@ -11,9 +10,9 @@
 //! - `service`: finds the leader, and repeats a request while that changes.
 //! - `peers`: the messages between brokers.
 //!
-//! `http/registry.rs` has the port and the login, and the crate `schemas` the three formats.
+//! `http/registry.rs` has the port and the login. The crate `subjects` has the records and the state
+//! that results from them, and `schemas` the three formats.
 
-mod data;
 mod error;
 mod leader;
 mod machine;

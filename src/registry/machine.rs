@@ -7,8 +7,6 @@ use std::time::Instant;
 
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
-use crate::data::record::Record;
-use crate::data::state::{Oddity, State};
 use barnabas_base::logging::warn;
 use barnabas_coordinator::entry::{JournalEntry, StoredRecord};
 use barnabas_coordinator::hosted::Hosted;
@@ -17,6 +15,8 @@ use barnabas_machine::request::Request;
 use barnabas_machine::{Machine, Now, Outcome, RequestId};
 use barnabas_metadata::names::SCHEMAS_TOPIC;
 use barnabas_protocol::codec::Malformed;
+use barnabas_subjects::record::Record;
+use barnabas_subjects::state::{Oddity, State};
 
 const LOGGER: &str = "barnabas::registry::machine";
 
@@ -106,7 +106,7 @@ impl RegistryMachine {
 
 impl Machine for RegistryMachine {
     type Event = Advance;
-    type Record = JournalEntry<Record>;
+    type Record = JournalEntry<TopicRecord>;
     type Response = Result<Snapshot, Outdated>;
     type Effect = ();
 
@@ -127,7 +127,7 @@ impl Machine for RegistryMachine {
                     write
                         .into_iter()
                         .flat_map(|it| it.1)
-                        .map(JournalEntry::Record),
+                        .map(|it| JournalEntry::Record(TopicRecord(it))),
                 );
                 // Each prefix of the records of a request leaves a valid state.
                 outcome.is_divisible = true;
@@ -141,11 +141,12 @@ impl Machine for RegistryMachine {
         outcome
     }
 
-    fn replay(&mut self, entry: &JournalEntry<Record>) {
+    fn replay(&mut self, entry: &JournalEntry<TopicRecord>) {
         // Confluent's registry also reads the records of open and aborted transactions.
         let (JournalEntry::Record(record) | JournalEntry::Transactional(_, record)) = entry else {
             return;
         };
+        let TopicRecord(record) = record;
         match &mut self.oddities {
             Some(oddities) => {
                 if let Err(oddity) = self.store.state.write().apply(record) {
@@ -172,7 +173,7 @@ impl Machine for RegistryMachine {
 }
 
 impl Hosted for RegistryMachine {
-    type Stored = Record;
+    type Stored = TopicRecord;
     type EffectContext = ();
 
     const TOPIC: &'static str = SCHEMAS_TOPIC;
@@ -202,17 +203,20 @@ impl Request<RegistryMachine> for Advance {
     }
 }
 
-impl StoredRecord for Record {
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct TopicRecord(Record);
+
+impl StoredRecord for TopicRecord {
     fn key(&self) -> Vec<u8> {
-        self.key.clone()
+        self.0.key.clone()
     }
 
     fn value(&self) -> Option<Vec<u8>> {
-        self.value.clone()
+        self.0.value.clone()
     }
 
     fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self>, Malformed> {
         let (key, value) = (key.to_vec(), value.map(<[u8]>::to_vec));
-        Ok(Some(Self { key, value }))
+        Ok(Some(Self(Record { key, value })))
     }
 }

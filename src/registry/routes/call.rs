@@ -5,14 +5,14 @@ use std::str::FromStr;
 use bytes::Bytes;
 use url::form_urlencoded;
 
-use crate::data::record::Record;
-use crate::data::state::State;
 use crate::error::{Error, Result};
 use barnabas_metadata::names::{SCHEMAS_TOPIC, validate_topic_name};
 use barnabas_schemas::json::Json;
 use barnabas_schemas::limits::Budget;
 use barnabas_security::acl::Operation;
 use barnabas_security::audit::Change;
+use barnabas_subjects::record::Record;
+use barnabas_subjects::state::State;
 
 #[derive(Clone, Debug)]
 pub struct Request {

@@ -6,12 +6,12 @@ use super::call::{Call, Done};
 use super::draft::Draft;
 use super::settings::Config;
 use super::stored;
-use crate::data::annotations::Annotations;
-use crate::data::state::{State, Version};
 use crate::error::{Error, Result};
 use barnabas_schemas::json::Json;
 use barnabas_schemas::limits::Budget;
 use barnabas_schemas::schema::Schema;
+use barnabas_subjects::annotations::Annotations;
+use barnabas_subjects::state::{State, Version};
 
 /// A check against many versions may take as long as so many single ones at their limit.
 const BUDGETS_MAX: usize = 8;

@@ -1,15 +1,16 @@
 //! The schema in the body of a request.
 
+use super::annotations;
 use super::call::{Call, number_at, unqualified};
 use super::settings::Config;
 use super::stored;
-use crate::data::annotations::{self, Annotations};
-use crate::data::content::{ANNOTATION_KEYS, Content, Printed, Reference};
 use crate::error::{Error, Result};
 use barnabas_schemas::json::Json;
 use barnabas_schemas::limits::{Budget, Invalid, shortened};
 use barnabas_schemas::schema::{Age, Format, Schema};
 use barnabas_security::acl::Operation;
+use barnabas_subjects::annotations::Annotations;
+use barnabas_subjects::content::{ANNOTATION_KEYS, Content, Printed, Reference};
 
 pub(super) struct Draft {
     format: Format,

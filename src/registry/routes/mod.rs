@@ -5,10 +5,12 @@
 //! - `call`: the parameters, the body and the permissions of a request.
 //! - `reads`: subjects, versions and ids.
 //! - `draft`: the schema in a request; `stored`: parses and finds those in the state.
+//! - `annotations`: checks the metadata and the rules in a request.
 //! - `register`: new versions; `compatibility`: their check.
 //! - `delete`: both kinds of deletion.
 //! - `settings`: configs and modes; `mode`: what a mode allows.
 
+mod annotations;
 mod call;
 mod compatibility;
 mod delete;

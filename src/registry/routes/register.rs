@@ -7,13 +7,13 @@ use super::draft::{Draft, Parsed};
 use super::mode::Mode;
 use super::settings::Config;
 use super::{compatibility, reads, stored};
-use crate::data::annotations::Annotations;
-use crate::data::content::Content;
-use crate::data::record::Key;
-use crate::data::state::{State, Version};
 use crate::error::{Error, Result};
 use barnabas_security::acl::Operation;
 use barnabas_security::audit::Change;
+use barnabas_subjects::annotations::Annotations;
+use barnabas_subjects::content::Content;
+use barnabas_subjects::record::Key;
+use barnabas_subjects::state::{State, Version};
 
 pub(super) fn look_up(call: &Call<'_>, subject: &str) -> Result<Done> {
     let (state, with_deleted) = (call.state, call.flag("deleted"));

@@ -1,16 +1,17 @@
 //! The config and the mode of a subject, or of all subjects that have none of their own.
 
+use super::annotations;
 use super::call::{Call, Done, unqualified};
 use super::delete;
 use super::mode::Mode;
-use crate::data::annotations::{self, Annotations};
-use crate::data::record::Key;
-use crate::data::state::State;
 use crate::error::{Error, Result};
 use barnabas_schemas::json::{Json, Object};
 use barnabas_schemas::level::{Level, Policy};
 use barnabas_security::acl::Operation;
 use barnabas_security::audit::Change;
+use barnabas_subjects::annotations::Annotations;
+use barnabas_subjects::record::Key;
+use barnabas_subjects::state::State;
 
 /// The name of the level in records and in responses to GET, and that in PUT.
 const LEVEL: &str = "compatibilityLevel";

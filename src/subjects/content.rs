@@ -4,47 +4,47 @@ use std::sync::OnceLock;
 
 use md5::{Digest, Md5};
 
-use super::annotations::Annotations;
+use crate::annotations::Annotations;
 use barnabas_schemas::json::Json;
 use barnabas_schemas::schema::{Format, fingerprint};
 
-pub(crate) type Hash = [u8; 16];
+pub type Hash = [u8; 16];
 
-pub(crate) const ANNOTATION_KEYS: [&str; 2] = ["metadata", "ruleSet"];
+pub const ANNOTATION_KEYS: [&str; 2] = ["metadata", "ruleSet"];
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Reference {
-    pub(crate) name: String,
-    pub(crate) subject: String,
-    pub(crate) version: i32,
+pub struct Reference {
+    pub name: String,
+    pub subject: String,
+    pub version: i32,
 }
 
 #[derive(Debug)]
-pub(crate) struct Content {
+pub struct Content {
     /// Another registry may have stored a type that is unknown here.
-    pub(crate) type_name: String,
-    pub(crate) text: String,
-    pub(crate) references: Vec<Reference>,
-    pub(crate) annotations: Annotations,
-    pub(crate) guid: Hash,
-    pub(crate) fingerprint: u64,
+    pub type_name: String,
+    pub text: String,
+    pub references: Vec<Reference>,
+    pub annotations: Annotations,
+    pub guid: Hash,
+    pub fingerprint: u64,
     /// The hashes of the text as it is printed here; `None` if it cannot be parsed. A schema is parsed
     /// only when it is a candidate for a request, so that loading is quick.
-    pub(crate) printed: OnceLock<Option<Printed>>,
+    pub printed: OnceLock<Option<Printed>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Printed {
-    pub(crate) canonical: Hash,
-    pub(crate) essence: Hash,
+pub struct Printed {
+    pub canonical: Hash,
+    pub essence: Hash,
 }
 
-pub(crate) fn hash(text: &str) -> Hash {
+pub fn hash(text: &str) -> Hash {
     Md5::digest(text).into()
 }
 
 impl Reference {
-    pub(crate) fn read(json: &Json) -> Option<Self> {
+    pub fn read(json: &Json) -> Option<Self> {
         let version = json.get("version")?;
         Some(Self {
             name: json.text_at("name")?.to_owned(),
@@ -57,7 +57,7 @@ impl Reference {
 }
 
 impl Content {
-    pub(crate) fn new(
+    pub fn new(
         type_name: &str,
         text: String,
         references: Vec<Reference>,
@@ -85,22 +85,22 @@ impl Content {
         }
     }
 
-    pub(crate) fn format(&self) -> Option<Format> {
+    pub fn format(&self) -> Option<Format> {
         Format::parse(&self.type_name)
     }
 
     /// Whether all but the text is equal. Equal GUIDs prove nothing, since MD5 has collisions.
-    pub(crate) fn has_context_of(&self, other: &Self) -> bool {
+    pub fn has_context_of(&self, other: &Self) -> bool {
         (&self.type_name, &self.references, &self.annotations)
             == (&other.type_name, &other.references, &other.annotations)
     }
 
-    pub(crate) fn is_same(&self, other: &Self) -> bool {
+    pub fn is_same(&self, other: &Self) -> bool {
         self.text == other.text && self.has_context_of(other)
     }
 
     /// Adds the members that records and responses share.
-    pub(crate) fn add_to(&self, json: &mut Json, text: &str) {
+    pub fn add_to(&self, json: &mut Json, text: &str) {
         let references = self.references.iter().map(|it| {
             Json::object([
                 ("name", it.name.as_str().into()),

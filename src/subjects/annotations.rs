@@ -2,14 +2,12 @@
 
 use std::collections::HashSet;
 
-use crate::error::{Error, Result};
 use barnabas_schemas::json::{Json, Object};
-use barnabas_schemas::limits::shortened;
 
 /// The property in which a client can ask for the number of the version.
 const VERSION: &str = "confluent:version";
-const RULE_LISTS: [&str; 3] = ["migrationRules", "domainRules", "encodingRules"];
-const RULE_FIELDS: [&str; 10] = [
+pub const RULE_LISTS: [&str; 3] = ["migrationRules", "domainRules", "encodingRules"];
+pub const RULE_FIELDS: [&str; 10] = [
     "name",
     "doc",
     "kind",
@@ -22,71 +20,15 @@ const RULE_FIELDS: [&str; 10] = [
     "onFailure",
 ];
 
-/// Refuses annotations in a request that would keep typed clients from reading any list with them.
-pub(crate) fn check(body: &Json, keys: [&str; 2]) -> Result<()> {
-    let (metadata, rule_set) = (body.get(keys[0]), body.get(keys[1]));
-    let is_scalar = |it: &Json| it.as_object().is_none() && it.as_array().is_none();
-    let is_list = |it: &Json| it.as_array().is_some_and(|it| it.iter().all(is_scalar));
-    let is_map = |it: &Json| it.as_object().is_some_and(|it| it.values().all(is_scalar));
-    let has_lists = |it: &Json| it.as_object().is_some_and(|it| it.values().all(is_list));
-    let is_object = |it: &Json| it.as_object().is_some();
-    let has_objects = |it: &Json| it.as_array().is_some_and(|it| it.iter().all(is_object));
-    let member = |parent: Option<&Json>, key, fits: &dyn Fn(&Json) -> bool, expected| match parent
-        .and_then(|it| it.get(key))
-        .is_none_or(fits)
-    {
-        true => Ok(()),
-        false => Err(Error::wrong_field(key, expected)),
-    };
-    for key in keys {
-        member(Some(body), key, &is_object, "an object")?;
-    }
-    member(
-        metadata,
-        "tags",
-        &has_lists,
-        "an object with arrays of strings",
-    )?;
-    member(metadata, "properties", &is_map, "an object with strings")?;
-    member(metadata, "sensitive", &is_list, "an array of strings")?;
-    for list in RULE_LISTS {
-        member(rule_set, list, &has_objects, "an array of objects")?;
-        let modes = match list {
-            "migrationRules" => ["UPGRADE", "DOWNGRADE", "UPDOWN"],
-            _ => ["WRITE", "READ", "WRITEREAD"],
-        };
-        let mut names = HashSet::new();
-        let rules = rule_set.and_then(|it| it.get(list)?.as_array());
-        for rule in rules.unwrap_or_default() {
-            for key in RULE_FIELDS {
-                match key {
-                    "tags" => member(Some(rule), key, &is_list, "an array of strings"),
-                    "params" => member(Some(rule), key, &is_map, "an object with strings"),
-                    _ => member(Some(rule), key, &is_scalar, "a string"),
-                }?;
-            }
-            let name = rule.text_at("name").unwrap_or_default();
-            let refusal = |why: &str| Err(Error::invalid_rule(shortened(name), why));
-            if name.is_empty() || !names.insert(name) {
-                return refusal("each rule of a list needs a name of its own");
-            }
-            if rule.text_at("mode").is_some_and(|it| !modes.contains(&it)) {
-                return refusal(&format!("the modes of {list} are {}", modes.join(", ")));
-            }
-        }
-    }
-    Ok(())
-}
-
 /// Each is an object or null, in a form in which equal ones are equal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Annotations {
-    pub(crate) metadata: Json,
-    pub(crate) rule_set: Json,
+pub struct Annotations {
+    pub metadata: Json,
+    pub rule_set: Json,
 }
 
 impl Annotations {
-    pub(crate) fn read(json: &Json, [metadata, rule_set]: [&str; 2]) -> Self {
+    pub fn read(json: &Json, [metadata, rule_set]: [&str; 2]) -> Self {
         let read = |key| json.get(key).map(|it| tidy(it, key)).unwrap_or_default();
         Self {
             metadata: read(metadata),
@@ -95,7 +37,7 @@ impl Annotations {
     }
 
     /// Takes from `earlier` what these lack as a whole.
-    pub(crate) fn or(&self, earlier: &Self) -> Self {
+    pub fn or(&self, earlier: &Self) -> Self {
         let pick =
             |own: &Json, earlier: &Json| if *own == Json::Null { earlier } else { own }.clone();
         Self {
@@ -105,7 +47,7 @@ impl Annotations {
     }
 
     /// Adds the entries and rules of `later`, which replace those with the same names.
-    pub(crate) fn merged(&self, later: &Self) -> Self {
+    pub fn merged(&self, later: &Self) -> Self {
         let merge = |earlier: &Json, later: &Json| {
             let mut merged = earlier.clone();
             let (Some(members), Some(later)) = (merged.as_object_mut(), later.as_object()) else {
@@ -122,15 +64,15 @@ impl Annotations {
         }
     }
 
-    pub(crate) fn property(&self, name: &str) -> Option<&str> {
+    pub fn property(&self, name: &str) -> Option<&str> {
         self.metadata.get("properties")?.text_at(name)
     }
 
-    pub(crate) fn version(&self) -> Option<i32> {
+    pub fn version(&self) -> Option<i32> {
         self.property(VERSION)?.parse().ok()
     }
 
-    pub(crate) fn with_version(&self, version: Option<i32>) -> Self {
+    pub fn with_version(&self, version: Option<i32>) -> Self {
         let mut metadata = self.metadata.as_object().cloned().unwrap_or_default();
         let mut properties = metadata
             .get("properties")
@@ -147,7 +89,7 @@ impl Annotations {
         }
     }
 
-    pub(crate) fn has_rule_of_type(&self, wanted: &str) -> bool {
+    pub fn has_rule_of_type(&self, wanted: &str) -> bool {
         self.rules().any(|it| it.text_at("type") == Some(wanted))
     }
 

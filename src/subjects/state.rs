@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use super::annotations::Annotations;
-use super::content::{ANNOTATION_KEYS, Content, Hash, Reference};
-use super::record::{Key, Record};
+use crate::annotations::Annotations;
+use crate::content::{ANNOTATION_KEYS, Content, Hash, Reference};
+use crate::record::{Key, Record};
 use barnabas_schemas::json::{Json, Object};
 use barnabas_schemas::schema::Format;
 
@@ -22,27 +22,27 @@ const KNOWN_FIELDS: [&str; 9] = [
 ];
 
 #[derive(Clone, Debug)]
-pub(crate) struct Version {
-    pub(crate) number: i32,
-    pub(crate) id: i32,
-    pub(crate) content: Arc<Content>,
-    pub(crate) is_deleted: bool,
+pub struct Version {
+    pub number: i32,
+    pub id: i32,
+    pub content: Arc<Content>,
+    pub is_deleted: bool,
     /// The members of its record that are not used here. They stay when the record is written again.
-    pub(crate) other_fields: Vec<(String, Json)>,
+    pub other_fields: Vec<(String, Json)>,
 }
 
 #[derive(Debug)]
-pub(crate) struct Registered {
-    pub(crate) content: Arc<Content>,
+pub struct Registered {
+    pub content: Arc<Content>,
     /// The subjects and versions that have this id.
-    pub(crate) uses: BTreeSet<(String, i32)>,
+    pub uses: BTreeSet<(String, i32)>,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct State {
+pub struct State {
     /// The versions of each subject, in order. No list is empty.
-    pub(crate) subjects: BTreeMap<String, Vec<Version>>,
-    pub(crate) ids: HashMap<i32, Registered>,
+    pub subjects: BTreeMap<String, Vec<Version>>,
+    pub ids: HashMap<i32, Registered>,
     by_guid: BTreeSet<(Hash, i32)>,
     by_fingerprint: BTreeSet<(u64, i32)>,
     /// Each referenced subject and version, with an id that refers to it.
@@ -51,12 +51,12 @@ pub(crate) struct State {
     modes: HashMap<Option<String>, String>,
     /// The bytes of keys that older or other registries have written in another way.
     spellings: HashMap<Key, Vec<Vec<u8>>>,
-    pub(crate) highest_id: i32,
+    pub highest_id: i32,
 }
 
 /// Why a record has no effect, or not the whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Oddity {
+pub enum Oddity {
     UnknownKey,
     InvalidValue,
     OtherContext,
@@ -64,7 +64,7 @@ pub(crate) enum Oddity {
 }
 
 impl Oddity {
-    pub(crate) fn describe(self) -> &'static str {
+    pub fn describe(self) -> &'static str {
         match self {
             Self::UnknownKey => "have a key of an unknown type, and are skipped",
             Self::InvalidValue => "have an invalid value, and are skipped",
@@ -75,7 +75,7 @@ impl Oddity {
 }
 
 impl Version {
-    pub(crate) fn to_record(&self, subject: &str) -> Record {
+    pub fn to_record(&self, subject: &str) -> Record {
         let content = &self.content;
         let mut value = Json::object([
             ("subject", subject.into()),
@@ -131,7 +131,7 @@ impl Version {
 
 // Records.
 impl State {
-    pub(crate) fn apply(&mut self, record: &Record) -> Result<(), Oddity> {
+    pub fn apply(&mut self, record: &Record) -> Result<(), Oddity> {
         let parse = |bytes| Json::parse_stored(str::from_utf8(bytes).ok()?).ok();
         let json = parse(&record.key).ok_or(Oddity::UnknownKey)?;
         if json
@@ -269,7 +269,7 @@ impl State {
     }
 
     /// One for each spelling of the key, or compaction would bring an older value back.
-    pub(crate) fn tombstones(&self, key: &Key) -> impl Iterator<Item = Record> + use<> {
+    pub fn tombstones(&self, key: &Key) -> impl Iterator<Item = Record> + use<> {
         let others = self.spellings.get(key).cloned().unwrap_or_default();
         others
             .into_iter()
@@ -281,12 +281,12 @@ impl State {
 // Lookups.
 impl State {
     /// With the soft-deleted ones.
-    pub(crate) fn versions(&self, subject: &str) -> &[Version] {
+    pub fn versions(&self, subject: &str) -> &[Version] {
         self.subjects.get(subject).map_or(&[], Vec::as_slice)
     }
 
     /// The latest is first.
-    pub(crate) fn newest_first(
+    pub fn newest_first(
         &self,
         subject: &str,
         with_deleted: bool,
@@ -297,11 +297,11 @@ impl State {
             .filter(move |it| with_deleted || !it.is_deleted)
     }
 
-    pub(crate) fn latest(&self, subject: &str) -> Option<&Version> {
+    pub fn latest(&self, subject: &str) -> Option<&Version> {
         self.newest_first(subject, false).next()
     }
 
-    pub(crate) fn version(&self, subject: &str, number: i32) -> Option<&Version> {
+    pub fn version(&self, subject: &str, number: i32) -> Option<&Version> {
         let versions = self.versions(subject);
         versions.get(
             versions
@@ -311,7 +311,7 @@ impl State {
     }
 
     /// The soft-deleted versions of one subject, or of all.
-    pub(crate) fn deleted_versions(&self, subject: Option<&str>) -> Vec<(String, i32)> {
+    pub fn deleted_versions(&self, subject: Option<&str>) -> Vec<(String, i32)> {
         let subjects = self
             .subjects
             .iter()
@@ -324,11 +324,7 @@ impl State {
             .collect()
     }
 
-    pub(crate) fn uses(
-        &self,
-        id: i32,
-        with_deleted: bool,
-    ) -> impl Iterator<Item = (&str, &Version)> {
+    pub fn uses(&self, id: i32, with_deleted: bool) -> impl Iterator<Item = (&str, &Version)> {
         let uses = self.ids.get(&id).into_iter().flat_map(|it| &it.uses);
         let uses = uses.filter_map(|(subject, number)| {
             Some((subject.as_str(), self.version(subject, *number)?))
@@ -337,11 +333,7 @@ impl State {
     }
 
     /// The versions of one subject that have an id; the latest is first.
-    pub(crate) fn uses_in<'a>(
-        &'a self,
-        id: i32,
-        subject: &'a str,
-    ) -> impl Iterator<Item = &'a Version> {
+    pub fn uses_in<'a>(&'a self, id: i32, subject: &'a str) -> impl Iterator<Item = &'a Version> {
         let range = (subject.to_owned(), i32::MIN)..=(subject.to_owned(), i32::MAX);
         let uses = self.ids.get(&id).map(|it| it.uses.range(range).rev());
         uses.into_iter()
@@ -349,34 +341,30 @@ impl State {
             .filter_map(move |it| self.version(subject, it.1))
     }
 
-    pub(crate) fn ids_with_guid(&self, guid: Hash) -> impl Iterator<Item = i32> + use<'_> {
+    pub fn ids_with_guid(&self, guid: Hash) -> impl Iterator<Item = i32> + use<'_> {
         self.by_guid
             .range((guid, i32::MIN)..=(guid, i32::MAX))
             .map(|it| it.1)
     }
 
-    pub(crate) fn ids_with_fingerprint(&self, words: u64) -> impl Iterator<Item = i32> + use<'_> {
+    pub fn ids_with_fingerprint(&self, words: u64) -> impl Iterator<Item = i32> + use<'_> {
         self.by_fingerprint
             .range((words, i32::MIN)..=(words, i32::MAX))
             .map(|it| it.1)
     }
 
-    pub(crate) fn referrers(
-        &self,
-        subject: &str,
-        number: i32,
-    ) -> impl Iterator<Item = i32> + use<'_> {
+    pub fn referrers(&self, subject: &str, number: i32) -> impl Iterator<Item = i32> + use<'_> {
         let bound = |id| (subject.to_owned(), number, id);
         self.referrers
             .range(bound(i32::MIN)..=bound(i32::MAX))
             .map(|it| it.2)
     }
 
-    pub(crate) fn config(&self, subject: Option<&str>) -> Option<&Object> {
+    pub fn config(&self, subject: Option<&str>) -> Option<&Object> {
         self.configs.get(&subject.map(str::to_owned))
     }
 
-    pub(crate) fn mode(&self, subject: Option<&str>) -> Option<&str> {
+    pub fn mode(&self, subject: Option<&str>) -> Option<&str> {
         self.modes
             .get(&subject.map(str::to_owned))
             .map(String::as_str)
