@@ -1,5 +1,6 @@
 //! One request with what it may use, and its result.
 
+use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use bytes::Bytes;
@@ -85,28 +86,32 @@ pub(super) struct Call<'a> {
     pub(super) state: &'a State,
     pub(super) budget: Budget,
     permissions: &'a dyn Permissions,
-    query: Vec<(String, String)>,
+    /// A list reads parameters for each of its items, so that must not cost more in a long query.
+    query: BTreeMap<String, Vec<String>>,
     body: &'a [u8],
 }
 
 impl<'a> Call<'a> {
     pub(super) fn new(environment: Environment<'a>, query: &str, body: &'a [u8]) -> Self {
+        let mut values = BTreeMap::<_, Vec<_>>::new();
+        for (name, value) in form_urlencoded::parse(query.as_bytes()).into_owned() {
+            values.entry(name).or_default().push(value);
+        }
         Self {
             state: environment.state,
             budget: Budget::new(),
             permissions: environment.permissions,
-            query: form_urlencoded::parse(query.as_bytes())
-                .into_owned()
-                .collect(),
+            query: values,
             body,
         }
     }
 
     pub(super) fn parameters(&self, name: &'static str) -> impl Iterator<Item = &str> {
         self.query
-            .iter()
-            .filter(move |it| it.0 == name)
-            .map(|it| it.1.as_str())
+            .get(name)
+            .into_iter()
+            .flatten()
+            .map(String::as_str)
     }
 
     pub(super) fn parameter(&self, name: &'static str) -> Option<&str> {

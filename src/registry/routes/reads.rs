@@ -1,5 +1,6 @@
 //! Requests for subjects, versions and ids. A list omits what the caller may not see.
 
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use uuid::Uuid;
@@ -184,9 +185,12 @@ pub(super) fn referrers(call: &Call<'_>, subject: &str, number: Option<i32>) -> 
 
 pub(super) fn by_metadata(call: &Call<'_>, subject: &str) -> Result<Done> {
     require_subject(call, subject, call.flag("deleted"))?;
+    let wanted = BTreeSet::from_iter(call.parameters("key").zip(call.parameters("value")));
     let matches = |version: &&Version| {
-        let mut wanted = call.parameters("key").zip(call.parameters("value"));
-        wanted.all(|(key, value)| version.content.annotations.property(key) == Some(value))
+        let annotations = &version.content.annotations;
+        wanted
+            .iter()
+            .all(|&(key, value)| annotations.property(key) == Some(value))
     };
     let found = call
         .state

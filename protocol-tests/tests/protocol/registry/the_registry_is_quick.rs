@@ -77,6 +77,24 @@ fn fifty_thousand_schemas_load_in_2_s_and_slow_no_lookup() {
 }
 
 #[test]
+fn a_long_query_does_not_slow_a_list() {
+    skip_unless_barnabas!();
+    let (_broker, registry) = start_with_schemas(25_000);
+    let targets = ["", &"&a".repeat(3000)].map(|it| format!("/subjects?offset=5000{it}"));
+    let mut times = [(); 2].map(|()| Vec::new());
+    for _ in 0..9 {
+        for (target, times) in targets.iter().zip(&mut times) {
+            let began = Instant::now();
+            assert_eq!(registry.get(target), json!(["s999"]));
+            times.push(began.elapsed());
+        }
+    }
+    let [short, long] = times.map(median);
+    println!("a list takes {short:?}, and with 3,000 parameters {long:?}");
+    assert!(long < short * 5);
+}
+
+#[test]
 fn dev_is_ready_in_1_2_times_the_time() {
     skip_unless_barnabas!();
     let mut times = [(); 2].map(|()| Vec::new());
