@@ -37,7 +37,7 @@ async fn get(ctx: &Context, registry: NodeId, target: String) -> Result<Option<S
     let mut response = response.map_err(|why| {
         Failure::unavailable(format!(
             "The schema registry of broker {registry} cannot be read: {why}. \
-             It needs that broker, and the leader of the topic with the schemas."
+             If this lasts, check that broker and the leader of the topic with the schemas."
         ))
     })?;
     let status = response.try_get_u16().unwrap_or(500);

@@ -26,7 +26,6 @@ import { sleep, untilVisible } from "./polling.js";
  * @property {number} skipped the offsets that following has passed over to keep up
  * @property {string[]} warnings what the last call could not read yet
  * @property {string[]} losses what any call has passed over for good
- * @property {string} [behind] the notice of a controller that the brokers lack its newest metadata
  * @property {Failure?} failure
  */
 /** @typedef {(change: Partial<Reading>) => Reading} Update Throws if the reading was cancelled. */
@@ -119,9 +118,9 @@ async function readNewest({ topic, partition }, update) {
 async function search(selection, update) {
   const { topic, partition, from, value } = selection;
   update({ phase: "searching" });
-  const { cursor, warnings, behind } = await call("seek", { topic, partition, from, value });
+  const { cursor, warnings } = await call("seek", { topic, partition, from, value });
   // A partition that cannot be read now is not in the cursor.
-  update({ cursor, behind, losses: warnings.map((why) => `${why} The search leaves it out.`), offsets: remaining(cursor) });
+  update({ cursor, losses: warnings.map((why) => `${why} The search leaves it out.`), offsets: remaining(cursor) });
   await continueSearch(selection, update);
 }
 
@@ -140,7 +139,6 @@ async function continueSearch({ topic, filter }, update) {
       scannedBytes: state.scannedBytes + read.scannedBytes,
       warnings: read.warnings,
       losses: read.losses,
-      behind: read.behind,
     });
     if (remaining(read.cursor) === before) await sleep(PAUSE_MS).then(() => update({}));
   }
@@ -160,14 +158,14 @@ async function follow({ topic, partition, filter }, update) {
     try {
       // Without a filter, a backlog would only pass through the list.
       if (!isFiltered && remaining(cursor) > 4 * FOLLOWED_MAX) {
-        state = update({ behind: undefined, ...(await newest()), skipped: skipped + remaining(cursor), failure: null });
+        state = update({ ...(await newest()), skipped: skipped + remaining(cursor), failure: null });
         continue;
       }
       const read = await call("records", { topic, cursor, filter, limit: CALL_RECORDS_MAX, follow: true, partition });
       const arrived = read.records.reverse().sort((a, b) => Number(b.timestamp) - Number(a.timestamp));
       const kept = fitting([...arrived, ...records].slice(0, FOLLOWED_MAX));
-      const { warnings, losses, behind } = read;
-      state = update({ records: kept, cursor: read.cursor, warnings, losses, behind, failure: null });
+      const { warnings, losses } = read;
+      state = update({ records: kept, cursor: read.cursor, warnings, losses, failure: null });
     } catch (thrown) {
       const failure = Failure.from(thrown);
       if (failure.isLasting) throw failure;

@@ -45,7 +45,7 @@
  * @typedef {{partition: number, offset: string, timestamp: string, key: Data?, value: Data?,
  *   headers: {name: string, value: Data?}[], cut: boolean}} KafkaRecord
  */
-/** @typedef {{cursor: Range[], warnings: string[], behind?: string}} Position */
+/** @typedef {{cursor: Range[], warnings: string[]}} Position */
 /**
  * @typedef {{node: number, host: string, user: string, listener: string, clientId: string?, library: string?,
  *   libraryVersion: string?, connections: number, since: number?}} Client

@@ -60,7 +60,7 @@ export const Records = component(
       SearchForm({ topic, follows: selection.follows, restart: reading.restart }),
       failed(reading.failure, reading.phase === "failed" ? retryOf(reading, selection) : undefined),
       failed(action.failure),
-      warnings([...reading.losses, ...reading.warnings, reading.behind]),
+      warnings([...reading.losses, ...reading.warnings]),
       h("div.tools",
         h("div.progress", progress(reading)),
         h("div.inline", select("Show as", { value: format, set: (format) => setQuery({ format }) }, FORMATS)),
