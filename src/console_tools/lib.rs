@@ -1,5 +1,5 @@
-//! The tools that write and read records. They work on each record, so this crate is optimized, unlike
-//! that of the other tools.
+//! The tools that write and read records. They work on each record, so this crate is optimized for
+//! size, while that of the other tools is not optimized.
 //!
 //! - `producer`, `consumer`, `share_consumer`, `producer_perf`, `consumer_perf`: one tool each.
 //! - `producer_settings`, `consumer_settings`: the options of Java's clients for ours.

@@ -6,7 +6,9 @@ use barnabas_schemas::json::{Json, Object};
 
 /// The property in which a client can ask for the number of the version.
 const VERSION: &str = "confluent:version";
+/// The members of a rule set that have rules.
 pub const RULE_LISTS: [&str; 3] = ["migrationRules", "domainRules", "encodingRules"];
+/// The members of a rule, in the order in which they count for the GUID.
 pub const RULE_FIELDS: [&str; 10] = [
     "name",
     "doc",
