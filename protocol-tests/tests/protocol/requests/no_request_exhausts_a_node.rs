@@ -147,11 +147,15 @@ fn cost_of(node: &mut Broker, port: u16, frame: &[u8]) -> Cost {
         lines: after.lines - before.lines,
     };
     if cost.memory_mib > 2 || cost.stored_bytes > 0 {
-        node.kill();
-        std::fs::remove_dir_all(node.log_dir()).unwrap();
-        restart_with_group(node);
+        renew(node);
     }
     cost
+}
+
+fn renew(node: &mut Broker) {
+    node.kill();
+    std::fs::remove_dir_all(node.log_dir()).unwrap();
+    restart_with_group(node);
 }
 
 /// Too much memory asks for a larger number in `src/protocol/layout/requests.txt`.
@@ -168,7 +172,16 @@ fn costs_grow_with_a_request_and_stay_near_its_estimate() {
             .zip(&wholes)
             .filter(|it| it.0.shape != Shape::FalseLength)
         {
-            let [small, large] = [tenth, whole].map(|it| cost_of(&mut node, port, &it.frame));
+            let mut costs = [tenth, whole].map(|it| cost_of(&mut node, port, &it.frame));
+            // Memory is measured in whole MiB above the peak, and small requests before may have
+            // raised that enough to hide the tenth.
+            let grows_too_much =
+                |[small, large]: &[Cost; 2]| large.memory_mib > 10 * (small.memory_mib + 2);
+            if grows_too_much(&costs) {
+                renew(&mut node);
+                costs[0] = cost_of(&mut node, port, &tenth.frame);
+            }
+            let [small, large] = &costs;
             let row = format!("{}: {small:?}, {large:?}", whole.description);
             println!("{row}");
             factors.push(
@@ -177,9 +190,8 @@ fn costs_grow_with_a_request_and_stay_near_its_estimate() {
                     .div_duration_f64(small.cpu.max(Duration::from_micros(1))),
             );
             // Caches and noise need the margin. Quadratic work would take a hundred times as long.
-            // Memory is measured in whole MiB, above what the node has freed before.
             if large.cpu > 20 * small.cpu + Duration::from_millis(50)
-                || large.memory_mib > 10 * (small.memory_mib + 2)
+                || grows_too_much(&costs)
                 || large.memory_mib * MIB > limit * 3 / 2
                 || large.stored_bytes > limit as u64
                 || large.lines > 200
