@@ -195,9 +195,16 @@ impl Connection {
         }
         let length = u32::from_be_bytes(length) as usize;
         assert!(length < 1 << 30, "a frame of {length} bytes");
-        let mut frame = vec![0; length];
-        self.stream.read_exact(&mut frame)?;
-        Ok(Some(frame.into()))
+        // Zeroing the frame first would take CPU time from a broker whose rate is measured.
+        let mut frame = Vec::with_capacity(length);
+        match (&mut self.stream)
+            .take(length as u64)
+            .read_to_end(&mut frame)?
+            == length
+        {
+            true => Ok(Some(frame.into())),
+            false => Err(ErrorKind::UnexpectedEof.into()),
+        }
     }
 
     /// Returns whether the broker neither responds nor closes the connection for this long.

@@ -53,26 +53,36 @@ fn a_consumer_gets_0_7_times_the_rate_of_a_parallel_download() {
         curl.args(["--output", "/dev/null", "--write-out", "%{size_download}\n"]);
         curl.args(curl_arguments(&proxy.address, &key));
     }
-    let began = Instant::now();
-    let sizes = run("curl", &mut curl, b"", LIMIT).expect_success().text();
-    let download = began.elapsed();
-    let bytes: usize = sizes.lines().map(|it| it.parse::<usize>().unwrap()).sum();
-    assert_eq!(i64::try_from(bytes / batch_bytes), Ok(end));
-
-    let (began, mut offset) = (Instant::now(), 0);
-    while offset < end {
-        assert!(began.elapsed() < LIMIT, "the consumer is at {offset}");
-        let mut request = fetch(topic.name, offset);
-        // The default of clients.
-        request.topics[0].partitions[0].partition_max_bytes = 1 << 20;
-        let row = client.call(12, &request).responses[0].partitions.remove(0);
-        assert_eq!(row.error_code, 0);
-        offset += i64::try_from(row.records.unwrap_or_default().len() / batch_bytes).unwrap();
-    }
-    let consumer = began.elapsed();
-    let ratio = download.div_duration_f64(consumer);
-    println!("{bytes} bytes: download {download:?}, consumer {consumer:?}, ratio {ratio:.2}");
-    assert!(ratio >= 0.7);
+    let mut download = || {
+        let began = Instant::now();
+        let sizes = run("curl", &mut curl, b"", LIMIT).expect_success().text();
+        let bytes: usize = sizes.lines().map(|it| it.parse::<usize>().unwrap()).sum();
+        assert_eq!(i64::try_from(bytes / batch_bytes), Ok(end));
+        began.elapsed()
+    };
+    let mut consume = || {
+        let (began, mut offset) = (Instant::now(), 0);
+        while offset < end {
+            assert!(began.elapsed() < LIMIT, "the consumer is at {offset}");
+            let mut request = fetch(topic.name, offset);
+            // The default of clients.
+            request.topics[0].partitions[0].partition_max_bytes = 1 << 20;
+            let row = client.call(12, &request).responses[0].partitions.remove(0);
+            assert_eq!(row.error_code, 0);
+            offset += i64::try_from(row.records.unwrap_or_default().len() / batch_bytes).unwrap();
+        }
+        began.elapsed()
+    };
+    // The speed of a shared machine changes within seconds. Each round starts at records that have
+    // left the cache.
+    let mut ratios = [(); 5].map(|()| {
+        let (download, consumer) = (download(), consume());
+        let ratio = download.div_duration_f64(consumer);
+        println!("download {download:?}, consumer {consumer:?}, ratio {ratio:.2}");
+        ratio
+    });
+    ratios.sort_by(f64::total_cmp);
+    assert!(ratios[2] >= 0.7, "{ratios:.2?}");
 }
 
 #[test]
