@@ -145,6 +145,12 @@ fn bitnamis_entry_point_runs_init_scripts_and_keeps_data_in_a_volume() {
     wait_until_healthy(&node);
     let files = "ls /opt/bitnami/kafka/config/mark /var/lib/kafka/data/meta.properties";
     shell(&node, files).expect_success();
+
+    let scripts = format!("--volume={path}:/docker-entrypoint-initdb.d");
+    let open = "--env=KAFKA_CFG_ALLOW_EVERYONE_IF_NO_ACL_FOUND=true";
+    let output = docker(&["run", "--rm", "--network=none", &scripts, open, image]);
+    let is_refused = !output.status.success() && output.all_text().contains("added no ACL");
+    assert!(is_refused, "{}", output.all_text());
 }
 
 /// The default of the module of Testcontainers for .NET.
