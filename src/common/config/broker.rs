@@ -36,6 +36,7 @@ impl BrokerConfig {
         let warnings = find_warnings(&given);
         let mut config = Self::from_values(given)?;
         config.implied = implied_options(properties);
+        config.order = properties.iter().map(|(name, _)| name.clone()).collect();
         Ok((config, warnings))
     }
 

@@ -48,6 +48,8 @@ node_keys! {
         console: Option<HttpAddress>,
         /// Which of `node.id`, `process.roles` and `log.dirs` the operator has left to a default.
         implied: Vec<&'static str>,
+        /// The names of the options at the start, in the order in which they replace each other.
+        order: Vec<String>,
         /// The value of the variable `CLUSTER_ID` at the start.
         cluster_id_variable: Option<String>,
         /// The options that `KAFKA_CFG_*` variables have set at the start, each with its variable.

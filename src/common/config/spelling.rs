@@ -20,46 +20,84 @@ pub struct Misspelling {
     pub(crate) meant: &'static str,
 }
 
+/// What a value would change, if its option were spelled right.
+enum Effect {
+    /// The node would admit no fewer clients, and keep no more data.
+    Harmless,
+    Protects,
+    Unknown,
+}
+
 impl BrokerConfig {
-    /// Finds a misspelling of one of these options that matters: the option is not set under its
-    /// right name either, and the node would be safer with the wanted value.
+    /// Finds a misspelling of one of these options that would have applied under the right name, and
+    /// would have made the node safer.
     pub fn find_misspelling(&self, options: &[&str]) -> Option<Misspelling> {
+        self.find_ignored(options, resembled_option)
+    }
+
+    /// The same for the option of a topic, which lacks the prefix `log.` of the broker's option.
+    pub fn find_option_of_topic(&self, options: &[&str]) -> Option<Misspelling> {
+        self.find_ignored(options, default_of_topic_option)
+    }
+
+    fn find_ignored(
+        &self,
+        options: &[&str],
+        find_meant: fn(&str) -> Option<&'static str>,
+    ) -> Option<Misspelling> {
         self.given.iter().find_map(|(written, value)| {
             if broker::find_option(written).is_some() || is_known_outside_table(written) {
                 return None;
             }
-            let meant = resembled_option(written).filter(|meant| options.contains(meant))?;
+            let meant = find_meant(written).filter(|meant| options.contains(meant))?;
             let base = strip_listener_prefix(written).unwrap_or(written);
-            let prefix = written.strip_suffix(base).unwrap_or_default();
+            let right = format!("{}{meant}", written.strip_suffix(base).unwrap_or_default());
             let is_set = match meant {
                 "log.dir" | "log.dirs" => !self.implied.contains(&"log.dirs"),
-                _ => {
-                    self.given.contains_key(&format!("{prefix}{meant}"))
-                        && !self.implied.contains(&meant)
-                }
+                _ => self.given.contains_key(&right) && !self.implied.contains(&meant),
             };
-            (!is_set && !self.is_harmless_to_ignore(meant, value.trim())).then(|| Misspelling {
+            let place = |name: &str| self.order.iter().rposition(|it| it == name);
+            let matters = match self.effect_of(meant, value.trim()) {
+                Effect::Harmless => false,
+                // Defaults come first, then the file, variables and flags.
+                Effect::Protects => !is_set || place(written) > place(&right),
+                Effect::Unknown => !is_set,
+            };
+            matters.then(|| Misspelling {
                 written: written.clone(),
                 meant,
             })
         })
     }
 
-    /// Whether the node admits no more clients, and keeps no fewer records, than with this value.
-    fn is_harmless_to_ignore(&self, option: &str, value: &str) -> bool {
+    /// Compares the node with what it would be with this value.
+    fn effect_of(&self, option: &str, value: &str) -> Effect {
         let counts = [".replication.factor", ".min.isr", ".insync.replicas"];
-        let is_number = value.parse::<i64>().is_ok();
-        match option {
-            _ if self.value_text(option).as_deref() == Some(value) => true,
-            "listener.security.protocol.map" => self.has_protection_of(value),
-            "listeners" => self.listens_only_at(&parse_endpoints(value).unwrap_or_default()),
-            _ if is_number && counts.iter().any(|it| option.ends_with(it)) => {
-                value.parse::<i64>().ok() <= self.integer_value(option)
+        let number = value.parse::<i64>().ok();
+        let is = |wanted: &str| value.eq_ignore_ascii_case(wanted);
+        let protects = match option {
+            _ if self.value_text(option).is_some_and(|it| is(&it)) => false,
+            "listener.security.protocol.map" if self.has_protection_of(value) => false,
+            "listeners" if self.listens_only_at(&parse_endpoints(value).unwrap_or_default()) => {
+                false
             }
-            _ if is_number && RETENTION_TIMES.iter().any(|it| it.0 == option) => {
-                !self.would_keep_records_longer(option, value)
+            "ssl.client.auth" if is("required") => true,
+            "console.read.only" => self.console.is_some() && is("true"),
+            "delete.topic.enable" => is("false"),
+            "log.flush.interval.messages" => number == Some(1),
+            "offsets.retention.minutes" => number > self.integer_value(option),
+            _ if number.is_some() && counts.iter().any(|it| option.ends_with(it)) => {
+                number > self.integer_value(option)
             }
-            _ => false,
+            "log.cleanup.policy" => self.would_keep_records_longer(option, value),
+            _ if RETENTION_TIMES.iter().any(|it| it.0 == option) => {
+                self.would_keep_records_longer(option, value)
+            }
+            _ => return Effect::Unknown,
+        };
+        match protects {
+            true => Effect::Protects,
+            false => Effect::Harmless,
         }
     }
 
@@ -112,23 +150,6 @@ impl BrokerConfig {
         let is_longer = wanted_ms.is_some_and(|it| it < 0 || it > self.retention_ms());
         self.retention_ms() >= 0
             && (is_longer || (option, value) == ("log.cleanup.policy", "compact"))
-    }
-
-    /// Finds an unknown option that was meant to keep records longer than the node would. It may also
-    /// be the option of a topic, which lacks the prefix `log.`.
-    pub fn find_misspelled_retention(&self) -> Option<Misspelling> {
-        self.given.iter().find_map(|(written, value)| {
-            if broker::find_option(written).is_some() || is_known_outside_table(written) {
-                return None;
-            }
-            let meant = resembled_option(written).or_else(|| default_of_topic_option(written));
-            let meant = meant.filter(|it| !self.given.contains_key(*it))?;
-            let matters = self.would_keep_records_longer(meant, value.trim());
-            matters.then(|| Misspelling {
-                written: written.clone(),
-                meant,
-            })
-        })
     }
 
     /// The options that ask for client certificates under a prefix that no listener with TLS has.
@@ -258,7 +279,10 @@ mod tests {
                 "PLAINTEXT://localhost:9092 PLAINTEXT://:9093 SSL://:9092 A://:9092 9092",
             ),
             ("offset.topic.replication.factor", "1 3", "4 all"),
-            ("log.retention.hour", "1 168", "169 -1 1y"),
+            ("log.retention.hour", "1 168 1y", "169 -1"),
+            ("offset.retention.minutes", "1 10080", "10081"),
+            ("delete.topics.enable", "true", "false FALSE"),
+            ("log.flush.interval.message", "10000", "1"),
         ] {
             let options = [resembled_option(name).unwrap()];
             for (values, matters) in [(harmless, false), (protecting, true)] {
@@ -272,11 +296,36 @@ mod tests {
 
     #[test]
     fn a_misspelled_retention_matters_only_if_its_option_would_apply() {
-        let matters = |lines| config(lines).find_misspelled_retention().is_some();
+        let options = [
+            "log.retention.ms",
+            "log.retention.hours",
+            "log.cleanup.policy",
+        ];
+        let matters = |lines| config(lines).find_option_of_topic(&options).is_some();
         assert!(matters("retention.ms=-1 log.retention.hours=1000"));
         assert!(matters("cleanup.policy=compact"));
         assert!(!matters("retention.hours=1000 log.retention.ms=1000"));
         assert!(!matters("cleanup.policy=compact log.retention.ms=-1"));
-        assert!(!matters("retention.bytes=-1"));
+    }
+
+    #[test]
+    fn a_misspelling_matters_if_it_would_have_replaced_the_right_option() {
+        for (option, right, wrong) in [
+            ("log.retention.hours", "168", "log.retention.hour=-1"),
+            ("console.read.only", "false", "console.readonly=true"),
+            ("min.insync.replicas", "1", "min.insync.replica=2"),
+        ] {
+            let matters = |lines: String| {
+                let config = config(&format!("console.address=localhost:1 {lines}"));
+                config.find_misspelling(&[option]).is_some()
+            };
+            assert!(matters(format!("{option}={right} {wrong}")), "{wrong}");
+            assert!(!matters(format!("{wrong} {option}={right}")), "{wrong}");
+        }
+        let without_console = config("console.readonly=true");
+        assert_eq!(
+            without_console.find_misspelling(&["console.read.only"]),
+            None
+        );
     }
 }

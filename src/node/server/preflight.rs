@@ -31,6 +31,19 @@ const ACCESS_OPTIONS: &[&str] = &[
     "authorizer.class.name",
 ];
 
+/// Options that keep clients, or the node itself, from deleting. No node starts if one is misspelled.
+const DELETION_OPTIONS: &[&str] = &["console.read.only", "delete.topic.enable"];
+
+/// Options that keep records or offsets. No node starts if one is misspelled.
+const RETENTION_OPTIONS: &[&str] = &[
+    "log.cleanup.policy",
+    "log.retention.hours",
+    "log.retention.minutes",
+    "log.retention.ms",
+    "log.flush.interval.messages",
+    "offsets.retention.minutes",
+];
+
 /// Options that decide what is formatted. No node formats a directory if one is misspelled.
 const DIRECTORY_OPTIONS: &[&str] = &[
     "log.dirs",
@@ -39,18 +52,14 @@ const DIRECTORY_OPTIONS: &[&str] = &[
     "auto.format.enable",
 ];
 
-/// Options without which records have fewer copies or are deleted earlier. A member of a cluster
-/// does not start if one is misspelled.
-const DURABILITY_OPTIONS: &[&str] = &[
+/// Options without which records have fewer copies. A member of a cluster does not start if one is
+/// misspelled.
+const REPLICATION_OPTIONS: &[&str] = &[
     "default.replication.factor",
     "min.insync.replicas",
     "offsets.topic.replication.factor",
     "transaction.state.log.replication.factor",
     "transaction.state.log.min.isr",
-    "log.cleanup.policy",
-    "log.retention.hours",
-    "log.retention.minutes",
-    "log.retention.ms",
 ];
 
 const UNUSED_DIRECTORY: &str = " This node has no data yet, so if the stored id is the mistake, \
@@ -397,13 +406,14 @@ fn check_spelling(
         refuse(DIRECTORY_OPTIONS, stake)?;
     }
     if is_member {
-        refuse(DURABILITY_OPTIONS, "without it records could be lost")?;
+        refuse(REPLICATION_OPTIONS, "without it records could be lost")?;
     }
-    match config.find_misspelled_retention() {
-        Some(misspelling) if found.has_partitions() => Err(Fault::Misspelled(
-            misspelling,
-            "without it stored records would be deleted",
-        )),
+    refuse(DELETION_OPTIONS, "without it data could be deleted")?;
+    let stake = "without it stored records would be lost";
+    refuse(RETENTION_OPTIONS, stake)?;
+    // Many public files for brokers of tests have such an option, which Kafka ignores too.
+    match config.find_option_of_topic(RETENTION_OPTIONS) {
+        Some(misspelling) if found.has_partitions() => Err(Fault::Misspelled(misspelling, stake)),
         Some(_) | None => Ok(()),
     }
 }

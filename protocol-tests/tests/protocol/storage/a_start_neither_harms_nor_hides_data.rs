@@ -98,6 +98,14 @@ fn a_misspelled_retention_prevents_the_start_only_if_it_is_longer() {
 }
 
 #[test]
+fn a_misspelled_flag_counts_although_the_file_has_the_right_option() {
+    skip_unless_barnabas!();
+    let mut broker = with_records(&[("log.retention.hours", "24")], &[]);
+    broker.add_argument("--override=log.retention.hour=9999");
+    assert_refused(&mut broker, "resembles log.retention.hours");
+}
+
+#[test]
 fn a_tiered_log_is_opened_only_if_all_its_records_are_local() {
     skip_unless_barnabas!();
     let mut broker = with_records(

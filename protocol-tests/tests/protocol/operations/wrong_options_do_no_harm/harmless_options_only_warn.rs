@@ -71,6 +71,20 @@ fn a_misspelled_protocol_map_is_refused_only_if_it_secures_a_listener() {
 }
 
 #[test]
+fn a_misspelled_guard_of_data_is_refused_although_a_default_sets_the_option() {
+    skip_unless_barnabas!();
+    for (variable, harmless, protecting) in [
+        ("KAFKA_LOG_RETENTION_HOUR", "1", "9999"),
+        ("KAFKA_OFFSET_RETENTION_MINUTES", "1", "99999"),
+        ("KAFKA_CONSOLE_READONLY", "false", "true"),
+    ] {
+        let with = |value| format!("KAFKA_CONSOLE_ADDRESS={{second}} {variable}={value}");
+        assert_serves_with_warning(&with(harmless), "did you mean");
+        assert_refused(&with(protecting), "correct the name, or remove the option");
+    }
+}
+
+#[test]
 fn the_url_of_a_registry_for_applications_is_ignored() {
     skip_unless_barnabas!();
     let variable = "KAFKA_SCHEMA_REGISTRY_ADDRESS=http://{second}";
