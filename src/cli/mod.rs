@@ -94,7 +94,7 @@ enum Command {
     /// Compare copies of the metadata, and rebuild a quorum that has lost its majority or was divided.
     #[command(subcommand)]
     Quorum(quorum::QuorumCommand),
-    /// Compare the segments of tiered topics with the objects in their store.
+    /// Compare tiered topics with their store, adopt its segments, or take it over.
     #[command(subcommand)]
     Tiered(tiered::TieredCommand),
     /// Show the busiest partitions and topics, the lag of groups, and what is out of sync.

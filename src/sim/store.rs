@@ -15,6 +15,7 @@ use barnabas_os::disk::Disk;
 use barnabas_os::sim::process::Process;
 use barnabas_os::{clock, sim};
 use barnabas_protocol::records::batch::Batches;
+use barnabas_tiered_storage::owner::OWNER_KEY;
 use barnabas_tiered_storage::store::{PartialObject, Store, StoreError, StoreResult, Tag};
 
 const LOGGER: &str = "barnabas::sim::store";
@@ -62,7 +63,10 @@ pub(super) struct Content {
 impl Content {
     fn write(&mut self, key: &str, content: Bytes) {
         let earlier = self.written.insert(key.to_owned(), content.clone());
-        assert!(earlier.is_none(), "overwritten object: {key}");
+        assert!(
+            earlier.is_none() || key == OWNER_KEY,
+            "overwritten object: {key}"
+        );
         if self.deleted.contains(key) {
             self.overtaken.insert(key.to_owned());
         }
@@ -263,7 +267,7 @@ impl Store for SimStore {
     }
 
     fn list<'a>(&'a self, folder: &'a str) -> StoreResult<'a, Vec<(String, u64)>> {
-        let prefix = format!("{folder}/");
+        let prefix = format!("{folder}/").trim_start_matches('/').to_owned();
         self.request(format!("list {folder}"), move |store| {
             let found = store.objects.iter().filter(|it| it.0.starts_with(&prefix));
             let found = found.map(|(key, content)| (key.clone(), content.len() as u64));

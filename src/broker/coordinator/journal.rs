@@ -262,7 +262,8 @@ fn build_batch<R: StoredRecord>(
     (finish(batch), count)
 }
 
-pub(super) fn marker_batch(producer: Producer, committed: bool, coordinator_epoch: i32) -> Bytes {
+/// The batch that ends a transaction in one partition.
+pub fn marker_batch(producer: Producer, committed: bool, coordinator_epoch: i32) -> Bytes {
     let control = ControlRecord::EndTransaction {
         committed,
         coordinator_epoch,

@@ -37,3 +37,5 @@ pub mod share_state;
 pub mod testkit;
 pub mod txn;
 pub mod txn_coordinator;
+
+pub use self::journal::marker_batch;

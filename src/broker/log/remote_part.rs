@@ -28,6 +28,17 @@ pub struct History {
     pub producers: Vec<u8>,
 }
 
+impl History {
+    /// Forgets the epochs and sequences of producers, and keeps their open transactions. A restored
+    /// coordinator gives out epochs that the log would take for fenced ones.
+    pub fn forget_producers(&mut self) {
+        let mut producers = snapshot::decode_snapshot(&self.producers).unwrap_or_default();
+        producers.retain(|it| it.txn_first_offset >= 0);
+        producers.iter_mut().for_each(|it| it.epoch = 0);
+        self.producers = snapshot::encode_snapshot(&producers);
+    }
+}
+
 impl LogReader {
     pub fn local_start(&self) -> LocalStart {
         LocalStart(self.first_segment_offset().max(self.log_start_offset()))

@@ -56,6 +56,8 @@ pub(crate) struct BackgroundWork {
     pub(super) isr_proposals: ChangedPartitions,
     /// Led partitions with a follower that may lag.
     pub(super) lag_checks: ChangedPartitions,
+    /// Leaders that wait for their comparison with remote storage.
+    pub(super) held_leaders: ChangedPartitions,
     /// Counts the partitions that have gone offline, which fetchers must leave out.
     pub(super) offline_count: AtomicU64,
     /// Signals that logs were created, whose directories are not durable yet.

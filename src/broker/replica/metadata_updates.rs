@@ -141,8 +141,12 @@ impl ReplicaManager {
         partition.end_tiering();
         let role = LeaderAndIsr::from_registration(registration, topic_config.isr_limits);
         debug!(partition = %partition.name, leader = role.leader.0, epoch = role.leader_epoch.0, "applying leader and ISR");
+        let is_held = partition.hold_if_incomplete(registration);
         if let Err(fault) = partition.set_leader_and_isr(role, &image.brokers) {
             self.background.report_fault(&partition.name, &fault);
+        }
+        if is_held {
+            self.background.held_leaders.insert(partition.key());
         }
         self.background.roles.insert(partition.key());
         partition.withdrawal.lock().registration_changed();

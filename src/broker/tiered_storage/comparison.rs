@@ -10,8 +10,9 @@ use std::ops::Range;
 
 use crate::list::record::{self, ListRecord, TopicIdPartitionEntry};
 use crate::list::state::{ListState, PartitionSegments, RemoteSegment};
-use crate::objects::{self, LOG, NAME_BYTES_MAX, SUFFIXES};
-use crate::owner::OWNER_KEY;
+use crate::objects::{self, LOG, MANIFEST, NAME_BYTES_MAX, SUFFIXES, SegmentName};
+use crate::owner::{self, OWNER_KEY, Usage};
+use crate::reach::{Cause, LogBounds};
 use crate::stats::Amount;
 use barnabas_base::{TopicId, Uuid};
 
@@ -27,6 +28,7 @@ pub struct WholeList {
     /// The end offset of each segment that was ever announced.
     announced: BTreeMap<SegmentKey, i64>,
     names: BTreeMap<TopicId, String>,
+    marks: BTreeSet<Uuid>,
     /// The records that could not be decoded.
     pub unknown_records: usize,
 }
@@ -50,6 +52,15 @@ pub struct TopicComparison {
     pub of_plugin: usize,
     pub damaged: Vec<Damage>,
     pub unlisted: Vec<Unlisted>,
+    pub unreachable: Vec<Unreachable>,
+}
+
+/// Consecutive offsets that no consumer can read. The end of unlisted segments is unknown.
+#[derive(Debug)]
+pub struct Unreachable {
+    pub partition: i32,
+    pub offsets: Range<i64>,
+    pub cause: Cause,
 }
 
 /// An object of a finished segment that is not as the list says.
@@ -81,6 +92,7 @@ pub struct Unlisted {
     pub key: String,
     pub size: u64,
     pub partition: i32,
+    pub start: i64,
     /// The end offset of its segment, if the list once had that and has recorded its deletion.
     pub forgotten_end: Option<i64>,
 }
@@ -94,6 +106,7 @@ impl WholeList {
     /// Applies batches of one partition of the list. Fails with the offset of a damaged one.
     pub fn apply_batches(&mut self, index: i32, bytes: &[u8]) -> Result<(), i64> {
         let mut remember = |record: &ListRecord| {
+            self.marks.extend(owner::parse_mark(record).map(|it| it.0));
             if let ListRecord::Segment(it) = record
                 && it.remote_log_segment_state == record::COPY_STARTED
             {
@@ -108,7 +121,29 @@ impl WholeList {
         Ok(())
     }
 
-    fn partitions(&self) -> impl Iterator<Item = &PartitionSegments> {
+    /// Whether another cluster has used the store last. The list must be read after the owner and the
+    /// objects.
+    pub fn is_behind(
+        &self,
+        usage: Usage,
+        sizes: &Sizes,
+        has_topic: &dyn Fn(TopicId) -> bool,
+    ) -> bool {
+        match usage {
+            Usage::Unused => false,
+            Usage::Marked(mark) => !self.marks.contains(&mark.id),
+            Usage::Unknown => {
+                let states = Vec::from_iter(self.states.values());
+                owner::is_ahead_of(sizes.keys(), &states, has_topic)
+            }
+        }
+    }
+
+    pub fn partition(&self, key: (TopicId, i32)) -> Option<&PartitionSegments> {
+        self.states.values().find_map(|it| it.partitions.get(&key))
+    }
+
+    pub fn partitions(&self) -> impl Iterator<Item = &PartitionSegments> {
         self.states.values().flat_map(|it| it.partitions.values())
     }
 }
@@ -149,7 +184,12 @@ pub fn compare(
         }
     }
     for (key, size) in sizes.iter().filter(|(key, _)| *key != OWNER_KEY) {
-        let Some((partition, id)) = objects::parse_key(key) else {
+        let Some(SegmentName {
+            partition,
+            start,
+            id,
+        }) = objects::parse_key(key)
+        else {
             comparison.other_objects.push(key.clone());
             continue;
         };
@@ -161,6 +201,7 @@ pub fn compare(
                 key: key.clone(),
                 size: *size,
                 partition: partition.partition,
+                start,
                 forgotten_end,
             });
         }
@@ -172,6 +213,54 @@ pub fn compare(
 }
 
 impl Comparison {
+    /// Adds the records of a partition that cannot be read.
+    pub fn check_log(
+        &mut self,
+        list: &WholeList,
+        partition: &TopicIdPartitionEntry,
+        log: &LogBounds,
+    ) {
+        let listed = list.partition(partition.key()).into_iter();
+        let finished = listed.flat_map(|it| it.finished.values()).map(|it| &**it);
+        let finished = finished.filter(|it| it.is_in(None));
+        let holes = log.holes(finished.clone()).into_iter();
+        let mut found = Vec::from_iter(holes.map(|it| (it, Cause::Hole)));
+        let mut hidden = Vec::from_iter(finished.filter_map(|it| log.hidden(it)));
+        hidden.sort_by_key(|it| it.start);
+        for offsets in hidden {
+            match found.last_mut() {
+                Some((last, Cause::Hidden)) if offsets.start <= last.end => {
+                    last.end = last.end.max(offsets.end)
+                }
+                Some(_) | None => found.push((offsets, Cause::Hidden)),
+            }
+        }
+        let unlisted = self
+            .topics
+            .get(&partition.id)
+            .into_iter()
+            .flat_map(|it| &it.unlisted);
+        let newer = unlisted.filter(|it| {
+            it.partition == partition.partition
+                && it.forgotten_end.is_none()
+                && it.key.ends_with(MANIFEST)
+                && it.start >= log.start
+        });
+        found.extend(
+            newer
+                .map(|it| it.start)
+                .min()
+                .map(|it| (it..it, Cause::Unlisted)),
+        );
+        for (offsets, cause) in found {
+            self.topic(partition, list).unreachable.push(Unreachable {
+                partition: partition.partition,
+                offsets,
+                cause,
+            });
+        }
+    }
+
     fn topic(&mut self, of: &TopicIdPartitionEntry, list: &WholeList) -> &mut TopicComparison {
         let listed = list.names.get(&of.id);
         self.topics.entry(of.id).or_insert_with(|| TopicComparison {

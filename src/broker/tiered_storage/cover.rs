@@ -96,7 +96,7 @@ impl Cover {
 }
 
 /// The offset up to which a segment has the records of a log with these epochs.
-fn agreed_end(segment: &RemoteSegment, own: &LeaderEpochs) -> Option<i64> {
+pub(crate) fn agreed_end(segment: &RemoteSegment, own: &LeaderEpochs) -> Option<i64> {
     let mut end = segment.offsets.end;
     for &(epoch, start) in segment.epochs.iter().rev() {
         let epoch = LeaderEpoch(epoch);

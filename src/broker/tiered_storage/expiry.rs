@@ -1,13 +1,15 @@
 //! The leader applies the retention of the whole log, and releases the remote segments below its
-//! start (rule 3). This needs no request to the store: `removal` deletes the objects.
+//! start (rule 3) and hidden ones that have expired (rule 4). This needs no request to the store:
+//! `removal` deletes the objects.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cover::Cover;
+use crate::cover::{Cover, agreed_end};
 use crate::fault::Fault;
 use crate::list::follower::Freshness;
 use crate::list::record;
+use crate::list::state::RemoteSegment;
 use crate::local_retention::status_of;
 use crate::plan;
 use crate::storage::{TieredStorage, name_of};
@@ -119,10 +121,19 @@ impl TieredStorage {
     ) -> Result<(), Fault> {
         let (key, log_start) = (partition.key(), partition.reader().log_start_offset());
         let listed = self.list.read_for(key, freshness).await?;
-        let started = clock::now();
+        let (started, epochs) = (clock::now(), partition.reader().epochs());
+        let age_max_ms = RetentionLimits::from_config(&partition.reader().config()).age_ms;
+        // The log start may never pass a segment that the log has replaced by other records.
+        let is_hidden_and_old = |it: &RemoteSegment| {
+            let age_ms = clock::wall_ms().saturating_sub(it.max_timestamp_ms.max(it.started_ms));
+            age_max_ms.is_some_and(|max| age_ms > max)
+                && it.last_epoch() < epoch.0
+                && agreed_end(it, &epochs).is_none_or(|end| end <= log_start)
+        };
         let (mut expired, remote, delete_lag) = listed.with_partition(key, |it| {
             let finished = it.finished.values().filter(|it| it.is_in(None));
-            let expired = finished.clone().filter(|it| it.offsets.end <= log_start);
+            let expired = (finished.clone())
+                .filter(|it| it.offsets.end <= log_start || is_hidden_and_old(it));
             let undeleted = expired.clone().chain(it.deleting.values());
             let sizes = (
                 finished.map(|it| it.size).collect(),
@@ -143,7 +154,12 @@ impl TieredStorage {
         let _ = commit::wait_until_deleted_by(partition, log_start, clock::sleep(FOLLOWER_TIMEOUT))
             .await;
         let replicated = partition.replicated_log_start(epoch).await?;
-        expired.retain(|it| Some(it.offsets.end) <= replicated);
+        // A hidden segment may begin with records that were in the log until its start has risen.
+        let used_end = |it: &RemoteSegment| match it.offsets.end <= log_start {
+            true => it.offsets.end,
+            false => agreed_end(it, &epochs).unwrap_or(0),
+        };
+        expired.retain(|it| Some(used_end(it)) <= replicated);
         if expired.is_empty() {
             return Ok(());
         }

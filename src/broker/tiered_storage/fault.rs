@@ -13,6 +13,9 @@ pub enum Fault {
     Damaged { key: String, why: &'static str },
     #[error("{0}")]
     Owner(String),
+    /// The store names this cluster, but this broker must not change it.
+    #[error("{0}")]
+    ReadOnly(String),
     #[error("the topic __remote_log_metadata is not available: {0}")]
     List(String),
     #[error("no remote segment in this store has the offsets {} to {}", .0.start, .0.end - 1)]
@@ -63,7 +66,7 @@ impl Fault {
         match self {
             Self::Store { .. } if !self.is_loss() => 0,
             Self::Store { .. } | Self::Damaged { .. } | Self::Hole(_) => 1,
-            Self::Owner(_) => 2,
+            Self::Owner(_) | Self::ReadOnly(_) => 2,
             Self::List(_) | Self::Unconfirmed | Self::NoLeader => 3,
             Self::Cache(_) | Self::OtherBytes | Self::Obsolete | Self::Partition(_) => 4,
         }

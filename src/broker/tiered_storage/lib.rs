@@ -8,10 +8,11 @@
 //! 2. A local segment goes only when finished copies that agree with its leader epochs cover it.
 //! 3. A remote segment goes only below a log start that all in-sync replicas have, and only after
 //!    its leader has found itself in metadata that is newer than this decision.
-//! 4. A copy of an unknown epoch stays until rule 3 applies. An unfinished copy is given up by a
-//!    record that has no effect if the copy has finished first.
+//! 4. A copy of an unknown epoch stays until rule 3 applies, or its records have expired. An
+//!    unfinished copy is given up by a record that has no effect if the copy has finished first.
 //! 5. The objects of a topic go only if the metadata has passed an offset at which the topic existed.
-//! 6. A store has one owner, which is checked before uploads and deletions.
+//! 6. A store has one owner, which is checked before uploads and deletions. A cluster whose list lacks
+//!    the last mark of the store only reads.
 //!
 //! The store:
 //! - `store`: a directory or an S3 bucket.
@@ -23,10 +24,12 @@
 //! - `list`: the topic with the remote segments.
 //! - `cover`: which segment has each offset of a log.
 //! - `comparison`: finds the differences between the list and the store.
+//! - `reach`: finds the records that no consumer can read.
 //! - `plan`: decides what is copied and deleted.
 //!
 //! The work of a broker:
 //! - `storage`: the state that all of it shares.
+//! - `ownership`: checks the owner, and renews its mark.
 //! - `rounds`: starts the next four at intervals.
 //! - `upload`: the leader copies segments.
 //! - `local_retention`: each replica deletes the copied ones.
@@ -37,12 +40,14 @@
 //! - `reads`: downloads records for consumers.
 //! - `cache`: keeps them on the disk.
 //! - `resume`: lets a new replica skip the remote part.
+//! - `continuation`: lets a leader that lacks remote records continue behind them.
 //! - `limits`: bounds the rates and the number of jobs.
 //! - `stats`: counts for the metrics.
 //! - `fault`: why a job has failed.
 
 mod cache;
 pub mod comparison;
+mod continuation;
 mod cover;
 mod expiry;
 pub mod fault;
@@ -52,8 +57,10 @@ pub mod list;
 mod local_retention;
 pub mod objects;
 pub mod owner;
+mod ownership;
 mod plan;
 mod proof;
+pub mod reach;
 mod reads;
 mod removal;
 mod resume;

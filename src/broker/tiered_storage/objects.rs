@@ -11,17 +11,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, TryStreamExt};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::fault::Fault;
 use crate::indexes::{self, Indexes};
 use crate::list::record::TopicIdPartitionEntry;
 use crate::list::state::RemoteSegment;
 use crate::store::{Store, StoreError, StoreResult, Tag};
-use barnabas_base::{TopicId, Uuid};
+use barnabas_base::{NodeId, TopicId, Uuid};
 use barnabas_log::remote_part::History;
 use barnabas_metadata::names;
 use barnabas_os::{clock, tasks};
+use barnabas_protocol::records::any_batch::AnyBatches;
 use barnabas_protocol::records::checksum::crc32c;
 
 /// The segment file as it is.
@@ -39,6 +40,7 @@ const ID_BYTES: usize = 22;
 
 /// Longer than a request to S3 takes with all its repetitions.
 const DEADLINE: Duration = Duration::from_secs(120);
+pub const MANIFEST_BYTES_MAX: u64 = 1 << 20;
 const INDEXES_BYTES_MAX: u64 = 1 << 30;
 /// The parts of one object that are on their way at once.
 const PARTS_AT_ONCE: usize = 4;
@@ -63,9 +65,15 @@ pub fn keys(partition: &TopicIdPartitionEntry, segment: &RemoteSegment) -> [Stri
     SUFFIXES.map(|suffix| key(partition, segment, suffix))
 }
 
-/// The partition and the segment id in a key; `None` unless [`key`] could have written it. A long
-/// name of a topic is cut.
-pub(crate) fn parse_key(key: &str) -> Option<(TopicIdPartitionEntry, Uuid)> {
+/// What the key of an object says of its segment. A long name of a topic is cut.
+pub(crate) struct SegmentName {
+    pub(crate) partition: TopicIdPartitionEntry,
+    pub(crate) start: i64,
+    pub(crate) id: Uuid,
+}
+
+/// Returns `None` unless [`key`] could have written the key.
+pub(crate) fn parse_key(key: &str) -> Option<SegmentName> {
     let (topic, rest) = key.split_once('/')?;
     let (index, file) = rest.split_once('/')?;
     // Both a name and an id may contain a hyphen.
@@ -81,7 +89,11 @@ pub(crate) fn parse_key(key: &str) -> Option<(TopicIdPartitionEntry, Uuid)> {
     let is_ours = SUFFIXES.contains(&suffix)
         && names::validate_topic_name(&partition.name).is_ok()
         && key == key_at(&partition, start, id, suffix);
-    is_ours.then_some((partition, id))
+    is_ours.then_some(SegmentName {
+        partition,
+        start,
+        id,
+    })
 }
 
 pub(crate) fn manifest(
@@ -108,6 +120,36 @@ pub(crate) fn manifest(
         "copied_at_ms": segment.started_ms,
     });
     format!("{manifest:#}\n").into()
+}
+
+/// Returns `None` unless this is a manifest of the segment that its key names.
+fn parse_manifest(key: &str, bytes: &[u8]) -> Option<RemoteSegment> {
+    let (name, fields) = (
+        parse_key(key)?,
+        serde_json::from_slice::<Value>(bytes).ok()?,
+    );
+    let small = |value: &Value| i32::try_from(value.as_i64()?).ok();
+    let epoch = |it: &Value| Some((small(&it["epoch"])?, it["start_offset"].as_i64()?));
+    let segment = RemoteSegment {
+        id: fields["segment_id"].as_str()?.parse().ok()?,
+        offsets: fields["start_offset"].as_i64()?
+            ..fields["last_offset"].as_i64()?.checked_add(1)?,
+        size: fields["size_bytes"].as_u64()?,
+        max_timestamp_ms: fields["max_timestamp_ms"].as_i64()?,
+        epochs: fields["leader_epochs"]
+            .as_array()?
+            .iter()
+            .map(epoch)
+            .collect::<Option<_>>()?,
+        has_aborted: fields["has_aborted_transactions"].as_bool()?,
+        broker: NodeId(small(&fields["broker_id"])?),
+        started_ms: fields["copied_at_ms"].as_i64()?,
+        origin: None,
+    };
+    let is_valid = fields["version"] == 1
+        && (segment.id, segment.offsets.start) == (name.id, name.start)
+        && !segment.offsets.is_empty();
+    is_valid.then_some(segment)
 }
 
 /// A store whose requests have deadlines, and whose errors name their keys.
@@ -202,6 +244,38 @@ impl Objects {
         in_time(folder, self.0.list(folder)).await
     }
 
+    /// The segment that a manifest describes, without its origin; `None` if that is damaged.
+    pub async fn manifest(&self, key: &str) -> Result<Option<RemoteSegment>, Fault> {
+        let bytes = self.get(key, 0..MANIFEST_BYTES_MAX).await?;
+        Ok(parse_manifest(key, &bytes))
+    }
+
+    /// The first batch of a segment with records from an offset on.
+    pub async fn batch_at(
+        &self,
+        partition: &TopicIdPartitionEntry,
+        segment: &RemoteSegment,
+        offset: i64,
+    ) -> Result<Bytes, Fault> {
+        let (key, (indexes, _)) = (
+            key(partition, segment, LOG),
+            self.indexes(partition, segment).await?,
+        );
+        let Some(chunk) = indexes.chunk_at(offset) else {
+            return Ok(Bytes::new());
+        };
+        let bytes = self.get_exactly(&key, indexes.bounds(chunk, 0).1).await?;
+        if crc32c(&bytes) != indexes.chunks[chunk].checksum {
+            return Err(damaged(&key, "the checksum of a chunk is wrong"));
+        }
+        let found = AnyBatches::new(&bytes)
+            .flatten()
+            .find(|it| it.last_offset() >= offset);
+        Ok(found
+            .map(|it| bytes.slice_ref(it.bytes()))
+            .unwrap_or_default())
+    }
+
     pub(crate) async fn indexes(
         &self,
         partition: &TopicIdPartitionEntry,
@@ -225,4 +299,36 @@ pub(crate) async fn checksum_of(bytes: Bytes) -> Result<u32, Fault> {
 pub(crate) fn damaged(key: &str, why: &'static str) -> Fault {
     let key = key.to_owned();
     Fault::Damaged { key, why }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testkit::segment;
+
+    #[test]
+    fn a_manifest_gives_its_segment_back_and_a_changed_one_does_not_panic() {
+        let partition = TopicIdPartitionEntry {
+            name: "t".to_owned(),
+            id: TopicId(Uuid([7; 16])),
+            partition: 3,
+        };
+        let written = RemoteSegment {
+            origin: None,
+            ..RemoteSegment::clone(&segment(1, 10..20, &[(1, 0), (4, 15)]))
+        };
+        let (name, bytes) = (
+            key(&partition, &written, MANIFEST),
+            manifest("c", &partition, &written),
+        );
+        assert_eq!(parse_manifest(&name, &bytes), Some(written.clone()));
+        let other = key(&partition, &segment(2, 10..20, &[]), MANIFEST);
+        assert_eq!(parse_manifest(&other, &bytes), None);
+        for (at, byte) in (0..bytes.len()).flat_map(|at| [(at, b'-'), (at, b'9'), (at, 0xff)]) {
+            let mut changed = bytes.to_vec();
+            changed[at] = byte;
+            let read = parse_manifest(&name, &changed);
+            assert!(read.is_none_or(|it| it.id == written.id && it.offsets.start == 10));
+        }
+    }
 }

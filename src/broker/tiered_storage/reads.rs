@@ -182,7 +182,7 @@ impl TieredStorage {
     async fn fail_read(&self, partition: &Partition, mut fault: Fault) -> RemoteFault {
         // All objects seem to be missing while a directory is not mounted.
         if fault.is_loss()
-            && let Err(of_store) = self.verify_owner().await
+            && let Err(of_store) = self.read_owner().await
         {
             fault = of_store;
         }

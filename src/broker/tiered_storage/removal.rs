@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use crate::fault::Fault;
-use crate::list::follower::{APPEND_RECORDS_MAX, Freshness, PartitionKey};
+use crate::list::APPEND_RECORDS_MAX;
+use crate::list::follower::{Freshness, PartitionKey};
 use crate::list::record::{
     self, ListRecord, RemotePartitionDeleteMetadataRecord, TopicIdPartitionEntry,
 };

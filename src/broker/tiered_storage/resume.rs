@@ -137,8 +137,8 @@ impl TieredStorage {
             if !self.agrees_with(leader, segment, &mut epoch_ends).await? {
                 continue;
             }
-            let mut history = match self.objects.indexes(&name_of(partition), segment).await {
-                Ok((_, history)) => history,
+            let mut history = match self.history_after(partition, segment, epoch).await {
+                Ok(history) => history,
                 Err(fault) if fault.is_loss() => {
                     failure = fault;
                     continue;
@@ -164,6 +164,20 @@ impl TieredStorage {
             return Ok(history);
         }
         Err(failure)
+    }
+
+    /// The history with which a replica continues behind a segment, while its leader has this epoch.
+    pub(crate) async fn history_after(
+        &self,
+        partition: &Partition,
+        segment: &RemoteSegment,
+        epoch: LeaderEpoch,
+    ) -> Result<History, Fault> {
+        let (_, mut history) = self.objects.indexes(&name_of(partition), segment).await?;
+        if epoch.is_rebuilt_since(LeaderEpoch(segment.last_epoch())) {
+            history.forget_producers();
+        }
+        Ok(history)
     }
 
     /// Whether the last record of a segment is in the log of the leader, and with it all before.

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
@@ -14,7 +15,7 @@ use tokio::sync::{Notify, mpsc};
 
 use crate::fault::Fault;
 use crate::list::follower::{Freshness, PartitionKey};
-use crate::owner::Owner;
+use crate::owner::{Owner, Usage};
 use crate::storage::{Job, TieredStorage};
 use barnabas_base::logging::{error, info};
 use barnabas_config::remote_store::URL_OPTION;
@@ -43,20 +44,22 @@ impl TieredStorage {
         let find_owner = async {
             match Owner::read(&self.objects).await? {
                 // Otherwise the list decides, which cannot be read before the broker has started.
-                None if self.list.topic().is_none() => {
-                    Owner::claim(&self.objects, &self.links.cluster_id)
-                        .await
-                        .map(Some)
-                }
+                None if self.list.topic().is_none() => self.claim().await.map(Some),
                 owner => Ok(owner),
             }
         };
-        let store = &self.location;
+        let (store, is_mark_due) = (&self.location, &self.ownership.is_mark_due);
+        is_mark_due.store(true, Ordering::Relaxed);
         let cause = match clock::timeout(START_TIMEOUT, find_owner).await {
             Ok(Ok(Some(owner))) => {
                 let accepted = self.accept_owner(&owner);
                 accepted.map_err(|why| format!("{URL_OPTION}={store} cannot be used: {why}"))?;
-                info!(%store, "tiered storage is ready");
+                if self.is_read_only() {
+                    info!(%store, "tiered storage only reads, because remote.log.storage.read.only is true");
+                } else if owner.usage == Usage::Unused && self.list.topic().is_none() {
+                    is_mark_due.store(false, Ordering::Relaxed);
+                    self.log_readiness();
+                }
                 return Ok(());
             }
             Ok(Ok(None)) => {
@@ -90,8 +93,13 @@ impl TieredStorage {
         run("tiered-reads", Box::pin(self.clone().serve_reads(waiting)));
         let this = self.clone();
         let rounds = async move {
-            let round = Notify::new();
-            tokio::join!(this.run_rounds(&round), this.keep_reserves(&round));
+            let signals = [Notify::new(), Notify::new()];
+            tokio::join!(
+                this.run_rounds(&signals),
+                this.keep_reserves(&signals[0]),
+                this.keep_mark(&signals[1]),
+                this.continue_held_logs(),
+            );
         };
         run("tiered-copies", Box::pin(rounds));
     }
@@ -119,7 +127,7 @@ impl TieredStorage {
         }
     }
 
-    async fn run_rounds(self: &Arc<Self>, round: &Notify) {
+    async fn run_rounds(self: &Arc<Self>, signals: &[Notify]) {
         let interval = self.options().config.remote_log_manager_task_interval_ms;
         let interval = Duration::from_millis(interval.unsigned_abs().min(u32::MAX.into()));
         let (mut running, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
@@ -142,7 +150,7 @@ impl TieredStorage {
                 () = due => {
                     let now = clock::now();
                     next_round = now + interval;
-                    round.notify_one();
+                    signals.iter().for_each(Notify::notify_one);
                     let jobs = self.jobs();
                     has_work = self.forget_unused(&jobs) || !jobs.is_empty();
                     for (kind, partition) in jobs {

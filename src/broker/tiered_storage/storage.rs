@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -14,7 +15,8 @@ use crate::cache::Cache;
 use crate::cover::Cover;
 use crate::fault::Fault;
 use crate::limits::Slots;
-use crate::list::follower::{APPEND_RECORDS_MAX, Followed, Freshness, PartitionKey, SegmentList};
+use crate::list::APPEND_RECORDS_MAX;
+use crate::list::follower::{Followed, Freshness, PartitionKey, SegmentList};
 use crate::list::record::{
     self, ListRecord, RemoteLogSegmentIdEntry, RemoteLogSegmentMetadataUpdateRecord,
     TopicIdPartitionEntry,
@@ -22,10 +24,10 @@ use crate::list::record::{
 use crate::list::state::RemoteSegment;
 use crate::list::transport::{REQUEST_TIMEOUT, Transport};
 use crate::objects::Objects;
-use crate::owner::{OWNER_KEY, Owner};
+use crate::ownership::Ownership;
 use crate::stats::{Amount, Counter, PartitionStats, Traffic};
 use crate::store::Store;
-use barnabas_base::logging::{debug, error, warn};
+use barnabas_base::logging::{debug, error, info, warn};
 use barnabas_base::{LeaderEpoch, NodeId, Uuid};
 use barnabas_client::{ConnectionPool, ControllerChannel, NodeConnector};
 use barnabas_config::options::{EffectiveOptions, Options};
@@ -34,6 +36,7 @@ use barnabas_coordinator::leaders::LeaderConnections;
 use barnabas_log::remote_part::History;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::configs::{DynamicOptions, Resource};
+use barnabas_metadata::record::Endpoint;
 use barnabas_os::clock;
 use barnabas_quorum::{PublishedImage, QuorumView};
 use barnabas_replica::manager::ReplicaManager;
@@ -53,6 +56,8 @@ const TRANSFER_BUFFERS: i32 = 5;
 pub struct BrokerLinks {
     pub node: NodeId,
     pub cluster_id: String,
+    /// The addresses with which the broker has registered.
+    pub advertised: Vec<Endpoint>,
     pub options: Arc<Options>,
     pub replicas: Arc<ReplicaManager>,
     pub brokers: NodeConnector,
@@ -72,7 +77,8 @@ pub struct TieredStorage {
     pub(crate) location: StoreLocation,
     pub(crate) objects: Objects,
     /// The id in the owner object, once that was read.
-    store_id: Mutex<Option<Uuid>>,
+    pub(crate) store_id: Mutex<Option<Uuid>>,
+    pub(crate) ownership: Ownership,
     pub(crate) leaders: Arc<LeaderConnections>,
     pub(crate) list: SegmentList,
     pub(crate) views: Mutex<BTreeMap<PartitionKey, View>>,
@@ -108,6 +114,8 @@ pub(crate) struct View {
     pub(crate) delete_lag: Amount,
     /// The end of the local segments that have waited as long as their topic demands before a copy.
     pub(crate) waited_below: i64,
+    /// The last change of the list after which the leader has compared the end of its log with it.
+    pub(crate) compared_at: Option<i64>,
     pub(crate) resume: Option<(LeaderEpoch, Resume)>,
 }
 
@@ -170,6 +178,7 @@ impl TieredStorage {
             location,
             objects: Objects(store),
             store_id: Mutex::default(),
+            ownership: Ownership::default(),
             leaders,
             views: Mutex::default(),
             cache: Cache::default(),
@@ -199,69 +208,6 @@ impl TieredStorage {
     /// Waits for the right to have a part of a segment in memory.
     pub(crate) async fn transfer_buffer(&self) -> OwnedSemaphorePermit {
         self.transfer_buffers.take(TRANSFER_BUFFERS).await
-    }
-
-    /// The id of the store, which is asked only the first time.
-    pub(crate) async fn store_id(&self) -> Result<Uuid, Fault> {
-        let known = *self.store_id.lock();
-        match known {
-            Some(id) => Ok(id),
-            None => self.verify_owner().await,
-        }
-    }
-
-    /// Checks that the store belongs to this cluster now (rule 6), and returns its id.
-    pub(crate) async fn verify_owner(&self) -> Result<Uuid, Fault> {
-        let owner = match Owner::read(&self.objects).await? {
-            Some(owner) => owner,
-            None => {
-                self.check_nothing_is_copied().await?;
-                Owner::claim(&self.objects, &self.links.cluster_id).await?
-            }
-        };
-        self.accept_owner(&owner)
-    }
-
-    pub(crate) fn accept_owner(&self, owner: &Owner) -> Result<Uuid, Fault> {
-        if owner.cluster_id != self.links.cluster_id {
-            return Err(Fault::Owner(format!(
-                "it belongs to the cluster {}, and this is the cluster {}. If this node should be in that \
-                 cluster, check log.dirs, since the store may have the only copy of its records. \
-                 Otherwise give each cluster a prefix or a directory of its own",
-                owner.cluster_id.escape_debug(),
-                self.links.cluster_id
-            )));
-        }
-        *self.store_id.lock() = Some(owner.store_id);
-        Ok(owner.store_id)
-    }
-
-    /// An empty store in place of a used one is a wrong URL, or a disk that is not mounted.
-    async fn check_nothing_is_copied(&self) -> Result<(), Fault> {
-        let Some((topic, count)) = self.list.topic() else {
-            return Ok(());
-        };
-        let freshness = Freshness::After(clock::now());
-        for index in (0..).take(count) {
-            let listed = self.list.read((topic, index), freshness).await?;
-            let origin = listed.with_state(|state| {
-                let mut all = state.partitions.values().flat_map(|it| it.all());
-                all.find_map(|it| it.origin)
-            })?;
-            if let Some(origin) = origin {
-                let owner = Owner {
-                    cluster_id: self.links.cluster_id.clone(),
-                    store_id: origin.store,
-                };
-                return Err(Fault::Owner(format!(
-                    "it lacks the object {OWNER_KEY}, although this cluster has copied segments; \
-                     correct the URL or mount the directory, or, if the objects are lost, create \
-                     {OWNER_KEY} with the content {}",
-                    owner.to_json()
-                )));
-            }
-        }
-        Ok(())
     }
 
     /// The copies of a replica's records. While the id of the store is unknown, those in any store.
@@ -416,9 +362,20 @@ impl TieredStorage {
         records: Vec<ListRecord>,
     ) -> Result<(), Fault> {
         for records in records.chunks(APPEND_RECORDS_MAX) {
-            self.list.append(key, records).await?;
+            self.append(key, records).await?;
         }
         Ok(())
+    }
+
+    /// Appends one batch of them, and returns the list with it.
+    pub(crate) async fn append(
+        &self,
+        key: PartitionKey,
+        records: &[ListRecord],
+    ) -> Result<Arc<Followed>, Fault> {
+        let appended = self.list.append(key, records).await;
+        (self.ownership.is_mark_due).store(true, Ordering::Relaxed);
+        appended
     }
 
     /// Logs a failure. In an outage all partitions fail in each round, so one line stands for all.
@@ -439,6 +396,13 @@ impl TieredStorage {
             }
             Fault::Owner(why) => {
                 error!(%partition, "{consequence}: {store} is not used, because {why}")
+            }
+            // The operator has asked for that.
+            Fault::ReadOnly(why) if self.is_read_only() => {
+                info!(%partition, "{consequence}: {store} is only read, because {why}")
+            }
+            Fault::ReadOnly(why) => {
+                error!(%partition, "{consequence}: {store} is only read, because {why}")
             }
             Fault::Store { .. } | Fault::Damaged { .. } | Fault::Hole(_) => {
                 error!(%partition, %store, "{consequence}: {fault}");

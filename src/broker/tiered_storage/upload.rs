@@ -65,6 +65,9 @@ impl TieredStorage {
         freshness: Freshness,
     ) -> Result<(), Fault> {
         let epoch = partition.check_leader(-1)?.leader_epoch;
+        // The list comes before the first upload, because the mark of the store needs it.
+        self.create_list().await?;
+        self.hold_if_behind(partition, epoch, freshness).await?;
         self.give_up_own_copies(partition, freshness).await?;
         let due = match partition.reader().segment_count() {
             1 => Ok(Vec::new()),
@@ -141,7 +144,6 @@ impl TieredStorage {
         epoch: LeaderEpoch,
     ) -> Result<(), Fault> {
         let store = self.verify_owner().await?;
-        self.create_list().await?;
         for base_offset in self.due(partition, epoch).await? {
             let limit = self
                 .options()
@@ -205,7 +207,7 @@ impl TieredStorage {
         };
         self.count(&name.name, Counter::CopyRequests, 1);
         let started = ListRecord::Segment(segment.to_record(&name, record::COPY_STARTED));
-        self.list.append(key, &[started]).await?;
+        self.append(key, &[started]).await?;
         let written = self
             .write_objects(partition, epoch, &segment, &closed)
             .await;
@@ -218,7 +220,7 @@ impl TieredStorage {
             Ok(()) => self.update(&name, segment.id, record::COPY_FINISHED),
             Err(_) => self.give_up(&name, segment.id),
         };
-        let listed = self.list.append(key, &[outcome]).await;
+        let listed = self.append(key, &[outcome]).await;
         let is_finished = listed
             .and_then(|it| it.with_partition(key, |it| it.finished.contains_key(&segment.id)));
         if written.is_err() || matches!(is_finished, Ok(false)) {

@@ -1,19 +1,29 @@
-//! Reads the list of remote segments and the state of their topics, as a client.
+//! Reads and changes the list of remote segments and their topics, as a client.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bytes::Bytes;
+
+use super::Places;
 use super::report::{Presence, TopicReport};
+use barnabas_admin::configs::{Keys, Resource};
 use barnabas_admin::records::FetchLimits;
 use barnabas_admin::topics::Topic;
-use barnabas_admin::{Admin, Partition};
+use barnabas_admin::{Admin, Partition, Results};
 use barnabas_admin_tools::Access;
 use barnabas_base::TopicId;
-use barnabas_client::{Cluster, EARLIEST, EndpointType, LATEST, Target};
+use barnabas_client::{Cluster, ClusterOptions, EARLIEST, EndpointType, LATEST, Target};
+use barnabas_config::BrokerConfig;
 use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC as LIST;
 use barnabas_os::clock;
-use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::records::any_batch::AnyBatches;
 use barnabas_tiered_storage::comparison::{TopicComparison, WholeList};
+use barnabas_tiered_storage::list::batch_of;
+use barnabas_tiered_storage::list::record::{ListRecord, TopicIdPartitionEntry};
+use barnabas_tiered_storage::reach::LogBounds;
+use barnabas_tool_support::defaults;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 const FETCH_LIMITS: FetchLimits = FetchLimits {
@@ -25,28 +35,56 @@ const FETCH_LIMITS: FetchLimits = FetchLimits {
 const ATTEMPTS: usize = 3;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-pub(super) struct ClusterReader {
+/// The timestamp with which ListOffsets finds the first local record.
+const EARLIEST_LOCAL: i64 = -4;
+
+pub(super) type Key = (TopicId, i32);
+pub(super) type Logs = BTreeMap<Key, Log>;
+
+/// The log of one partition of any topic.
+pub(super) struct Log {
+    pub(super) topic: String,
+    leader: Target,
+    /// Why its leader does not tell them, if it does not.
+    pub(super) bounds: Result<LogBounds, String>,
+}
+
+impl Log {
+    pub(super) fn entry(&self, (id, partition): Key) -> TopicIdPartitionEntry {
+        let name = self.topic.clone();
+        TopicIdPartitionEntry {
+            name,
+            id,
+            partition,
+        }
+    }
+}
+
+pub(super) struct ClusterClient {
     admin: Admin,
     pub(super) id: String,
     /// The id of the list, once it was seen.
     list_id: Option<TopicId>,
 }
 
-impl ClusterReader {
-    pub(super) async fn connect(
-        bootstrap_servers: Option<&str>,
-        command_config: Option<&str>,
-    ) -> Result<Self, String> {
+impl ClusterClient {
+    pub(super) async fn connect(places: &Places, broker: &BrokerConfig) -> Result<Self, String> {
+        let command_config = places.command_config.as_deref();
         let access = Access {
-            bootstrap_servers,
+            bootstrap_servers: places.bootstrap_server.as_deref(),
             command_config,
             client_id: "barnabas-tiered",
             timeout: REQUEST_TIMEOUT,
         };
         let mut options = access.options()?;
+        if access.bootstrap_servers.is_none() && defaults::named_server(command_config).is_none() {
+            options.bootstrap_servers =
+                address_of(broker, &options).unwrap_or(options.bootstrap_servers);
+        }
+        let servers = options.bootstrap_servers.clone();
         // A wrong address does not deserve a minute of retries.
         options.api_timeout = options.api_timeout.min(options.request_timeout);
-        let failed = |why| format!("the cluster at {} cannot be read: {why}", access.servers());
+        let failed = |why| format!("the cluster at {servers} cannot be read: {why}");
         let connected = Cluster::connect_to(EndpointType::Broker, options).await;
         let mut admin = Admin::new(connected.map_err(failed)?);
         let id = admin.metadata(Some(&[])).await.map_err(failed)?.cluster_id;
@@ -163,11 +201,212 @@ impl ClusterReader {
         Ok(topics)
     }
 
-    pub(super) async fn log_starts(
+    /// The logs of all topics, of whose bounds only the first local offset is known yet.
+    pub(super) async fn local_starts(&mut self) -> Result<Logs, String> {
+        let all = self.admin.metadata(None).await;
+        let all = all.map_err(|why| format!("the topics cannot be described: {why}"))?;
+        let mut logs = Logs::new();
+        for topic in all.topics.iter().filter(|it| it.error.is_none()) {
+            for it in &topic.partitions {
+                let bounds = it.leader.map(|_| LogBounds::default());
+                let log = Log {
+                    topic: topic.name.clone(),
+                    leader: it.leader.map_or(Target::Any, Target::Broker),
+                    bounds: bounds.ok_or_else(|| "it has no leader".to_owned()),
+                };
+                logs.insert((topic.id.into(), it.index), log);
+            }
+        }
+        (self.read_bound(&mut logs, EARLIEST_LOCAL, |it| &mut it.local_start)).await?;
+        Ok(logs)
+    }
+
+    pub(super) async fn read_bounds(&mut self, logs: &mut Logs) -> Result<(), String> {
+        self.read_bound(logs, EARLIEST, |it| &mut it.start).await?;
+        self.read_bound(logs, LATEST, |it| &mut it.end).await
+    }
+
+    async fn read_bound(
+        &mut self,
+        logs: &mut Logs,
+        timestamp: i64,
+        bound: fn(&mut LogBounds) -> &mut i64,
+    ) -> Result<(), String> {
+        let known = logs.iter().filter(|(_, log)| log.bounds.is_ok());
+        let partitions = Vec::from_iter(known.map(|(key, log)| (log.topic.clone(), key.1)));
+        if !partitions.is_empty() {
+            let offsets = self.admin.list_offsets(&partitions, timestamp).await;
+            let offsets = offsets.map_err(|why| format!("the offsets cannot be read: {why}"))?;
+            apply(logs, &offsets, |bounds, _, offset| *bound(bounds) = offset);
+        }
+        Ok(())
+    }
+
+    /// Adds the ends of these leader epochs. A request has only one epoch for each partition.
+    pub(super) async fn read_epoch_ends(
+        &mut self,
+        logs: &mut Logs,
+        mut epochs: BTreeMap<Key, BTreeSet<i32>>,
+    ) -> Result<(), String> {
+        loop {
+            let next = epochs.iter_mut().filter_map(|(key, epochs)| {
+                let log = logs.get(key).filter(|it| it.bounds.is_ok())?;
+                Some(((log.topic.clone(), key.1), epochs.pop_first()?))
+            });
+            let asked = BTreeMap::from_iter(next);
+            if asked.is_empty() {
+                return Ok(());
+            }
+            let ends = self.admin.epoch_ends(&asked).await;
+            let ends = ends.map_err(|why| format!("the leader epochs cannot be read: {why}"))?;
+            apply(logs, &ends, |bounds, partition, end| {
+                (bounds.epoch_ends).extend(end.map(|it| (asked[partition], it)));
+            });
+        }
+    }
+
+    /// The ends of those partitions whose leaders tell them now.
+    pub(super) async fn ends(
         &mut self,
         partitions: &[Partition],
     ) -> Result<BTreeMap<Partition, i64>, String> {
-        self.offsets(partitions, EARLIEST).await
+        let ends = self.admin.list_offsets(partitions, LATEST).await;
+        let ends = ends.map_err(|why| format!("the offsets cannot be read: {why}"))?;
+        Ok(ends
+            .into_iter()
+            .filter_map(|(it, end)| Some((it, end.ok()?)))
+            .collect())
+    }
+
+    /// The batch with an offset, which may first have to come from the store.
+    pub(super) async fn batch_at(
+        &mut self,
+        log: &Log,
+        index: i32,
+        offset: i64,
+    ) -> Result<Bytes, String> {
+        let partition = (log.topic.clone(), index);
+        let failed = |why: &str| {
+            format!(
+                "offset {offset} of {}-{index} cannot be read: {why}",
+                log.topic
+            )
+        };
+        let limits = FetchLimits {
+            response_bytes: 1,
+            partition_bytes: 1,
+            wait_ms: 500,
+        };
+        let (wanted, deadline) = (
+            [(partition.clone(), offset)],
+            clock::now() + 4 * REQUEST_TIMEOUT,
+        );
+        while clock::now() < deadline {
+            let fetched = self.admin.fetch_at(log.leader, &wanted, limits).await;
+            let bytes = fetched
+                .map_err(|why| failed(&why.to_string()))?
+                .remove(&partition);
+            let bytes = bytes
+                .transpose()
+                .map_err(|why| failed(why.message_or_default()))?;
+            let bytes = bytes.unwrap_or_default();
+            if let Some(Ok(batch)) = AnyBatches::new(&bytes).next() {
+                return Ok(bytes.slice_ref(batch.bytes()));
+            }
+        }
+        Err(failed("its leader returns no batch"))
+    }
+
+    /// Those of the topics that are not tiered.
+    pub(super) async fn untiered<'a>(&mut self, names: &[&'a str]) -> Result<Vec<&'a str>, String> {
+        let resources = Vec::from_iter(names.iter().map(|it| Resource::topic(*it)));
+        let keys = Keys::Only(&["remote.storage.enable"]);
+        let described = self.admin.describe_configs(&resources, keys).await;
+        let described =
+            described.map_err(|why| format!("the topics cannot be described: {why}"))?;
+        let mut untiered = Vec::new();
+        for (name, entries) in names.iter().zip(described) {
+            let failed = |why: Refusal| {
+                format!(
+                    "the options of {name} cannot be read: {}",
+                    why.message_or_default()
+                )
+            };
+            if !(entries.map_err(failed)?.iter()).any(|it| it.value.as_deref() == Some("true")) {
+                untiered.push(*name);
+            }
+        }
+        Ok(untiered)
+    }
+
+    /// An offset that the metadata has reached.
+    pub(super) async fn metadata_offset(&mut self) -> Result<i64, String> {
+        let quorum = self.admin.describe_quorum().await;
+        let quorum = quorum.map_err(|why| format!("the quorum cannot be described: {why}"))?;
+        Ok(quorum.high_watermark)
+    }
+
+    pub(super) async fn delete_records(
+        &mut self,
+        starts: &BTreeMap<Partition, i64>,
+    ) -> Result<(), String> {
+        if starts.is_empty() {
+            return Ok(());
+        }
+        let results = self.admin.delete_records(starts).await;
+        let results = results.map_err(|why| format!("the log starts cannot be raised: {why}"))?;
+        results
+            .iter()
+            .try_for_each(|((topic, index), result)| match result {
+                Ok(_) => Ok(()),
+                Err(why) => Err(format!(
+                    "the log start of {topic}-{index} cannot be raised: {}",
+                    why.message_or_default()
+                )),
+            })
+    }
+
+    /// The id of the list and the number of its partitions, if it exists.
+    pub(super) async fn find_list(&mut self) -> Result<Option<(TopicId, usize)>, String> {
+        let topic = self.describe(&[LIST]).await?.pop();
+        let topic = topic.filter(|it| it.error != Some(ErrorCode::UnknownTopicOrPartition));
+        let found = topic.map(|it| match it.error {
+            None => Ok((it.id.into(), it.partitions.len())),
+            Some(code) => Err(format!("{LIST} cannot be described: {}", code.message())),
+        });
+        found.transpose()
+    }
+
+    /// Appends a batch to a partition of the list, and returns its offset. A repetition does no harm.
+    pub(super) async fn append(
+        &mut self,
+        index: i32,
+        records: &[ListRecord],
+    ) -> Result<i64, String> {
+        let (partition, mut attempt) = ((LIST.to_owned(), index), 1);
+        loop {
+            let states = self
+                .describe(&[LIST])
+                .await?
+                .into_iter()
+                .flat_map(|it| it.partitions);
+            let leader = states
+                .filter(|it| it.index == index)
+                .find_map(|it| it.leader);
+            let leader = leader.map_or(Target::Any, Target::Broker);
+            match self
+                .admin
+                .produce_at(leader, &partition, batch_of(records))
+                .await
+            {
+                Ok(offset) => return Ok(offset),
+                Err(why) if attempt == ATTEMPTS => {
+                    return Err(format!("{LIST} cannot be written: {why}"));
+                }
+                Err(_) => attempt += 1,
+            }
+            clock::sleep(RETRY_DELAY).await;
+        }
     }
 
     async fn describe(&mut self, names: &[&str]) -> Result<Vec<Topic>, String> {
@@ -196,4 +435,38 @@ impl ClusterReader {
         };
         partitions.iter().map(offset).collect()
     }
+}
+
+/// The address of a broker's listener, if possible of one with the protocol of the client.
+fn address_of(broker: &BrokerConfig, client: &ClusterOptions) -> Option<String> {
+    let (endpoints, security) = (&broker.endpoints, &client.security);
+    let wanted = (security.tls.is_some(), security.login.is_some());
+    let fitting = endpoints.advertised.iter().find(|it| {
+        let protocol = endpoints.protocol(&it.listener);
+        protocol.is_some_and(|it| (it.uses_tls(), it.uses_sasl()) == wanted)
+    });
+    let endpoint = fitting.or_else(|| endpoints.advertised.first())?;
+    Some(match &endpoint.host {
+        _ if endpoint.is_wildcard() => format!("localhost:{}", endpoint.port),
+        host if host.contains(':') => format!("[{host}]:{}", endpoint.port),
+        host => format!("{host}:{}", endpoint.port),
+    })
+}
+
+/// Passes the answers of leaders to the bounds of their logs, and forgets topics that are gone.
+fn apply<T: Copy>(
+    logs: &mut Logs,
+    answers: &Results<T>,
+    set: impl Fn(&mut LogBounds, &Partition, T),
+) {
+    logs.retain(|key, log| {
+        let partition = (log.topic.clone(), key.1);
+        match (answers.get(&partition), &mut log.bounds) {
+            (Some(Ok(answer)), Ok(bounds)) => set(bounds, &partition, *answer),
+            (Some(Err(why)), _) if why.code == ErrorCode::UnknownTopicOrPartition => return false,
+            (Some(Err(why)), bounds) => *bounds = Err(why.message_or_default().to_owned()),
+            (Some(Ok(_)), Err(_)) | (None, _) => {}
+        }
+        true
+    });
 }

@@ -3,22 +3,20 @@
 //! An object of a topic that exists may be the only copy of its records, as after a loss of the list.
 //! It goes only if the list has recorded the deletion of its segment, and the log starts after it.
 
-use std::collections::BTreeSet;
-
-use super::cluster::ClusterReader;
+use super::cluster::Logs;
 use super::report::{Deletion, Presence, Report};
 use barnabas_tiered_storage::objects::{MANIFEST, Objects};
 
 pub(super) async fn run(
     report: &Report,
-    cluster: &mut ClusterReader,
+    logs: &Logs,
     objects: &Objects,
     execute: bool,
 ) -> Result<Deletion, String> {
     if !report.problems.is_empty() {
         return Err("nothing is deleted, because the comparison is incomplete".to_owned());
     }
-    let mut deletion = plan(report, cluster).await?;
+    let mut deletion = plan(report, logs);
     if execute {
         let keys = deletion.keys.iter().cloned();
         // Manifests go first, so that none describes a segment whose records are gone.
@@ -32,23 +30,15 @@ pub(super) async fn run(
     Ok(deletion)
 }
 
-async fn plan(report: &Report, cluster: &mut ClusterReader) -> Result<Deletion, String> {
-    let mut partitions = BTreeSet::new();
-    for topic in (report.topics.iter()).filter(|it| it.presence == Presence::Exists) {
-        let (name, unlisted) = (&topic.compared.name, topic.compared.unlisted.iter());
-        let forgotten = unlisted.filter(|it| it.forgotten_end.is_some());
-        partitions.extend(forgotten.map(|it| (name.clone(), it.partition)));
-    }
-    let starts = cluster.log_starts(&Vec::from_iter(partitions)).await;
-    let starts = starts
-        .map_err(|why| format!("nothing is deleted, because a log start is unknown: {why}"))?;
+fn plan(report: &Report, logs: &Logs) -> Deletion {
     let mut deletion = Deletion::default();
     for topic in &report.topics {
         for object in &topic.compared.unlisted {
-            let start = starts.get(&(topic.compared.name.clone(), object.partition));
+            let log = logs.get(&(topic.id, object.partition));
+            let start = log.and_then(|it| Some(it.bounds.as_ref().ok()?.start));
             let may_go = match (topic.presence, object.forgotten_end, start) {
                 (Presence::Unknown, _, _) => true,
-                (Presence::Exists, Some(end), Some(start)) => end <= *start,
+                (Presence::Exists, Some(end), Some(start)) => end <= start,
                 _ => false,
             };
             if may_go {
@@ -59,5 +49,5 @@ async fn plan(report: &Report, cluster: &mut ClusterReader) -> Result<Deletion, 
             }
         }
     }
-    Ok(deletion)
+    deletion
 }

@@ -8,7 +8,10 @@ use serde_json::{Value, json};
 use barnabas_base::TopicId;
 use barnabas_base::text::printable;
 use barnabas_base::units::{counted, short_bytes};
-use barnabas_tiered_storage::comparison::{Damage, DamageKind, TopicComparison, Unlisted};
+use barnabas_tiered_storage::comparison::{
+    Damage, DamageKind, TopicComparison, Unlisted, Unreachable,
+};
+use barnabas_tiered_storage::reach::Cause;
 use barnabas_tool_support::columns::{Align, aligned};
 
 /// The number of objects with another layout that the text names.
@@ -50,7 +53,14 @@ pub(super) struct Deletion {
 
 impl Report {
     pub(super) fn is_good(&self) -> bool {
-        self.problems.is_empty() && self.damaged_segments() == 0
+        self.problems.is_empty() && self.damaged_segments() == 0 && self.unreachable_ranges() == 0
+    }
+
+    fn unreachable_ranges(&self) -> usize {
+        self.topics
+            .iter()
+            .map(|it| it.compared.unreachable.len())
+            .sum()
     }
 
     fn damaged_segments(&self) -> usize {
@@ -98,8 +108,15 @@ impl fmt::Display for Report {
             writeln!(f, "{}", self.table().join("\n"))?;
         }
         let store = &self.store;
+        if let count @ 1.. = self.unreachable_ranges() {
+            let count = counted(count, "range");
+            writeln!(
+                f,
+                "Consumers cannot read {count} of offsets. See `barnabas tiered adopt`."
+            )?;
+        }
         match self.damaged_segments() {
-            0 if !self.problems.is_empty() => {}
+            0 if !self.is_good() => {}
             0 if self.topics.is_empty() => writeln!(f, "{store} has no segments.")?,
             0 => writeln!(f, "No finished segment is missing in {store}.")?,
             count => writeln!(
@@ -174,6 +191,10 @@ impl TopicReport {
             let (first, last, why) = (it.offsets.start, it.offsets.end - 1, explain(it.kind));
             writeln!(f, "damaged: {} (offsets {first} to {last}) {why}", it.key)?;
         }
+        for it in &topic.unreachable {
+            let (partition, why) = (it.partition, explain_unreachable(it));
+            writeln!(f, "unreadable: {name}-{partition} {why}")?;
+        }
         for it in &topic.unlisted {
             writeln!(f, "unlisted: {} ({})", it.key, size(it.size))?;
         }
@@ -206,6 +227,13 @@ impl TopicReport {
         };
         let unlisted =
             |it: &Unlisted| json!({"key": it.key, "partition": it.partition, "bytes": it.size});
+        let unreachable = |it: &Unreachable| {
+            json!({
+                "partition": it.partition,
+                "start_offset": it.offsets.start,
+                "problem": explain_unreachable(it),
+            })
+        };
         let topic = &self.compared;
         json!({
             "name": topic.name,
@@ -216,6 +244,7 @@ impl TopicReport {
             "changing_segments": topic.changing,
             "plugin_segments": topic.of_plugin,
             "damaged": Vec::from_iter(topic.damaged.iter().map(damage)),
+            "unreadable": Vec::from_iter(topic.unreachable.iter().map(unreachable)),
             "unlisted": Vec::from_iter(topic.unlisted.iter().map(unlisted)),
         })
     }
@@ -227,6 +256,17 @@ fn explain(kind: DamageKind) -> String {
         DamageKind::Empty => "is empty".to_owned(),
         DamageKind::WrongSize { listed, found } => format!("has {found} bytes instead of {listed}"),
         DamageKind::OtherStore => "was copied to another store".to_owned(),
+    }
+}
+
+fn explain_unreachable(found: &Unreachable) -> String {
+    let (first, last) = (found.offsets.start, found.offsets.end - 1);
+    match found.cause {
+        Cause::Hole => format!("has the offsets {first} to {last} in no listed segment"),
+        Cause::Hidden => {
+            format!("lacks the records that listed segments have at the offsets {first} to {last}")
+        }
+        Cause::Unlisted => format!("has unlisted segments from offset {first} on"),
     }
 }
 

@@ -8,10 +8,13 @@ use kafka_protocol::messages::delete_records_request::{
 };
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::offset_for_leader_epoch_request::{
+    OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
     BrokerId, DeleteRecordsRequest, DeleteRecordsResponse, FetchRequest, ListOffsetsRequest,
-    ProduceRequest,
+    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, ProduceRequest,
 };
 
 use super::client::Admin;
@@ -62,6 +65,31 @@ impl<T: Transport> Admin<T> {
         let request = offsets_request(partitions, timestamp, self.timeout_ms());
         let results = offsets(self.ask(leader, &request).await?);
         Ok(complete(results, partitions.iter(), &Ok(())))
+    }
+
+    /// For one leader epoch of each partition: the newest epoch of its log up to that one, and the
+    /// offset at which it ends. `None` for an epoch that is newer than the leader's.
+    pub async fn epoch_ends(
+        &mut self,
+        epochs: &BTreeMap<Partition, i32>,
+    ) -> Result<Results<Option<(i32, i64)>>, ClientError> {
+        let request = |partitions: &[Partition]| {
+            let entries = partitions.iter().map(|it| {
+                let entry = OffsetForLeaderPartition::default().with_partition(it.1);
+                (it, entry.with_leader_epoch(epochs[it]))
+            });
+            let topics = by_topic(entries).map(|(name, partitions)| {
+                OffsetForLeaderTopic::default()
+                    .with_topic(name)
+                    .with_partitions(partitions)
+            });
+            OffsetForLeaderEpochRequest::default()
+                .with_replica_id(NO_REPLICA)
+                .with_topics(topics.collect())
+        };
+        let partitions = Vec::from_iter(epochs.keys().cloned());
+        self.call_leaders(&partitions, None, request, epoch_ends)
+            .await
     }
 
     /// Reads batches of partitions from these offsets on. The leader fills its response in this
@@ -162,6 +190,18 @@ fn offsets(response: newer::ListOffsetsResponse) -> Results<i64> {
         for it in topic.partitions {
             let offset = outcome(it.error_code, None).map(|()| it.offset);
             results.insert((topic.name.to_string(), it.partition_index), offset);
+        }
+    }
+    results
+}
+
+fn epoch_ends(response: OffsetForLeaderEpochResponse) -> Results<Option<(i32, i64)>> {
+    let mut results = Results::new();
+    for topic in response.topics {
+        for it in topic.partitions {
+            let end = (it.end_offset >= 0).then_some((it.leader_epoch, it.end_offset));
+            let end = outcome(it.error_code, None).map(|()| end);
+            results.insert((topic.topic.to_string(), it.partition), end);
         }
     }
     results

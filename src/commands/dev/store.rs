@@ -10,19 +10,19 @@ use barnabas_config::BrokerConfig;
 use barnabas_config::remote_store::StoreLocation;
 use barnabas_os::{clock, tasks};
 use barnabas_tiered_storage::fault::Fault;
-use barnabas_tiered_storage::objects::{MANIFEST, Objects};
+use barnabas_tiered_storage::objects::{MANIFEST, MANIFEST_BYTES_MAX, Objects};
 use barnabas_tiered_storage::owner::{OWNER_KEY, Owner};
 use barnabas_tiered_storage::store;
 
 const LOGGER: &str = "barnabas::dev::store";
 
 const TIME_MAX: Duration = Duration::from_secs(10);
-const MANIFEST_BYTES_MAX: u64 = 1 << 20;
 
 /// Empties a store that belongs to the cluster, so that any cluster can use it next. All nodes must
 /// have ended, and no other cluster may have the id.
 pub(super) async fn release(config: &BrokerConfig, cluster_id: &str) {
-    let Some(store) = config.remote_store() else {
+    let Some(store) = (config.remote_store()).filter(|_| !config.remote_log_storage_read_only)
+    else {
         return;
     };
     let deleted = Box::pin(delete_objects(store.clone(), config.clone(), cluster_id));

@@ -24,6 +24,11 @@ pub fn command_config() -> Option<String> {
 ///
 /// That file comes before the variable, since its login belongs to its own cluster.
 pub fn bootstrap_server(file: Option<&str>) -> String {
+    named_server(file).unwrap_or_else(|| LOCAL_SERVER.to_owned())
+}
+
+/// The same without the last resort.
+pub fn named_server(file: Option<&str>) -> Option<String> {
     // The tool reports an unreadable file when it connects.
     let of_file = |file: &str| {
         let properties = read_properties(file).ok()?;
@@ -31,9 +36,7 @@ pub fn bootstrap_server(file: Option<&str>) -> String {
         (!servers.is_empty()).then(|| servers.to_owned())
     };
     let named = file.and_then(of_file).or_else(|| variable(SERVER_VARIABLE));
-    named
-        .or_else(|| of_file(&command_config().filter(|_| file.is_none())?))
-        .unwrap_or_else(|| LOCAL_SERVER.to_owned())
+    named.or_else(|| of_file(&command_config().filter(|_| file.is_none())?))
 }
 
 fn variable(name: &str) -> Option<String> {

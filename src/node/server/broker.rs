@@ -102,11 +102,12 @@ impl Broker {
             .map_err(|why| Fault::Option(why.message))?;
         authorization::check_stored_acls(node.options.startup_config(), &image)?;
         warn_of_settings(node, route, &image);
-        let tiered = tiered::create(node, route, &services, &brokers).await?;
+        let tiered =
+            tiered::create(node, route, &services, &brokers, &listeners.advertised).await?;
         load_logs(&replicas, image.clone(), tiered.is_some()).await?;
         disks::watch_log_dirs(node, &replicas);
         replicas.start_background_tasks(&node.tasks);
-        if let Some(tiered) = tiered {
+        if let Some(tiered) = &tiered {
             tiered.start(&node.tasks);
         }
         replicas.start_replication(epoch, brokers, route.channel(), &node.tasks);
@@ -126,6 +127,9 @@ impl Broker {
             pending_topics = Some(declared.apply_while_fenced(&services.node, route).await?);
         }
         lifecycle.unfence().await;
+        if tiered.is_some() {
+            tiered::wait_for_own_list(&image, &replicas).await;
+        }
         for outdated in listeners.remove_outdated(&node.options) {
             node.tls.remove(&outdated);
         }

@@ -32,7 +32,11 @@ const ACCESS_OPTIONS: &[&str] = &[
 ];
 
 /// Options that keep clients, or the node itself, from deleting. No node starts if one is misspelled.
-const DELETION_OPTIONS: &[&str] = &["console.read.only", "delete.topic.enable"];
+const DELETION_OPTIONS: &[&str] = &[
+    "console.read.only",
+    "delete.topic.enable",
+    "remote.log.storage.read.only",
+];
 
 /// Options that keep records or offsets. No node starts if one is misspelled.
 const RETENTION_OPTIONS: &[&str] = &[

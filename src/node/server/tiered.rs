@@ -1,6 +1,7 @@
 //! Creates the tiered storage of a broker, and refuses a start that would lose remote records.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::fault::Fault;
 use super::parts::NodeParts;
@@ -14,13 +15,16 @@ use barnabas_log::dirs::LogDirs;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::topics::Topic;
 use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
-use barnabas_os::tasks;
+use barnabas_metadata::record::Endpoint;
+use barnabas_os::{clock, tasks};
+use barnabas_replica::manager::ReplicaManager;
 use barnabas_tiered_storage::{BrokerLinks, TieredStorage, store};
 
 const LOGGER: &str = "barnabas::server::tiered";
 
 /// The number of names that one message lists.
 const MAX_NAMES: usize = 10;
+const LIST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns `None` for a broker without a store. Fails if the store belongs to another cluster.
 pub(super) async fn create(
@@ -28,6 +32,7 @@ pub(super) async fn create(
     route: &ControllerRoute,
     services: &BrokerServices,
     brokers: &NodeConnector,
+    advertised: &[Endpoint],
 ) -> Result<Option<Arc<TieredStorage>>, Fault> {
     let Some(location) = node.options.startup_config().remote_store() else {
         return Ok(None);
@@ -39,6 +44,7 @@ pub(super) async fn create(
     let links = BrokerLinks {
         node: node.id,
         cluster_id: node.cluster_id.clone(),
+        advertised: advertised.to_vec(),
         options: node.options.clone(),
         replicas: services.replicas.clone(),
         brokers: brokers.clone(),
@@ -67,6 +73,15 @@ pub(super) async fn create(
     tiered.check_store().await.map_err(Fault::Option)?;
     node.view.tiered.set(tiered.clone());
     Ok(Some(tiered))
+}
+
+/// The only broker reads its list within milliseconds, so its first clients need not meet a held leader.
+pub(super) async fn wait_for_own_list(image: &MetadataImage, replicas: &ReplicaManager) {
+    if image.brokers.sorted().len() <= 1 {
+        replicas
+            .wait_for_held_leaders(clock::now() + LIST_TIMEOUT)
+            .await;
+    }
 }
 
 pub(super) fn warn_of_missing_store(config: &BrokerConfig, image: &MetadataImage) {

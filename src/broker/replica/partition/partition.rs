@@ -25,6 +25,7 @@ use super::withdrawal::Withdrawal;
 use crate::background_work::BackgroundWork;
 use crate::fault::PartitionFault;
 use crate::remote_tier::RemoteFault;
+use crate::replication::held_leaders::NOT_HELD;
 use crate::traffic::TrafficCounters;
 use barnabas_base::invariant::Invariant;
 use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, TopicId, TopicPartition};
@@ -127,6 +128,8 @@ pub struct Partition {
     pub(crate) transition: Mutex<()>,
     /// The newest leader epoch in the metadata, if a hanging disk has delayed the change of the role.
     announced_epoch: AtomicI32,
+    /// The epoch in which this leader serves no requests (see `held_leaders`).
+    pub(crate) held_epoch: AtomicI32,
     /// The current move to another log directory. This lock is taken before the lock of `log`.
     pub(crate) current_move: Mutex<Option<Arc<ReplicaMove>>>,
     reader: LogReader,
@@ -189,6 +192,7 @@ impl Partition {
             assigned_dir: Mutex::default(),
             transition: Mutex::default(),
             announced_epoch: AtomicI32::new(i32::MIN),
+            held_epoch: AtomicI32::new(NOT_HELD),
             current_move: Mutex::default(),
             leadership: Mutex::new(Leadership::new(node, high_watermark)),
             high_watermark: AtomicI64::new(high_watermark),
@@ -304,7 +308,7 @@ impl Partition {
     pub async fn wait_for_election(&self, deadline: Instant) {
         while clock::now() < deadline {
             let changed = self.role_changed.notified();
-            if !self.leadership().may_have_been_elected() {
+            if self.held_epoch().is_none() && !self.leadership().may_have_been_elected() {
                 return;
             }
             tokio::select! {
@@ -529,8 +533,9 @@ impl Partition {
     ) -> Result<Arc<LeaderAndIsr>, PartitionFault> {
         self.check_online()?;
         let role = self.leader_and_isr();
+        let is_held = self.held_epoch.load(Ordering::SeqCst) == role.leader_epoch.0;
         match expected_epoch {
-            _ if self.is_outdated(&role) => Err(PartitionFault::NotLeader),
+            _ if is_held || self.is_outdated(&role) => Err(PartitionFault::NotLeader),
             epoch if epoch < 0 || epoch == role.leader_epoch.0 => Ok(role),
             epoch if epoch < role.leader_epoch.0 => Err(PartitionFault::FencedLeaderEpoch),
             _ => Err(PartitionFault::UnknownLeaderEpoch),
@@ -606,7 +611,7 @@ impl Partition {
         })
     }
 
-    async fn append_as_leader(
+    pub(crate) async fn append_as_leader(
         self: &Arc<Self>,
         role: Arc<LeaderAndIsr>,
         records: Bytes,

@@ -45,7 +45,8 @@ impl Partition {
     ) -> Result<(), FollowerFault> {
         self.check_online()?;
         let is_following = self.leadership().is_following(position.leader_epoch);
-        match is_following && log.log_end_offset() == position.log_end_offset {
+        let has_role = is_following || self.held_epoch() == Some(position.leader_epoch);
+        match has_role && log.log_end_offset() == position.log_end_offset {
             true => Ok(()),
             false => Err(FollowerFault::Outdated),
         }

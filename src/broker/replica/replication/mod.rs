@@ -9,6 +9,7 @@
 //! - `follower_throttle`: decides which throttled partitions a request has.
 //! - `follower_append`: stores what a follower has fetched.
 //! - `truncation`: truncates the log of a follower.
+//! - `held_leaders`: holds back a leader that may lack records which are in remote storage.
 //! - `missed_markers`: finds transactions whose marker was compacted away before a follower had it.
 //! - `alter_isr`: sends changes of the ISR to the controller.
 //! - `stats`: the values of metrics.
@@ -20,6 +21,7 @@ mod fetch_state;
 mod fetcher;
 mod follower_append;
 mod follower_throttle;
+pub(crate) mod held_leaders;
 mod leader_link;
 mod missed_markers;
 pub mod stats;

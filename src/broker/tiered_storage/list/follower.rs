@@ -10,24 +10,22 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::record::{ListRecord, list_partition_of};
-use super::snapshot;
 use super::state::{ListState, PartitionSegments};
 use super::transport::{Read, Target, Transport};
+use super::{batch_of, snapshot};
 use crate::fault::Fault;
 use barnabas_base::TopicId;
 use barnabas_base::logging::{error, warn};
 use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 use barnabas_os::disk::Disk;
 use barnabas_os::{clock, tasks};
-use barnabas_protocol::records::build::BatchBuilder;
+use barnabas_protocol::records::any_batch::AnyBatches;
 use barnabas_quorum::PublishedImage;
 
 const LOGGER: &str = "barnabas::tiered::list::follower";
 
 /// The number of records after which a new snapshot is written.
 const SNAPSHOT_INTERVAL: i64 = 10_000;
-/// The most records of one append, which stay far below the size limit of a batch.
-pub(crate) const APPEND_RECORDS_MAX: usize = 256;
 /// A new leader may report an older high watermark for a moment.
 const READ_BACK_DELAYS: [Duration; 4] = [
     Duration::ZERO,
@@ -266,14 +264,7 @@ impl SegmentList {
     ) -> Result<Arc<Followed>, Fault> {
         let place = self.place_of(key);
         let place = place.ok_or_else(|| Fault::List("it does not exist".to_owned()))?;
-        let (target, mut batch) = (self.target(place)?, BatchBuilder::new(0));
-        for record in records {
-            batch.append(clock::wall_ms(), None, Some(&record.encode()), &[]);
-        }
-        let batch = batch
-            .build()
-            .expect("building a batch in memory never fails");
-        let offset = self.transport.append(&target, batch.into()).await?;
+        let (target, offset) = (self.target(place)?, self.write(place, records).await?);
         for delay in READ_BACK_DELAYS {
             if !delay.is_zero() {
                 clock::sleep(delay).await;
@@ -285,6 +276,40 @@ impl SegmentList {
             }
         }
         Err(target.fault("a written record cannot be read back"))
+    }
+
+    /// Appends records to one partition of the list, and returns one of their offsets.
+    pub(crate) async fn write(
+        &self,
+        place: PartitionKey,
+        records: &[ListRecord],
+    ) -> Result<i64, Fault> {
+        let target = self.target(place)?;
+        self.transport.append(&target, batch_of(records)).await
+    }
+
+    /// The records of the batch at an offset; none if the partition ends before it.
+    pub(crate) async fn records_at(
+        &self,
+        place: PartitionKey,
+        offset: i64,
+    ) -> Result<Vec<ListRecord>, Fault> {
+        let (target, mut records) = (self.target(place)?, Vec::new());
+        let Read::Batches { bytes, .. } = self.transport.read(&target, offset, None).await? else {
+            return Ok(records);
+        };
+        let Some(Ok(batch)) = AnyBatches::new(&bytes).next() else {
+            // A new leader may have the record above its high watermark.
+            return match self.transport.read(&target, offset + 1, None).await? {
+                Read::Truncated => Ok(records),
+                Read::Batches { .. } => Err(target.fault("its new leader waits for the followers")),
+            };
+        };
+        let mut keep = |record: &ListRecord| records.push(record.clone());
+        let applied = ListState::default().apply_and_inspect(batch.bytes(), &mut keep);
+        applied
+            .map_err(|_| target.fault(format_args!("the batch at offset {offset} is damaged")))?;
+        Ok(records)
     }
 }
 

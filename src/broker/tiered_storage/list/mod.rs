@@ -11,7 +11,25 @@ mod snapshot;
 pub mod state;
 pub(crate) mod transport;
 
+use bytes::Bytes;
+
 pub use barnabas_metadata::remote_segments as record;
+use barnabas_os::clock;
+use barnabas_protocol::records::build::BatchBuilder;
+
+/// The most records of one batch, which stay far below its size limit.
+pub const APPEND_RECORDS_MAX: usize = 256;
+
+pub fn batch_of(records: &[record::ListRecord]) -> Bytes {
+    let mut batch = BatchBuilder::new(0);
+    for record in records {
+        batch.append(clock::wall_ms(), None, Some(&record.encode()), &[]);
+    }
+    let built = batch.build();
+    built
+        .expect("building a batch in memory never fails")
+        .into()
+}
 
 #[cfg(test)]
 mod state_test;

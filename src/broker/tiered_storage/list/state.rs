@@ -83,6 +83,26 @@ impl RemoteSegment {
         }
     }
 
+    /// The records that list a segment whose objects exist. They must be in one batch, or brokers
+    /// could give the copy up in between.
+    pub fn adoption(&self, partition: &TopicIdPartitionEntry, origin: Origin) -> [ListRecord; 2] {
+        let mut started = self.to_record(partition, record::COPY_STARTED);
+        started.custom_metadata = Some(origin.encode());
+        let finished = RemoteLogSegmentMetadataUpdateRecord {
+            remote_log_segment_id: started.remote_log_segment_id.clone(),
+            broker_id: self.broker,
+            event_timestamp_ms: self.started_ms,
+            custom_metadata: None,
+            remote_log_segment_state: record::COPY_FINISHED,
+        };
+        [ListRecord::Segment(started), ListRecord::Update(finished)]
+    }
+
+    /// The leader epoch of its last record; -1 for records from before Kafka 0.11.
+    pub fn last_epoch(&self) -> i32 {
+        self.epochs.last().map_or(-1, |it| it.0)
+    }
+
     /// Whether Barnabas has copied it to this store, or to any store if that is `None`.
     pub fn is_in(&self, store: Option<Uuid>) -> bool {
         self.origin

@@ -61,7 +61,8 @@ impl Transport {
         leading.map_err(|why| target.fault(why))
     }
 
-    /// Reads committed batches from `offset` on. The batch before that offset had `last_epoch`.
+    /// Reads committed batches from `offset` on. The batch before that offset had `last_epoch`, if
+    /// that is known.
     pub(super) async fn read(
         &self,
         target: &Target,
@@ -76,10 +77,8 @@ impl Transport {
             return Err(target.fault("its new leader waits for the followers"));
         }
         let (log, high_watermark) = (partition.reader(), partition.high_watermark());
-        if offset > 0
-            && (offset > log.log_end_offset()
-                || log.epoch_at(offset - 1).map(|it| it.0) != last_epoch)
-        {
+        let has_other_epoch = |epoch| log.epoch_at(offset - 1) != Some(LeaderEpoch(epoch));
+        if offset > log.log_end_offset() || last_epoch.is_some_and(has_other_epoch) {
             return Ok(Read::Truncated);
         }
         let range = ReadRange::new(offset..high_watermark, READ_BYTES as usize);

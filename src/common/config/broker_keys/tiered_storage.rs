@@ -20,6 +20,8 @@ macro_rules! tiered_storage_keys {
         remote_log_storage_system_enable: bool = "false", Any, ReadOnly;
     /// The store of tiered topics: `file:///DIRECTORY` or `s3://BUCKET/PREFIX`.
     "remote.log.storage.url" remote_log_storage_url: String = "", Any, ReadOnly, Own;
+    /// Whether this node never writes to the store or deletes from it, as in the rehearsal of a restore.
+    "remote.log.storage.read.only" remote_log_storage_read_only: bool = "false", Any, ReadOnly, Own;
     /// The address of an S3 server other than Amazon's; by default `AWS_ENDPOINT_URL`.
     "remote.log.storage.s3.endpoint" remote_log_storage_s3_endpoint: String = "", Any, ReadOnly, Own;
     /// The region of the bucket; by default `AWS_REGION`, or else `us-east-1`.

@@ -1,0 +1,142 @@
+//! Holds back a leader of a tiered partition whose log may end before the records in remote storage.
+//!
+//! Those records were committed, so their offsets must not be given out again. A held leader answers
+//! every request as if it did not lead yet, until tiered storage has continued or released its log.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use bytes::Bytes;
+
+use super::fetch_state::Truncation;
+use crate::fault::{FollowerFault, PartitionFault};
+use crate::manager::ReplicaManager;
+use crate::partition::{LeaderAppendError, Partition};
+use barnabas_base::LeaderEpoch;
+use barnabas_log::producers::{AppendOrigin, TransactionVerification};
+use barnabas_log::remote_part::History;
+use barnabas_metadata::image::topics::{self, LeaderRecovery};
+use barnabas_protocol::follower_fetch::FollowerPosition;
+
+/// The value of `held_epoch` while nothing is held.
+pub(crate) const NOT_HELD: i32 = i32::MIN;
+
+impl Partition {
+    /// Holds a leader that is about to be elected uncleanly, or with an incomplete log. The caller
+    /// queues it once it has its role.
+    pub(crate) fn hold_if_incomplete(&self, next: &topics::Partition) -> bool {
+        let log = self.reader();
+        // The election of an only replica counts as unclean after each crash.
+        let is_unclean = next.recovery == LeaderRecovery::Recovering && next.replicas.len() > 1;
+        // A segment is uploaded only after its transactions have ended.
+        let lacks_marker = (log.first_open_txn_offset())
+            .is_some_and(|it| log.has_remote_part() && it < log.local_start().0);
+        let is_held = next.leader == self.local_node
+            && log.config().tiering.is_some()
+            && next.leader_epoch > self.leader_and_isr().leader_epoch.max(LeaderEpoch(0))
+            && (is_unclean || lacks_marker || log.log_start_offset() == log.log_end_offset());
+        if is_held {
+            self.held_epoch.store(next.leader_epoch.0, Ordering::SeqCst);
+        }
+        is_held
+    }
+
+    /// Holds the leader of this epoch, and queues it for [`ReplicaManager::next_held_leaders`].
+    pub fn hold(&self, epoch: LeaderEpoch) {
+        if self.held_epoch.fetch_max(epoch.0, Ordering::SeqCst) < epoch.0 {
+            self.background.held_leaders.insert(self.key());
+        }
+    }
+
+    /// The current epoch, if this node leads in it but is held.
+    pub fn held_epoch(&self) -> Option<LeaderEpoch> {
+        let held = Some(self.held_epoch.load(Ordering::SeqCst)).filter(|it| *it != NOT_HELD);
+        let is_current = |it: &LeaderEpoch| *it == self.leader_and_isr().leader_epoch;
+        (held.map(LeaderEpoch)).filter(|it| is_current(it) && self.check_online().is_ok())
+    }
+
+    /// Appends the marker of a transaction as the held leader in `epoch`.
+    pub async fn append_while_held(
+        self: &Arc<Self>,
+        epoch: LeaderEpoch,
+        marker: Bytes,
+    ) -> Result<(), PartitionFault> {
+        let role = Some(self.leader_and_isr()).filter(|it| it.leader_epoch == epoch);
+        let (role, proof) = (
+            role.ok_or(PartitionFault::NotLeader)?,
+            TransactionVerification::NotRequired,
+        );
+        let appended =
+            self.append_as_leader(role, marker, AppendOrigin::Coordinator, proof, false, None);
+        match appended.await {
+            Err(LeaderAppendError::Unavailable(fault)) => Err(fault),
+            // The producer has a later epoch, so it has ended the transaction itself.
+            Ok(_) | Err(LeaderAppendError::Rejected(_)) => Ok(()),
+        }
+    }
+
+    pub fn release(&self, epoch: LeaderEpoch) {
+        let order = Ordering::SeqCst;
+        let _ = (self.held_epoch).compare_exchange(epoch.0, NOT_HELD, order, order);
+        self.wake_all();
+    }
+}
+
+impl ReplicaManager {
+    /// Waits for leaders that are held.
+    pub async fn next_held_leaders(&self) -> Vec<Arc<Partition>> {
+        let queue = &self.background.held_leaders;
+        queue.wait_until_not_empty().await;
+        let mut keys = Vec::from_iter(queue.take_all());
+        keys.sort_unstable();
+        let partitions = keys.iter().filter_map(|it| self.partition(it.0, it.1));
+        partitions.collect()
+    }
+
+    /// Waits until no leader is held, at most until the deadline.
+    pub async fn wait_for_held_leaders(&self, deadline: Instant) {
+        for held in self
+            .partitions()
+            .iter()
+            .filter(|it| it.held_epoch().is_some())
+        {
+            held.wait_for_election(deadline).await;
+        }
+    }
+
+    /// Replaces the log of a held leader, which ends at `log_end_offset`, by one that continues
+    /// `history`.
+    pub async fn continue_held_log(
+        self: &Arc<Self>,
+        partition: &Arc<Partition>,
+        (leader_epoch, log_end_offset): (LeaderEpoch, i64),
+        history: History,
+    ) -> Result<(), PartitionFault> {
+        let position = FollowerPosition {
+            leader_epoch,
+            log_start_offset: partition.reader().log_start_offset(),
+            log_end_offset,
+            last_epoch: None,
+            bytes_max: 0,
+        };
+        let (this, held, end) = (self.clone(), partition.clone(), history.end_offset);
+        let replace = move || {
+            let truncation = Truncation::BehindRemotePart(Arc::new(history));
+            match this.truncate(&held, &position, &truncation) {
+                Ok(()) => {}
+                Err(FollowerFault::Partition(fault)) => return Err(fault),
+                Err(_) => return Err(PartitionFault::NotLeader),
+            }
+            held.write_locked(|mut log| {
+                // On a full disk, the log is empty at its start, and the next attempt goes on from there.
+                if held.held_epoch() != Some(leader_epoch) || log.log_end_offset() < end {
+                    return Err(PartitionFault::NotLeader);
+                }
+                let started = log.start_leader_epoch(leader_epoch, end);
+                started.map_err(|fault| held.write_failed(fault))
+            })?
+        };
+        partition.run_blocking_write(replace).await?
+    }
+}

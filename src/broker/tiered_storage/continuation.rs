@@ -1,0 +1,325 @@
+//! Lets a leader whose log ends before the records in the store continue behind them, as a new
+//! follower does. That happens after the loss of its disk, an unclean election, or a restore.
+//!
+//! The replica holds such a leader back, so that no offset is used twice. Only a log that has got no
+//! records of a later epoch is continued. Otherwise the segments stay hidden until they expire.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+
+use crate::cover::Cover;
+use crate::fault::Fault;
+use crate::list::follower::Freshness;
+use crate::list::state::{PartitionSegments, RemoteSegment};
+use crate::storage::{TieredStorage, name_of};
+use barnabas_base::logging::warn;
+use barnabas_base::{LeaderEpoch, ProducerId};
+use barnabas_coordinator::entry::Producer;
+use barnabas_coordinator::marker_batch;
+use barnabas_log::leader_epochs::LeaderEpochs;
+use barnabas_os::clock;
+use barnabas_replica::TransactionVerification;
+use barnabas_replica::partition::Partition;
+
+const LOGGER: &str = "barnabas::tiered::continuation";
+
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(10);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
+
+/// The most markers at the end of a log that are given up.
+const MARKERS_MAX: i64 = 10_000;
+
+#[derive(Clone, Copy)]
+struct LogEnd {
+    offset: i64,
+    /// The end of the last epoch with records, and that epoch. Later ones have only markers, such as
+    /// those with which a restored cluster aborts the transactions that were open at its backup.
+    of_records: i64,
+    last_epoch: Option<LeaderEpoch>,
+}
+
+impl LogEnd {
+    async fn of(partition: &Arc<Partition>) -> Result<Self, Fault> {
+        let (log, offset) = (partition.reader(), partition.reader().log_end_offset());
+        let mut of_records = offset;
+        for (_, start) in log.epochs().entries().into_iter().rev() {
+            let epoch = start..of_records;
+            let may_be_markers = start >= log.local_start().0.max(offset - MARKERS_MAX);
+            if !may_be_markers || partition.count_records(epoch, 1, Duration::ZERO).await? > 0 {
+                break;
+            }
+            of_records = of_records.min(start);
+        }
+        let last_epoch =
+            (log.epoch_at(of_records - 1)).filter(|_| of_records > log.log_start_offset());
+        Ok(Self {
+            offset,
+            of_records,
+            last_epoch,
+        })
+    }
+}
+
+fn reaches_beyond(listed: &PartitionSegments, partition: &Partition) -> bool {
+    let end = partition.reader().log_end_offset();
+    listed.finished.values().any(|it| it.offsets.end > end)
+}
+
+/// The segments behind which the leader in `epoch` may continue, the best one first.
+fn candidates(
+    listed: &PartitionSegments,
+    end: LogEnd,
+    epoch: LeaderEpoch,
+) -> Vec<Arc<RemoteSegment>> {
+    let epochs = end.last_epoch.map_or(-1, |it| it.0)..epoch.0;
+    let fitting = listed.finished.values().filter(|it| {
+        it.is_in(None) && it.offsets.end > end.offset && epochs.contains(&it.last_epoch())
+    });
+    let mut fitting = Vec::from_iter(fitting.cloned());
+    fitting.sort_by_key(|it| std::cmp::Reverse((it.last_epoch(), it.offsets.end)));
+    fitting
+}
+
+/// The start of a log that continues with a history. Retention has usually gone on since the upload
+/// of that history, which only the list shows.
+fn log_start_after(listed: &PartitionSegments, end: LogEnd, of_history: i64) -> i64 {
+    let kept = listed
+        .finished
+        .values()
+        .filter(|it| it.offsets.end > of_history);
+    let first = kept.map(|it| it.offsets.start).min().unwrap_or_default();
+    match end.last_epoch {
+        None => of_history.max(first),
+        // Local records are given up only if their copies were deleted on purpose.
+        Some(_) => of_history.max(first.min(listed.deleted_below)),
+    }
+}
+
+impl TieredStorage {
+    /// Holds a leader if the list has records that it lacks, as after an adoption.
+    pub(crate) async fn hold_if_behind(
+        &self,
+        partition: &Arc<Partition>,
+        epoch: LeaderEpoch,
+        freshness: Freshness,
+    ) -> Result<(), Fault> {
+        let key = partition.key();
+        let listed = self.list.read_for(key, freshness).await?;
+        let changed_at = listed.with_partition(key, |it| {
+            reaches_beyond(it, partition).then_some(it.changed_at)
+        })?;
+        if changed_at.is_none() || self.with_view(partition, |view| view.compared_at == changed_at)
+        {
+            return Ok(());
+        }
+        let end = LogEnd::of(partition).await?;
+        let is_behind = listed.with_partition(key, |it| !candidates(it, end, epoch).is_empty())?;
+        // A producer that still waits must not take the records of the store for its own.
+        if is_behind && partition.high_watermark() < end.offset {
+            return Ok(());
+        }
+        self.with_view(partition, |view| view.compared_at = changed_at);
+        if !is_behind {
+            return Ok(());
+        }
+        partition.hold(epoch);
+        Err(Fault::Obsolete)
+    }
+
+    pub(crate) async fn continue_held_logs(&self) {
+        let mut running = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                biased;
+                Some(()) = running.next() => {}
+                held = self.links.replicas.next_held_leaders() => {
+                    running.extend(held.into_iter().map(|it| self.continue_or_release(it)));
+                }
+            }
+        }
+    }
+
+    async fn continue_or_release(&self, partition: Arc<Partition>) {
+        let (Some(epoch), mut delay) = (partition.held_epoch(), RETRY_DELAY_MIN) else {
+            return;
+        };
+        while partition.held_epoch() == Some(epoch) {
+            let complete = async {
+                self.continue_log(&partition, epoch).await?;
+                self.end_lost_transactions(&partition, epoch).await
+            };
+            match Box::pin(complete).await {
+                Ok(()) => return partition.release(epoch),
+                Err(fault) if fault.is_loss() || matches!(fault, Fault::Hole(_)) => {
+                    let consequence = "a leader goes on without newer records in remote storage";
+                    self.report(consequence, &partition.name, &fault);
+                    return partition.release(epoch);
+                }
+                // The list has no leader for a moment after a start or a failure.
+                Err(fault) if delay == RETRY_DELAY_MAX => {
+                    let consequence =
+                        "a leader that may lack records in remote storage serves no client";
+                    self.report(consequence, &partition.name, &fault);
+                }
+                Err(_) => {}
+            }
+            clock::sleep(delay).await;
+            delay = RETRY_DELAY_MAX.min(delay * 2);
+        }
+    }
+
+    async fn continue_log(
+        &self,
+        partition: &Arc<Partition>,
+        epoch: LeaderEpoch,
+    ) -> Result<(), Fault> {
+        let key = partition.key();
+        let listed = (self.list.read_for(key, Freshness::After(clock::now()))).await?;
+        let listed = listed.with_partition(key, PartitionSegments::clone)?;
+        if !reaches_beyond(&listed, partition) || partition.reader().config().tiering.is_none() {
+            return Ok(());
+        }
+        let end = LogEnd::of(partition).await?;
+        let candidates = candidates(&listed, end, epoch);
+        if candidates.is_empty() {
+            return Ok(());
+        }
+        // All objects seem to be missing while a directory is not mounted.
+        let store = Some(self.read_owner().await?.store_id);
+        let mut failure = Fault::other_store();
+        for segment in candidates.iter().filter(|it| it.is_in(store)) {
+            let mut history = match self.history_after(partition, segment, epoch).await {
+                Err(fault) if fault.is_loss() => {
+                    failure = fault;
+                    continue;
+                }
+                read => read?,
+            };
+            let log = partition.reader();
+            let log_start = history.log_start.max(log.log_start_offset());
+            history.log_start = log_start_after(&listed, end, log_start);
+            let here = listed.finished.values().filter(|it| it.is_in(store));
+            let epochs = Arc::new(LeaderEpochs::load(history.epochs.iter().copied()));
+            let cover = Cover::new(here.map(|it| (it, false)), epochs, history.log_start);
+            let given_up = log.local_start().0.max(history.log_start)..end.of_records;
+            if !given_up.is_empty() {
+                if let Some(hole) = cover.first_hole(given_up.clone()) {
+                    return Err(Fault::Hole(hole));
+                }
+                for piece in cover.within(&given_up) {
+                    self.verify_copy(&name_of(partition), &piece.segment)
+                        .await?;
+                }
+            }
+            let (replicas, to) = (&self.links.replicas, history.end_offset);
+            (replicas.continue_held_log(partition, (epoch, end.offset), history)).await?;
+            warn!(partition = %partition.name, from = end.offset, to, "the leader has lacked records that are in remote storage, and continues behind them");
+            return Ok(());
+        }
+        Err(failure)
+    }
+
+    /// Ends the transactions that are open since the remote part. They had all ended before its upload,
+    /// and its last segment has the outcome, but their markers are lost.
+    async fn end_lost_transactions(
+        &self,
+        partition: &Arc<Partition>,
+        epoch: LeaderEpoch,
+    ) -> Result<(), Fault> {
+        let start = partition.reader().local_start().0;
+        let mut open = partition
+            .with_log_async(|log| log.active_producers())
+            .await?;
+        open.retain(|it| it.txn_start_offset.is_some_and(|first| first < start));
+        if open.is_empty() || !partition.reader().has_remote_part() {
+            return Ok(());
+        }
+        self.read_owner().await?;
+        let cover = self.cover(partition, Freshness::Loaded).await?;
+        let last = start - 1..start;
+        let piece = cover.within(&last).first().ok_or(Fault::Hole(last))?;
+        let (indexes, _) = self
+            .objects
+            .indexes(&name_of(partition), &piece.segment)
+            .await?;
+        for it in open {
+            let is_aborted = (indexes.aborted.iter()).any(|aborted| {
+                aborted.producer_id == it.producer_id
+                    && aborted.first_offset < start
+                    && aborted.last_offset >= start
+            });
+            let producer = Producer {
+                id: ProducerId(it.producer_id),
+                epoch: it.epoch,
+                verification: TransactionVerification::NotRequired,
+            };
+            let marker = marker_batch(producer, !is_aborted, it.coordinator_epoch.max(0));
+            partition.append_while_held(epoch, marker).await?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testkit::segment;
+
+    #[test]
+    fn a_log_continues_behind_the_newest_history_that_it_has_not_replaced() {
+        let mut listed = PartitionSegments::default();
+        for one in [
+            segment(1, 0..10, &[(1, 0)]),
+            segment(2, 10..30, &[(1, 0)]),
+            segment(3, 10..20, &[(1, 0), (3, 15)]),
+        ] {
+            listed.finished.insert(one.id, one);
+        }
+        let ends = |offset, last_epoch: Option<i32>, epoch| {
+            let last_epoch = last_epoch.map(LeaderEpoch);
+            let found = candidates(
+                &listed,
+                LogEnd {
+                    offset,
+                    of_records: offset,
+                    last_epoch,
+                },
+                LeaderEpoch(epoch),
+            );
+            Vec::from_iter(found.iter().map(|it| it.offsets.end))
+        };
+        assert_eq!(ends(0, None, 5), [20, 30, 10]);
+        assert_eq!(ends(12, Some(1), 5), [20, 30]);
+        assert_eq!(ends(20, Some(3), 5), [0; 0]);
+        assert_eq!(ends(12, Some(4), 5), [0; 0]);
+        // The epochs of a log must rise.
+        assert_eq!(ends(12, Some(1), 3), [30]);
+    }
+
+    #[test]
+    fn a_continued_log_starts_behind_the_segments_that_were_deleted() {
+        let mut listed = PartitionSegments::default();
+        for one in [segment(1, 0..100, &[]), segment(2, 300..900, &[])] {
+            listed.finished.insert(one.id, one);
+        }
+        let start = |listed: &PartitionSegments, last_epoch, of_history| {
+            log_start_after(
+                listed,
+                LogEnd {
+                    offset: 500,
+                    of_records: 500,
+                    last_epoch,
+                },
+                of_history,
+            )
+        };
+        assert_eq!(start(&listed, None, 0), 0);
+        assert_eq!(start(&listed, None, 200), 300);
+        assert_eq!(start(&listed, Some(LeaderEpoch(0)), 200), 200);
+        listed.deleted_below = 300;
+        assert_eq!(start(&listed, Some(LeaderEpoch(0)), 200), 300);
+    }
+}

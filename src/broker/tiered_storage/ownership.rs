@@ -1,0 +1,401 @@
+//! Decides whether this broker may write to the store and delete from it (rule 6), and renews the
+//! mark of its cluster there.
+//!
+//! A broker renews the mark after its start, after it has changed the list, and now and then while its
+//! tiered partitions grow. So a copy of the cluster is soon behind, and an idle cluster makes no
+//! request. If a copy starts while the original is idle, it finds the original by asking the broker
+//! that has written the mark.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use kafka_protocol::messages::MetadataRequest;
+use tokio::sync::Notify;
+
+use crate::fault::Fault;
+use crate::list::follower::{Followed, Freshness};
+use crate::list::state::ListState;
+use crate::owner::{self, BEHIND, MARK_PARTITION, Mark, OWNER_KEY, Owner, Usage};
+use crate::storage::{TieredStorage, is_tiered_in};
+use barnabas_base::logging::{debug, info};
+use barnabas_base::{NodeId, TopicId, Uuid};
+use barnabas_config::remote_store::StoreLocation;
+use barnabas_os::{clock, random};
+
+const LOGGER: &str = "barnabas::tiered::ownership";
+
+/// Each mark stays in the list, so appends to partitions renew it only after this many rounds.
+const ROUNDS_BETWEEN_MARKS: u64 = 10;
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+const QUESTION_TIMEOUT: Duration = Duration::from_secs(5);
+
+const READ_ONLY: &str = "remote.log.storage.read.only is true";
+
+#[derive(Default)]
+pub(crate) struct Ownership {
+    verdicts: tokio::sync::Mutex<Verdicts>,
+    /// Whether the cluster has changed since this broker last renewed the mark.
+    pub(crate) is_mark_due: AtomicBool,
+    was_ready: AtomicBool,
+}
+
+#[derive(Default)]
+struct Verdicts {
+    /// When the last check has begun, and how it has ended. Jobs that have waited for it share that.
+    last: Option<(Instant, Result<Uuid, Fault>)>,
+    /// The last usage that was found to be of this cluster.
+    accepted: Option<Usage>,
+    /// A usage that was found to be of another one, by requests that need not be repeated.
+    refused: Option<(Usage, Fault)>,
+    /// The address at which the original of this cluster was found.
+    twin: Option<String>,
+    has_renewed: bool,
+    /// A mark that is in the list, but that the store has not accepted.
+    unwritten: Option<Mark>,
+}
+
+impl TieredStorage {
+    /// The id of the store, which is asked only the first time.
+    pub(crate) async fn store_id(&self) -> Result<Uuid, Fault> {
+        let known = *self.store_id.lock();
+        match known {
+            Some(id) => Ok(id),
+            None => Ok(self.read_owner().await?.store_id),
+        }
+    }
+
+    /// Checks that the store names this cluster, which is enough to read from it.
+    pub(crate) async fn read_owner(&self) -> Result<Owner, Fault> {
+        let owner = match Owner::read(&self.objects).await? {
+            Some(owner) => owner,
+            None => {
+                self.check_nothing_is_copied().await?;
+                self.claim().await?
+            }
+        };
+        self.accept_owner(&owner).map(|()| owner)
+    }
+
+    pub(crate) async fn claim(&self) -> Result<Owner, Fault> {
+        self.check_writable()?;
+        let (config, cluster_id) = (self.links.options.startup_config(), &self.links.cluster_id);
+        let store_id = match &self.location {
+            // The same path may lead to another directory on each machine.
+            StoreLocation::Directory(_) => random::random_uuid(),
+            bucket @ StoreLocation::Bucket { .. } => {
+                let endpoint = &config.remote_log_storage_s3_endpoint;
+                owner::id_of_bucket(cluster_id, endpoint, &bucket.to_string())
+            }
+        };
+        let claimed = Owner {
+            cluster_id: cluster_id.clone(),
+            store_id,
+            usage: Usage::Unused,
+        };
+        claimed.claim(&self.objects).await
+    }
+
+    pub(crate) fn accept_owner(&self, owner: &Owner) -> Result<(), Fault> {
+        if owner.cluster_id != self.links.cluster_id {
+            return Err(Fault::Owner(format!(
+                "it belongs to the cluster {}, and this is the cluster {}. If this node should be in that \
+                 cluster, check log.dirs, since the store may have the only copy of its records. \
+                 Otherwise give each cluster a prefix or a directory of its own",
+                owner.cluster_id.escape_debug(),
+                self.links.cluster_id
+            )));
+        }
+        *self.store_id.lock() = Some(owner.store_id);
+        Ok(())
+    }
+
+    /// An empty store in place of a used one is a wrong URL, or a disk that is not mounted.
+    async fn check_nothing_is_copied(&self) -> Result<(), Fault> {
+        for listed in self.read_whole_list().await? {
+            let origin = listed.with_state(|state| {
+                let mut all = state.partitions.values().flat_map(|it| it.all());
+                all.find_map(|it| it.origin)
+            })?;
+            if let Some(origin) = origin {
+                let owner = Owner {
+                    cluster_id: self.links.cluster_id.clone(),
+                    store_id: origin.store,
+                    usage: Usage::Unknown,
+                };
+                return Err(Fault::Owner(format!(
+                    "it lacks the object {OWNER_KEY}, although this cluster has copied segments; \
+                     correct the URL or mount the directory, or, if the objects are lost, create \
+                     {OWNER_KEY} with the content {}",
+                    owner.to_json()
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_whole_list(&self) -> Result<Vec<Arc<Followed>>, Fault> {
+        let (mut all, freshness) = (Vec::new(), Freshness::After(clock::now()));
+        if let Some((topic, count)) = self.list.topic() {
+            for index in (0..).take(count) {
+                all.push(self.list.read((topic, index), freshness).await?);
+            }
+        }
+        Ok(all)
+    }
+
+    pub(crate) fn is_read_only(&self) -> bool {
+        (self.links.options.startup_config()).remote_log_storage_read_only
+    }
+
+    fn check_writable(&self) -> Result<(), Fault> {
+        match self.is_read_only() {
+            true => Err(Fault::ReadOnly(READ_ONLY.to_owned())),
+            false => Ok(()),
+        }
+    }
+
+    /// Checks that this broker may change the store now, and returns the id of the store.
+    pub(crate) async fn verify_owner(&self) -> Result<Uuid, Fault> {
+        self.check_writable()?;
+        let asked = clock::now();
+        let mut verdicts = self.ownership.verdicts.lock().await;
+        if let Some((_, result)) = verdicts.last.as_ref().filter(|it| it.0 > asked) {
+            return result.clone();
+        }
+        let begun = clock::now();
+        let verify = async {
+            let owner = self.check_mark(&mut verdicts).await?;
+            // The first mark decides between two equal copies of a cluster. It is no condition,
+            // since deletions must be able to empty a full store.
+            if !verdicts.has_renewed || !matches!(owner.usage, Usage::Marked(_)) {
+                let renewed = self.renew_mark(&owner, &mut verdicts).await;
+                if matches!(renewed, Err(Fault::Obsolete)) {
+                    return Ok(self.check_mark(&mut verdicts).await?.store_id);
+                }
+            }
+            Ok(owner.store_id)
+        };
+        let result = Box::pin(verify).await;
+        verdicts.last = Some((begun, result.clone()));
+        result
+    }
+
+    /// Reads the owner, and fails unless this cluster was the last to use the store.
+    async fn check_mark(&self, verdicts: &mut Verdicts) -> Result<Owner, Fault> {
+        let owner = self.read_owner().await?;
+        let usage = owner.usage;
+        if let Some((_, fault)) = verdicts.refused.as_ref().filter(|it| it.0 == usage) {
+            return Err(fault.clone());
+        }
+        let lasting_refusal = match usage {
+            _ if verdicts.accepted == Some(usage) => None,
+            Usage::Unused => None,
+            Usage::Unknown => (self.is_store_ahead().await?).then(|| BEHIND.to_owned()),
+            Usage::Marked(mark) => {
+                let address = self.find_mark(mark).await?;
+                // Another node of a copy may have missed the original. An operator's mark has no address.
+                let twin = verdicts.twin.take().filter(|_| !address.is_empty());
+                let address = twin.unwrap_or(address);
+                let is_copy = verdicts.accepted.is_none() && self.has_twin(&address).await;
+                verdicts.twin = is_copy.then(|| address.clone());
+                is_copy.then(|| {
+                    format!(
+                        "this cluster is a copy of one that runs at {}. If that one should give the \
+                         store up, stop it, and run `barnabas tiered take-over`",
+                        address.escape_debug()
+                    )
+                })
+            }
+        };
+        if let Some(why) = lasting_refusal {
+            verdicts.refused = Some((usage, Fault::ReadOnly(why.clone())));
+            return Err(Fault::ReadOnly(why));
+        }
+        verdicts.accepted = Some(usage);
+        self.log_readiness();
+        Ok(owner)
+    }
+
+    pub(crate) fn log_readiness(&self) {
+        if !self.ownership.was_ready.swap(true, Ordering::Relaxed) {
+            info!(store = %self.location, "tiered storage is ready");
+        }
+    }
+
+    async fn is_store_ahead(&self) -> Result<bool, Fault> {
+        let found = self.objects.0.list("").await;
+        let found = found.map_err(|source| Fault::Store {
+            key: "all objects".to_owned(),
+            source,
+        })?;
+        let image = self.current_metadata().await?.image;
+        let list = self.read_whole_list().await?;
+        let states = list.iter().map(|it| it.with_state(ListState::clone));
+        let states: Vec<_> = states.collect::<Result<_, _>>()?;
+        Ok(owner::is_ahead_of(
+            found.iter().map(|(key, _)| key),
+            &Vec::from_iter(&states),
+            |topic| is_tiered_in(&image, (topic, 0)),
+        ))
+    }
+
+    /// The address of the broker that has written a mark. Fails if the list lacks the mark.
+    async fn find_mark(&self, mark: Mark) -> Result<String, Fault> {
+        let find = || async {
+            if self.list_id() != Some(mark.list) {
+                return Ok::<_, Fault>(None);
+            }
+            let place = (mark.list, MARK_PARTITION);
+            let records = self.list.records_at(place, mark.offset).await?;
+            let mut marks = records.iter().filter_map(owner::parse_mark);
+            Ok(marks.find(|it| it.0 == mark.id).map(|it| it.1.to_owned()))
+        };
+        if let Some(address) = find().await? {
+            return Ok(address);
+        }
+        // The list may be new, or have another leader.
+        self.current_metadata().await?;
+        let found = find().await?;
+        found.ok_or_else(|| Fault::ReadOnly(BEHIND.to_owned()))
+    }
+
+    /// Whether the broker at an address belongs to a cluster with the id of this one, in which a node
+    /// has another address than here.
+    async fn has_twin(&self, address: &str) -> bool {
+        let is_at =
+            |node: NodeId, host: &str, port: i32| {
+                let registration = self.metadata().image.brokers.registration(node).cloned();
+                let endpoints = match node == self.links.node {
+                    true => &self.links.advertised,
+                    false => &registration.as_ref()?.endpoints,
+                };
+                let mut endpoints = endpoints.iter();
+                Some(endpoints.any(|it| {
+                    i32::from(it.port) == port && (it.host.is_empty() || it.host == host)
+                }))
+            };
+        let ask = || async {
+            let (host, port) = address.rsplit_once(':')?;
+            let port: u16 = port.parse().ok()?;
+            if is_at(self.links.node, host, port.into())? {
+                return None;
+            }
+            let host = if host.is_empty() { "localhost" } else { host };
+            let client_id = format!("broker-{}-tiered", self.links.node);
+            let connecting = (self.links.brokers).connect(host, port, &client_id, QUESTION_TIMEOUT);
+            let request = MetadataRequest::default().with_topics(Some(Vec::new()));
+            let response = connecting.await.ok()?.call(&request).await.ok()?;
+            let mut brokers = response.brokers.iter();
+            let has_twin =
+                brokers.any(|it| is_at(NodeId(it.node_id.0), &it.host, it.port) == Some(false));
+            let is_same_id = response.cluster_id.as_deref() == Some(&*self.links.cluster_id);
+            (is_same_id && has_twin).then_some(())
+        };
+        // A broker of this cluster may not know yet that a node has a new address.
+        if ask().await.is_none() {
+            return false;
+        }
+        clock::sleep(RETRY_DELAY).await;
+        ask().await.is_some()
+    }
+
+    fn list_id(&self) -> Option<TopicId> {
+        self.list.topic().map(|(id, _)| id)
+    }
+
+    /// Replaces the mark of an owner that was just checked. A cluster without a list removes it.
+    async fn renew_mark(&self, owner: &Owner, verdicts: &mut Verdicts) -> Result<(), Fault> {
+        let usage = match self.list_id() {
+            None => Usage::Unused,
+            Some(list) => Usage::Marked(match verdicts.unwritten.filter(|it| it.list == list) {
+                Some(mark) => mark,
+                None => *verdicts.unwritten.insert(self.append_mark(list).await?),
+            }),
+        };
+        if usage != owner.usage {
+            // The append may have taken long, and an operator have given the store to another cluster.
+            if Owner::read(&self.objects).await?.as_ref() != Some(owner) {
+                return Err(Fault::Obsolete);
+            }
+            let renewed = Owner {
+                usage,
+                ..owner.clone()
+            };
+            renewed.write(&self.objects).await?;
+        }
+        (verdicts.accepted, verdicts.unwritten, verdicts.has_renewed) = (Some(usage), None, true);
+        Ok(())
+    }
+
+    async fn append_mark(&self, list: TopicId) -> Result<Mark, Fault> {
+        let listener = self.links.brokers.listener_name();
+        let own = (self.links.advertised.iter()).find(|it| it.name == listener);
+        let address = own.map_or_else(String::new, |it| format!("{}:{}", it.host, it.port));
+        let id = random::random_uuid();
+        let record = owner::mark_record(list, id, self.links.node, &address);
+        let offset = (self.list.write((list, MARK_PARTITION), &[record])).await?;
+        Ok(Mark {
+            list,
+            offset,
+            id,
+            written_ms: clock::wall_ms(),
+        })
+    }
+
+    /// Renews the mark when it is due. `round` signals each round of the other jobs.
+    pub(crate) async fn keep_mark(&self, round: &Notify) {
+        let (due, mut metadata) = (&self.ownership.is_mark_due, self.links.metadata.clone());
+        let (mut list, mut ends, mut rounds) = (self.list_id(), self.sum_of_log_ends(), 0);
+        if self.is_read_only() {
+            return;
+        }
+        loop {
+            tokio::select! {
+                biased;
+                () = round.notified() => rounds += 1,
+                Ok(()) = metadata.changed() => if self.list_id() == list {
+                    continue;
+                },
+            }
+            let former_list = std::mem::replace(&mut list, self.list_id());
+            let mut has_changed = due.swap(false, Ordering::Relaxed) || former_list != list;
+            if has_changed || rounds >= ROUNDS_BETWEEN_MARKS {
+                let former_ends = std::mem::replace(&mut ends, self.sum_of_log_ends());
+                (has_changed, rounds) = (has_changed || former_ends != ends, 0);
+            }
+            if has_changed && let Err(fault) = Box::pin(self.check_and_renew_mark()).await {
+                // Only the broker that has seen the last mark of a deleted list can remove it.
+                if former_list.is_none() || list.is_some() {
+                    self.report("the owner of the store is not confirmed", OWNER_KEY, &fault);
+                    due.store(true, Ordering::Relaxed);
+                }
+            }
+        }
+    }
+
+    /// Waits for the list, which has no leader just after a start or after its creation.
+    async fn check_and_renew_mark(&self) -> Result<(), Fault> {
+        let attempt = || async {
+            let mut verdicts = self.ownership.verdicts.lock().await;
+            let owner = self.check_mark(&mut verdicts).await?;
+            self.renew_mark(&owner, &mut verdicts).await
+        };
+        for delay_ms in [10, 30, 100, 300, 1000, 3000, 10_000] {
+            match attempt().await {
+                Err(fault @ Fault::List(_)) => debug!("the mark waits: {fault}"),
+                result => return result,
+            }
+            clock::sleep(Duration::from_millis(delay_ms)).await;
+        }
+        attempt().await
+    }
+
+    /// A number that changes when a tiered partition that this broker leads gets records.
+    fn sum_of_log_ends(&self) -> i64 {
+        let partitions = self.links.replicas.partitions().into_iter();
+        let led = partitions
+            .filter(|it| it.reader().config().tiering.is_some() && it.check_leader(-1).is_ok());
+        led.fold(0, |sum, it| sum.wrapping_add(it.reader().log_end_offset()))
+    }
+}

@@ -1,0 +1,234 @@
+//! Decides which unlisted segments belong to the log of a partition, and where that log starts.
+//!
+//! A restored cluster uses the leader epochs of its original again, so equal epochs do not prove equal
+//! records here. Where the log can be read, a batch of the segment is compared with it. A segment that
+//! reaches beyond the log needs a leader with a later epoch, which can never write the same one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use futures_util::{StreamExt, stream};
+
+use super::cluster::Key;
+use super::report::Presence;
+use super::survey::Survey;
+use barnabas_protocol::records::any_batch::AnyBatches;
+use barnabas_tiered_storage::comparison::{DamageKind, Unlisted};
+use barnabas_tiered_storage::list::record::TopicIdPartitionEntry;
+use barnabas_tiered_storage::list::state::RemoteSegment;
+use barnabas_tiered_storage::objects::{self, INDEXES, LOG, MANIFEST};
+use barnabas_tiered_storage::reach::LogBounds;
+
+const MANIFESTS_AT_ONCE: usize = 16;
+
+/// What changes in one partition.
+pub(super) struct Adoption {
+    pub(super) partition: TopicIdPartitionEntry,
+    pub(super) log: LogBounds,
+    pub(super) segments: Vec<RemoteSegment>,
+    /// The segments that stay unlisted, because the log has other records at their offsets.
+    pub(super) replaced: usize,
+    /// The offsets at the start of the log whose records have left the store.
+    pub(super) deleted: Range<i64>,
+    /// Whether the leader epoch is too low for the log to continue behind the segments.
+    pub(super) needs_later_epoch: bool,
+}
+
+impl Adoption {
+    /// The end of the log once its leader has continued behind the segments of the newest history.
+    pub(super) fn new_end(&self) -> i64 {
+        let newer = self
+            .segments
+            .iter()
+            .filter(|it| it.offsets.end > self.log.end);
+        let best = newer.max_by_key(|it| (it.last_epoch(), it.offsets.end));
+        best.map_or(self.log.end, |it| it.offsets.end)
+    }
+}
+
+/// The complete segments that the list has never had, and the start of the first incomplete one.
+#[derive(Default)]
+struct Found {
+    segments: Vec<RemoteSegment>,
+    first_incomplete: Option<i64>,
+}
+
+/// The partitions in which something changes or stays unlisted.
+pub(super) async fn plan(survey: &mut Survey) -> Result<Vec<Adoption>, String> {
+    let mut found = BTreeMap::new();
+    for topic in (survey.topics.iter()).filter(|it| it.presence == Presence::Exists) {
+        let mut by_partition = BTreeMap::<i32, Vec<&Unlisted>>::new();
+        for object in topic
+            .compared
+            .unlisted
+            .iter()
+            .filter(|it| it.forgotten_end.is_none())
+        {
+            by_partition
+                .entry(object.partition)
+                .or_default()
+                .push(object);
+        }
+        for (key, log) in survey.logs.range((topic.id, 0)..=(topic.id, i32::MAX)) {
+            let unlisted = by_partition.remove(&key.1).unwrap_or_default();
+            found.insert(
+                *key,
+                read_manifests(survey, &log.entry(*key), &unlisted).await?,
+            );
+        }
+    }
+    let epochs_of = |(key, found): (&Key, &Found)| {
+        let epochs = found.segments.iter().flat_map(|it| &it.epochs);
+        let asked: BTreeSet<_> = epochs
+            .flat_map(|it| [it.0, it.0.saturating_add(1)])
+            .collect();
+        (*key, asked)
+    };
+    let epochs = found.iter().map(epochs_of).collect();
+    (survey.cluster.read_epoch_ends(&mut survey.logs, epochs)).await?;
+    let mut plan = Vec::new();
+    for (key, found) in found {
+        let adoption = plan_partition(survey, key, found).await?;
+        if adoption.segments.len() + adoption.replaced > 0 || !adoption.deleted.is_empty() {
+            plan.push(adoption);
+        }
+    }
+    Ok(plan)
+}
+
+async fn read_manifests(
+    survey: &Survey,
+    partition: &TopicIdPartitionEntry,
+    unlisted: &[&Unlisted],
+) -> Result<Found, String> {
+    let manifests = unlisted
+        .iter()
+        .filter(|it| it.key.ends_with(MANIFEST) && it.size > 0);
+    let reads = Vec::from_iter(manifests.map(|it| survey.objects.manifest(&it.key)));
+    let (mut reads, mut found) = (
+        stream::iter(reads).buffered(MANIFESTS_AT_ONCE),
+        Found::default(),
+    );
+    while let Some(read) = reads.next().await {
+        let is_complete = |segment: &RemoteSegment| {
+            let size = |suffix| survey.sizes.get(&objects::key(partition, segment, suffix));
+            size(LOG) == Some(&segment.size) && size(INDEXES).is_some_and(|it| *it > 0)
+        };
+        let read = read.map_err(|why| format!("{} cannot be read: {why}", survey.store))?;
+        found.segments.extend(read.filter(is_complete));
+    }
+    let complete = found.segments.iter();
+    let complete = BTreeSet::from_iter(complete.map(|it| objects::key(partition, it, LOG)));
+    let incomplete = unlisted
+        .iter()
+        .filter(|it| it.key.ends_with(LOG) && !complete.contains(&it.key));
+    found.first_incomplete = incomplete.map(|it| it.start).min();
+    Ok(found)
+}
+
+async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<Adoption, String> {
+    let partition = survey.logs[&key].entry(key);
+    let log = survey.logs[&key].bounds.clone()?;
+    let listed = survey
+        .list
+        .partition(key)
+        .into_iter()
+        .flat_map(|it| it.finished.values());
+    // A segment that was uploaded during the survey is not among its objects.
+    let damages = survey
+        .topics
+        .iter()
+        .filter(|it| it.id == key.0)
+        .flat_map(|it| &it.compared.damaged);
+    let gone = damages.filter(|it| it.kind == DamageKind::Missing && it.key.ends_with(LOG));
+    let gone = BTreeSet::from_iter(gone.map(|it| it.segment));
+    let is_stored = |it: &&RemoteSegment| !gone.contains(&it.id);
+    let stored = Vec::from_iter(listed.map(|it| &**it).filter(is_stored).cloned());
+    let unreadable = log.holes(stored.iter());
+    let end = match found.segments.iter().any(|it| it.offsets.end > log.end) {
+        true => end_of_records(survey, key, &log).await?,
+        false => log.end,
+    };
+
+    let (mut segments, mut replaced, mut last_batch) = (Vec::new(), 0, None);
+    for segment in found
+        .segments
+        .into_iter()
+        .filter(|it| it.offsets.end > log.start)
+    {
+        let shared = segment.offsets.start.max(log.start)..segment.offsets.end.min(end);
+        let last = shared.end - 1;
+        let belongs = if shared.is_empty() {
+            true
+        } else if unreadable.iter().any(|it| it.contains(&last)) {
+            log.agreed_end(&segment) > shared.start
+        } else {
+            let of_store = survey.objects.batch_at(&partition, &segment, last).await;
+            let of_store =
+                of_store.map_err(|why| format!("{} cannot be read: {why}", survey.store))?;
+            of_store
+                == survey
+                    .cluster
+                    .batch_at(&survey.logs[&key], key.1, last)
+                    .await?
+        };
+        if !shared.is_empty() && shared.end == end {
+            last_batch = last_batch.max(Some(belongs));
+        }
+        match belongs {
+            true => segments.push(segment),
+            false => replaced += 1,
+        }
+    }
+    // A log that has gone on by itself cannot continue behind the store as well.
+    let can_follow = |segment: &RemoteSegment| {
+        let end_of_epoch = log.epoch_ends.get(&segment.last_epoch());
+        last_batch != Some(false) && end_of_epoch.is_none_or(|it| it.1 >= end)
+    };
+    replaced += (segments.extract_if(.., |it| it.offsets.end > end && !can_follow(it))).count();
+    segments.sort_by_key(|it| (it.offsets.start, it.offsets.end));
+
+    let newer = Vec::from_iter(segments.iter().filter(|it| it.offsets.end > log.end));
+    let is_outdone = |it: &&RemoteSegment| {
+        log.epoch_ends
+            .contains_key(&it.last_epoch().saturating_add(1))
+    };
+    // A log that continues behind the store gives its local records up too.
+    let kept_from = if newer.is_empty() {
+        log.local_start
+    } else {
+        log.end
+    };
+    let starts = stored
+        .iter()
+        .chain(&segments)
+        .filter(|it| it.offsets.end > log.start);
+    let starts = starts
+        .map(|it| it.offsets.start)
+        .chain(found.first_incomplete);
+    Ok(Adoption {
+        deleted: log.start..starts.fold(kept_from, i64::min),
+        needs_later_epoch: !newer.iter().all(is_outdone),
+        partition,
+        log,
+        segments,
+        replaced,
+    })
+}
+
+/// The end of a log without its last markers. A restored cluster writes some when it aborts the
+/// transactions that were open at its backup, and they give way to the records in the store.
+async fn end_of_records(survey: &mut Survey, key: Key, log: &LogBounds) -> Result<i64, String> {
+    let mut end = log.end;
+    while end > log.local_start {
+        let batch = (survey.cluster.batch_at(&survey.logs[&key], key.1, end - 1)).await?;
+        if !AnyBatches::new(&batch)
+            .flatten()
+            .all(|it| it.header(0).is_control())
+        {
+            break;
+        }
+        end -= 1;
+    }
+    Ok(end)
+}

@@ -1,0 +1,126 @@
+//! Reads the store, the list and the bounds of the logs, in an order in which the work of a running
+//! cluster causes no finding.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Places;
+use super::cluster::{ClusterClient, Logs};
+use super::report::{Presence, TopicReport};
+use crate::cli::settings::{self, StartArgs};
+use barnabas_config::BrokerConfig;
+use barnabas_config::remote_store::URL_OPTION;
+use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
+use barnabas_tiered_storage::comparison::{Sizes, WholeList, compare};
+use barnabas_tiered_storage::objects::Objects;
+use barnabas_tiered_storage::owner::{OWNER_KEY, Owner};
+use barnabas_tiered_storage::store;
+
+pub(super) struct Survey {
+    pub(super) config: BrokerConfig,
+    /// The URL of the store.
+    pub(super) store: String,
+    pub(super) objects: Objects,
+    pub(super) cluster: ClusterClient,
+    pub(super) owner: Option<Owner>,
+    pub(super) sizes: Sizes,
+    pub(super) list: WholeList,
+    pub(super) has_list: bool,
+    /// Whether another cluster with the same id has used the store last.
+    pub(super) is_behind: bool,
+    pub(super) logs: Logs,
+    pub(super) topics: Vec<TopicReport>,
+    pub(super) other_objects: Vec<String>,
+    /// What could not be read.
+    pub(super) problems: Vec<String>,
+}
+
+impl Survey {
+    pub(super) async fn take(places: &Places) -> Result<Self, String> {
+        let config = settings::load_config(&StartArgs {
+            config: places.config.clone(),
+            overrides: places.overrides.clone(),
+            ..StartArgs::default()
+        })?;
+        let location = config.remote_store().ok_or_else(|| {
+            format!(
+                "these options have no store: pass the file of a broker with {URL_OPTION} as --config, \
+                 and do not set remote.log.storage.system.enable to false"
+            )
+        })?;
+        let objects = Objects(store::open_existing(&location, &config)?);
+        let mut cluster = ClusterClient::connect(places, &config).await?;
+        let owner = Owner::read(&objects).await;
+        let owner = owner.map_err(|why| format!("{location} cannot be read: {why}"))?;
+        let mut problems = Vec::new();
+        match &owner {
+            Some(owner) if owner.cluster_id != cluster.id => {
+                return Err(format!(
+                    "{location} belongs to the cluster {}, but the brokers are of the cluster {}",
+                    owner.cluster_id.escape_debug(),
+                    cluster.id
+                ));
+            }
+            Some(_) => {}
+            None => problems.push(format!(
+                "{location} lacks the object {OWNER_KEY}, so it may not be the store of this cluster"
+            )),
+        }
+
+        let mut list = WholeList::default();
+        cluster.read_list(&mut list).await?;
+        let before = list.clone();
+        // This has no deadline: a large bucket takes many requests, and each has a limit of its own.
+        let sizes = objects.0.list("").await;
+        let sizes = sizes.map_err(|why| format!("{location} cannot be listed: {why}"))?;
+        let sizes = Sizes::from_iter(sizes);
+        // Segments are listed before they leave the disk, and stay until the log start has passed them.
+        let mut logs = cluster.local_starts().await?;
+        let has_list = cluster.read_list(&mut list).await?;
+        cluster.read_bounds(&mut logs).await?;
+        let mut epochs = BTreeMap::<_, BTreeSet<i32>>::new();
+        for segments in list.partitions() {
+            let all = segments.finished.values().flat_map(|it| &it.epochs);
+            epochs.insert(segments.partition.key(), all.map(|it| it.0).collect());
+        }
+        cluster.read_epoch_ends(&mut logs, epochs).await?;
+
+        let mut comparison = compare(&before, &sizes, &list, owner.as_ref().map(|it| it.store_id));
+        for (key, log) in &logs {
+            match &log.bounds {
+                Ok(bounds) => comparison.check_log(&list, &log.entry(*key), bounds),
+                Err(why) if comparison.topics.contains_key(&key.0) => {
+                    problems.push(format!("{}-{} cannot be checked: {why}", log.topic, key.1));
+                }
+                Err(_) => {}
+            }
+        }
+        if list.unknown_records > 0 {
+            problems.push(format!(
+                "records of {REMOTE_LOG_METADATA_TOPIC} that cannot be decoded: {}",
+                list.unknown_records
+            ));
+        }
+        let topics = cluster
+            .find_topics(comparison.topics, &mut problems)
+            .await?;
+        let has_topic =
+            |id| (topics.iter()).any(|it| it.id == id && it.presence == Presence::Exists);
+        let is_behind =
+            (owner.as_ref()).is_some_and(|it| list.is_behind(it.usage, &sizes, &has_topic));
+        Ok(Self {
+            config,
+            store: location.to_string(),
+            objects,
+            cluster,
+            owner,
+            sizes,
+            list,
+            has_list,
+            is_behind,
+            logs,
+            topics,
+            other_objects: comparison.other_objects,
+            problems,
+        })
+    }
+}
