@@ -5,12 +5,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
+use std::time::Duration;
 
 use protocol_tests::broker::{binary, without_kafka_variables};
 use protocol_tests::log_dirs::{files_below, utf8};
 use protocol_tests::process::{Output, run};
 use protocol_tests::topics::{delete_records, delete_topic};
-use protocol_tests::wait::LIMIT;
+use protocol_tests::wait::{LIMIT, pause};
 use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, acls, skip_unless_barnabas};
 use serde_json::{Value, json};
@@ -178,7 +179,12 @@ fn nothing_is_deleted_without_the_owner_and_the_whole_list() {
     create_copied_topic(&broker, "t", 1);
 
     let owner = store(&broker).join("barnabas/owner");
-    let content = fs::read_to_string(&owner).unwrap();
+    // The broker renews its mark in the round after the copy.
+    let mut content = String::new();
+    broker.wait_until("the owner object stays", || {
+        pause(Duration::from_millis(600));
+        std::mem::replace(&mut content, fs::read_to_string(&owner).unwrap()) == content
+    });
     let write_owner_with = |field: &str, value: &str| {
         let mut fields: Value = serde_json::from_str(&content).unwrap();
         fields[field] = value.into();

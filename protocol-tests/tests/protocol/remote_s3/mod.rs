@@ -16,6 +16,7 @@ mod proxy;
 mod topic;
 
 mod a_failing_bucket_costs_no_record;
+mod brokers_agree_on_their_store;
 mod killed_nodes_lose_no_remote_record;
 mod remote_storage_is_cheap;
 mod roles_give_keys;

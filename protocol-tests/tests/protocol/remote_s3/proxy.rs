@@ -24,6 +24,11 @@ pub(super) enum Trouble {
     LoseResponse,
     /// Holds the request for as long as the trouble lasts, and then closes the connection.
     Hang,
+    /// Refuses a write with `If-None-Match`, as Backblaze B2 is reported to.
+    RefuseConditions,
+    /// Keeps one object itself, and lets each write replace it. The first writes are slow, so that all
+    /// starting brokers find no object, and each reads its own back.
+    IgnoreConditions,
 }
 
 /// Chooses requests by their first line.
@@ -39,6 +44,9 @@ struct State {
     /// The number of requests that the current trouble has hit.
     hits: usize,
     requests: Vec<String>,
+    /// The object of [`Trouble::IgnoreConditions`], and the number of its writes.
+    object: Option<Vec<u8>>,
+    writes: u64,
 }
 
 /// Its threads end with the process of the test.
@@ -95,6 +103,37 @@ impl Proxy {
         Some(trouble)
     }
 
+    fn serve_own_object(&self, written: Option<Vec<u8>>) -> String {
+        let state = || self.shared.0.lock().unwrap();
+        let respond = |status: &str, body: &str| {
+            let length = body.len();
+            format!(
+                "HTTP/1.1 {status}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
+            )
+        };
+        if written.is_some() {
+            let earlier = state().writes;
+            state().writes += 1;
+            if earlier < 3 {
+                pause(Duration::from_millis(1000 + 300 * earlier));
+            }
+            state().object = written;
+            return respond("200 OK\r\nETag: \"1\"", "");
+        }
+        let Some(object) = state().object.clone() else {
+            return respond("404 Not Found", "");
+        };
+        let range = format!(
+            "Content-Range: bytes 0-{}/{}",
+            object.len() - 1,
+            object.len()
+        );
+        respond(
+            &format!("206 Partial Content\r\n{range}"),
+            &String::from_utf8_lossy(&object),
+        )
+    }
+
     /// Serves one request for each connection, so that a response ends where its stream does.
     fn serve(&self, mut client: &TcpStream, target: &str) -> io::Result<()> {
         client.set_nodelay(true)?;
@@ -114,6 +153,14 @@ impl Proxy {
                 let (state, mended) = &*self.shared;
                 drop(mended.wait_while(state.lock().unwrap(), |it| it.trouble.is_some()));
                 return Ok(());
+            }
+            Some(Trouble::RefuseConditions) if head.to_lowercase().contains("if-none-match") => {
+                let head = "HTTP/1.1 501 Not Implemented\r\nContent-Length: 0";
+                return write!(client, "{head}\r\nConnection: close\r\n\r\n");
+            }
+            Some(Trouble::IgnoreConditions) => {
+                let response = self.serve_own_object(head.starts_with("PUT ").then_some(body));
+                return client.write_all(response.as_bytes());
             }
             _ => {}
         }

@@ -1,5 +1,6 @@
 //! Tiered storage with a store in a directory.
 
+mod a_copy_of_a_cluster_only_reads;
 mod a_tiered_topic_reads_like_a_local_one;
 mod numbered;
 mod reads;
@@ -7,5 +8,6 @@ mod replicas_skip_the_remote_part;
 mod retention_spans_disk_and_store;
 mod store;
 mod stored_objects_stay_readable;
+mod the_store_outlasts_disks_and_lists;
 mod trouble_with_the_store_loses_nothing;
 mod uploads_empty_a_full_disk;

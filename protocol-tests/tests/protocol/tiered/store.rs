@@ -3,11 +3,14 @@
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 use protocol_tests::Broker;
+use protocol_tests::broker::{binary, without_kafka_variables};
 use protocol_tests::log_dirs::{files_below, paths_in, utf8, with_suffix};
-use protocol_tests::wait::{pause, wait_until};
+use protocol_tests::process::run;
+use protocol_tests::wait::{LIMIT, pause, wait_until};
 use tempfile::TempDir;
 
 pub(super) const URL: &str = "remote.log.storage.url";
@@ -82,6 +85,31 @@ impl Store {
 
     pub(super) fn bring_back(&self) {
         fs::rename(self.parent.path().join("away"), self.path()).unwrap();
+    }
+}
+
+/// Runs a command of the binary with the file of a node, and checks its exit code and output.
+#[track_caller]
+pub(super) fn expect_of(node: &Broker, line: &str, code: i32, texts: &[&str]) {
+    let mut command = Command::new(binary());
+    command.args(line.split(' ')).arg("--config");
+    let command = without_kafka_variables(command.arg(node.write_properties()));
+    let output = run(line, command, b"", LIMIT);
+    let all = output.all_text();
+    let has_all = texts.iter().all(|it| all.contains(it));
+    assert!(
+        output.status.code() == Some(code) && has_all,
+        "{line}: {all}"
+    );
+}
+
+/// Replaces a directory by a copy of another one.
+pub(super) fn copy_dir(from: &Path, to: &Path) {
+    let _ = fs::remove_dir_all(to);
+    for file in files_below(from) {
+        let copy = to.join(file.strip_prefix(from).unwrap());
+        fs::create_dir_all(copy.parent().unwrap()).unwrap();
+        fs::copy(file, copy).unwrap();
     }
 }
 

@@ -1,0 +1,345 @@
+//! Uploaded records return after the loss of a disk or of the list, and after a restore.
+
+use std::fs;
+use std::path::PathBuf;
+
+use protocol_tests::cluster::Cluster;
+use protocol_tests::log_dirs::utf8;
+use protocol_tests::replicas::UNCLEAN;
+use protocol_tests::topics::delete_records;
+use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
+use protocol_tests::wait::wait_until;
+use protocol_tests::wire::{Connection, fetch, list_offsets};
+use protocol_tests::{Broker, skip_unless_barnabas};
+
+use super::numbered::{
+    LITTLE_LOCAL, SMALL_SEGMENTS, TIERED, assert_log, create, create_with_remote_part, set_options,
+    write,
+};
+use super::reads::{EARLIEST_LOCAL, LATEST_TIERED, fetch_some, wait_for_offset};
+use super::store::{Store, copy_dir, expect_of};
+
+const GOOD: &[&str] = &["No finished segment is missing"];
+const REBUILD: &str = "quorum rebuild --execute";
+
+/// The first end offset that a broker reports as the leader.
+#[track_caller]
+fn first_reported_end(cluster: &Cluster, id: i32) -> i64 {
+    cluster.wait_for("the broker leads", || {
+        let response = cluster.try_call(id, 7, &list_offsets("t", 0, -1))?;
+        let row = &response.topics[0].partitions[0];
+        (row.error_code == 0).then_some(row.offset)
+    })
+}
+
+/// Stops a node, copies its disk, and starts it again.
+fn back_up(node: &mut Broker) -> PathBuf {
+    let backup = node.directory().join("backup");
+    node.stop();
+    copy_dir(&node.log_dir(), &backup);
+    node.restart();
+    backup
+}
+
+/// A stopped node with a restored disk, which has the offsets 0 to 9. Its store has 3 to 18.
+fn restored_node(store: &Store) -> Broker {
+    let mut node = store.start_node(&[]);
+    create_with_remote_part(&mut Connection::open(&node));
+    let backup = back_up(&mut node);
+    let mut client = Connection::open(&node);
+    write(&mut client, 10..20);
+    delete_records(&mut client, "t", 3);
+    store.wait_for_segments(3..19);
+    node.stop();
+    copy_dir(&backup, &node.log_dir());
+    node
+}
+
+#[test]
+fn an_only_replica_with_a_new_disk_continues_behind_the_store() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut cluster = Cluster::start_three_brokers(&store.options(&[]));
+    cluster.create_topic_on("t", &[&[1]], &[SMALL_SEGMENTS, TIERED, LITTLE_LOCAL]);
+    let mut client = cluster.connect(1);
+    write(&mut client, 0..10);
+    delete_records(&mut client, "t", 2);
+    wait_for_offset(&mut client, EARLIEST_LOCAL, 9);
+    store.wait_for_segments(2..9);
+    cluster.stop(1);
+    fs::remove_dir_all(cluster.node(1).log_dir()).unwrap();
+    cluster.restart(1);
+    cluster.stop(1);
+    cluster.restart(1);
+    assert_eq!(first_reported_end(&cluster, 1), 9);
+    let mut client = cluster.connect(1);
+    write(&mut client, 9..12);
+    assert_log(&mut client, 2..12);
+    expect_of(cluster.node(1), "tiered compare", 0, GOOD);
+}
+
+#[test]
+fn an_unclean_leader_continues_behind_the_store_and_ends_open_transactions() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut cluster = Cluster::start_three_brokers(&store.options(&[
+        ("transaction.state.log.replication.factor", "3"),
+        ("transaction.state.log.min.isr", "1"),
+        ("rlmm.config.remote.log.metadata.topic.min.isr", "1"),
+    ]));
+    cluster.create_topic_on("t", &[&[1, 2]], &[SMALL_SEGMENTS, TIERED, UNCLEAN[0]]);
+    write(&mut cluster.connect(1), 0..3);
+    wait_for_offset(&mut cluster.connect(1), LATEST_TIERED, 1);
+    cluster.stop(2);
+    cluster.stop(3);
+    let mut client = cluster.connect(1);
+    write(&mut client, 3..6);
+    // The records of both transactions are uploaded, and their markers are not.
+    let mut producers = ["commits", "aborts"]
+        .map(|id| TransactionalProducer::init(&mut client, id, TransactionVersion::V1));
+    for producer in &mut producers {
+        producer.send(&mut client, "t", 0, &"x".repeat(900));
+    }
+    producers[0].commit(&mut client);
+    producers[1].abort(&mut client);
+    wait_for_offset(&mut client, LATEST_TIERED, 7);
+    cluster.restart(3);
+    cluster.wait_for_partitions("__remote_log_metadata", |all| {
+        all.iter().all(|it| it.isr.contains(&3))
+    });
+    cluster.stop(1);
+    cluster.restart(2);
+
+    assert_eq!(first_reported_end(&cluster, 2), 10);
+    let mut client = cluster.connect(2);
+    for (offset, aborted) in [(6, 0), (7, 1)] {
+        let response = fetch_some(&mut client, &fetch("t", offset).with_isolation_level(1));
+        assert_eq!((response.error_code, response.last_stable_offset), (0, 10));
+        assert_eq!(
+            response.aborted_transactions.unwrap_or_default().len(),
+            aborted
+        );
+    }
+    let markers = fetch_some(&mut client, &fetch("t", 8).with_isolation_level(1));
+    let aborted = markers.aborted_transactions.unwrap_or_default();
+    assert_eq!(
+        Vec::from_iter(aborted.iter().map(|it| it.first_offset)),
+        [7]
+    );
+    write(&mut client, 10..11);
+    cluster.restart(1);
+    cluster.wait_until_in_sync("t");
+    expect_of(cluster.node(2), "tiered compare", 0, GOOD);
+}
+
+#[test]
+fn segments_that_a_log_has_replaced_are_named_and_expire() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut node = store.start_node(&[]);
+    create(&mut Connection::open(&node), &[]);
+    write(&mut Connection::open(&node), 0..2);
+    let (log, old) = (node.log_dir().join("t-0"), node.directory().join("old"));
+    node.stop();
+    copy_dir(&log, &old);
+    node.restart();
+    write(&mut Connection::open(&node), 2..8);
+    store.wait_for_segments(0..7);
+    wait_for_offset(&mut Connection::open(&node), LATEST_TIERED, 6);
+    node.stop();
+    copy_dir(&old, &log);
+    // The log gets a record before a round has compared it with the list.
+    node.set_option("remote.log.storage.system.enable", "false");
+    node.restart();
+    write(&mut Connection::open(&node), 2..3);
+    node.stop();
+    node.set_option("remote.log.storage.system.enable", "true");
+    node.restart();
+    expect_of(
+        &node,
+        "tiered compare",
+        1,
+        &["t-0 lacks the records", "offsets 2 to 6"],
+    );
+    set_options(&mut Connection::open(&node), &[("retention.ms", "1")]);
+    store.wait_for_segments(0..0);
+}
+
+#[test]
+fn a_lost_list_is_rebuilt_from_the_manifests() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut node = store.start_node(&[]);
+    create(&mut Connection::open(&node), &[(TIERED.0, "false")]);
+    let backup = back_up(&mut node);
+    let mut client = Connection::open(&node);
+    set_options(&mut client, &[TIERED, LITTLE_LOCAL]);
+    write(&mut client, 0..10);
+    wait_for_offset(&mut client, EARLIEST_LOCAL, 9);
+    node.stop();
+    expect_of(
+        &node,
+        &format!("{REBUILD} --from {}", utf8(&backup)),
+        0,
+        &[],
+    );
+    node.restart();
+
+    expect_of(
+        &node,
+        "tiered compare",
+        1,
+        &["t-0 has the offsets 0 to 8 in no listed segment"],
+    );
+    expect_of(
+        &node,
+        "tiered take-over --execute",
+        1,
+        &["set remote.storage.enable=true"],
+    );
+    let mut client = Connection::open(&node);
+    set_options(&mut client, &[TIERED, LITTLE_LOCAL]);
+    expect_of(
+        &node,
+        "tiered adopt --execute",
+        0,
+        &["adopt 9 segments with the offsets 0 to 8"],
+    );
+    assert_log(&mut client, 0..10);
+    expect_of(&node, "tiered compare", 1, &["is only read"]);
+    expect_of(
+        &node,
+        "tiered take-over --execute",
+        0,
+        &["This cluster owns"],
+    );
+    expect_of(&node, "tiered compare", 0, GOOD);
+    delete_records(&mut client, "t", 5);
+    store.wait_for_segments(5..9);
+}
+
+#[test]
+fn a_restored_log_begins_and_ends_where_the_store_does() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut node = restored_node(&store);
+    node.restart();
+    expect_of(
+        &node,
+        "tiered compare",
+        1,
+        &["is missing", "unlisted segments from offset 9 on"],
+    );
+    expect_of(
+        &node,
+        "tiered take-over --execute",
+        1,
+        &["barnabas quorum rebuild"],
+    );
+    node.stop();
+    expect_of(&node, REBUILD, 0, &[]);
+    node.restart();
+    let plan = ["give up the offsets 0 to 2", "end of the log from 10 to 19"];
+    expect_of(&node, "tiered take-over", 0, &plan);
+    let mut client = Connection::open(&node);
+    assert_eq!(client.start_offset("t")..client.end_offset("t", 0), 0..10);
+
+    expect_of(
+        &node,
+        "tiered take-over --execute",
+        0,
+        &["Adopted 10 segments"],
+    );
+    write(&mut client, 19..22);
+    store.wait_for_segments(3..21);
+    node.kill();
+    node.restart();
+    assert_log(&mut Connection::open(&node), 3..22);
+    expect_of(
+        &node,
+        "tiered adopt --execute",
+        0,
+        &["There is nothing to adopt"],
+    );
+    expect_of(&node, "tiered compare", 0, GOOD);
+}
+
+#[test]
+fn records_that_a_restored_log_has_got_are_not_replaced_by_those_in_the_store() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut node = restored_node(&store);
+    // Without a rebuild, these get the leader epoch that the store has at their offsets.
+    node.restart();
+    let mut client = Connection::open(&node);
+    let values = [[b'a'; 600], [b'b'; 600], [b'c'; 600]];
+    for value in &values {
+        client.produce("t", -1, &[value]);
+    }
+    expect_of(
+        &node,
+        "tiered take-over --execute",
+        1,
+        &["leave 9 segments unlisted"],
+    );
+    expect_of(
+        &node,
+        "tiered take-over --execute --give-up-newer-records",
+        0,
+        &[],
+    );
+    wait_for_offset(&mut client, EARLIEST_LOCAL, 12);
+    for (offset, value) in (10..).zip(&values) {
+        let records = fetch_some(&mut client, &fetch("t", offset))
+            .records
+            .unwrap();
+        assert!(records.windows(600).any(|it| it == value), "at {offset}");
+    }
+    wait_until("the log starts behind the deleted records", || {
+        client.start_offset("t") == 3
+    });
+}
+
+#[test]
+fn a_transactional_producer_goes_on_after_a_restore() {
+    skip_unless_barnabas!();
+    let (store, filler) = (Store::new(), "x".repeat(900));
+    let mut node = store.start_node(&[]);
+    let mut client = Connection::open(&node);
+    create(&mut client, &[]);
+    let start = |node: &Broker| {
+        let mut client = Connection::open(node);
+        let mut producer = TransactionalProducer::init(&mut client, "p", TransactionVersion::V1);
+        producer.send(&mut client, "t", 0, &filler);
+        (client, producer)
+    };
+    // This transaction is open at the backup, and each later one has a new epoch.
+    start(&node);
+    let backup = back_up(&mut node);
+    for _ in 0..5 {
+        let (mut client, mut producer) = start(&node);
+        producer.commit(&mut client);
+    }
+    let mut client = Connection::open(&node);
+    wait_for_offset(&mut client, LATEST_TIERED, 10);
+    node.stop();
+    copy_dir(&backup, &node.log_dir());
+    expect_of(&node, REBUILD, 0, &[]);
+    node.restart();
+    let mut client = Connection::open(&node);
+    TransactionalProducer::init(&mut client, "p", TransactionVersion::V1);
+    wait_until("the restored node aborts the transaction", || {
+        client.end_offset("t", 0) == 2
+    });
+
+    expect_of(
+        &node,
+        "tiered take-over --execute",
+        0,
+        &["end of the log from 2 to 11"],
+    );
+    let (mut client, mut producer) = start(&node);
+    producer.commit(&mut client);
+    let committed = fetch("t", 12).with_isolation_level(1);
+    assert_eq!(fetch_some(&mut client, &committed).last_stable_offset, 14);
+}
