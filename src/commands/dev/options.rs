@@ -48,7 +48,13 @@ const FIXED_OPTIONS: [(&[&str], &str); 6] = [
         "use --host and --port; the listener for clients has the name CLIENT",
     ),
     (&["advertised.listeners"], "use --advertised-host"),
-    (&["schema.registry.address"], "use --registry"),
+    (
+        &[
+            "schema.registry.address",
+            "schema.registry.anonymous.address",
+        ],
+        "use --registry",
+    ),
     (
         &["console.address"],
         "the console is at the address of --http",

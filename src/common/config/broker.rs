@@ -54,6 +54,10 @@ impl BrokerConfig {
         config.http = parse_http_address("http.address", &config.http_address)?;
         config.registry =
             parse_http_address("schema.registry.address", &config.schema_registry_address)?;
+        config.anonymous_registry = parse_http_address(
+            "schema.registry.anonymous.address",
+            &config.schema_registry_anonymous_address,
+        )?;
         config.console = parse_http_address("console.address", &config.console_address)?;
         config.check_consistency()?;
         Ok(config)

@@ -44,6 +44,8 @@ node_keys! {
         http: Option<HttpAddress>,
         /// The parsed address of the schema registry, if the node serves it.
         registry: Option<HttpAddress>,
+        /// The same for its port without logins.
+        anonymous_registry: Option<HttpAddress>,
         /// The same for the console.
         console: Option<HttpAddress>,
         /// Which of `node.id`, `process.roles` and `log.dirs` the operator has left to a default.

@@ -23,6 +23,27 @@ impl BrokerConfig {
         )
     }
 
+    /// The port without logins admits nobody whom a listener of the broker would not admit. It
+    /// therefore cannot be forgotten when the last open listener is closed.
+    pub fn anonymous_registry_listener(&self) -> Result<LoginListener, ConfigError> {
+        let given = self.schema_registry_anonymous_listener_name.trim();
+        let mut open = self.login_listeners();
+        open.retain(|it| !it.needs_login);
+        if open.is_empty() {
+            return Err(ConfigError::invalid_value(
+                "schema.registry.anonymous.address",
+                &self.schema_registry_anonymous_address,
+                "all listeners have logins, so the registry of a secured broker would be open; remove this option",
+            ));
+        }
+        open.retain(|it| given.is_empty() || it.name.eq_ignore_ascii_case(given));
+        let chosen = open.into_iter().min_by_key(|it| it.protocol.uses_tls());
+        chosen.ok_or_else(|| {
+            let why = "the broker has no such listener without logins";
+            ConfigError::invalid_value("schema.registry.anonymous.listener.name", given, why)
+        })
+    }
+
     pub fn console_listener(&self) -> Result<LoginListener, ConfigError> {
         self.login_listener(
             "console",
@@ -31,14 +52,8 @@ impl BrokerConfig {
         )
     }
 
-    /// A port is never more open than a listener with logins, if the node has one. The listeners for
-    /// controllers count only on a node that has no others.
-    fn login_listener(
-        &self,
-        port: &str,
-        option: &str,
-        given: &str,
-    ) -> Result<LoginListener, ConfigError> {
+    /// The listeners for controllers count only on a node that has no others.
+    fn login_listeners(&self) -> Vec<LoginListener> {
         let listeners = match self.roles.broker {
             true => &self.endpoints.listeners,
             false => &self.endpoints.controllers,
@@ -54,7 +69,17 @@ impl BrokerConfig {
                 needs_login: protocol.uses_sasl() || has_certificates,
             })
         });
-        let listeners: Vec<_> = listeners.collect();
+        listeners.collect()
+    }
+
+    /// A port is never more open than a listener with logins, if the node has one.
+    fn login_listener(
+        &self,
+        port: &str,
+        option: &str,
+        given: &str,
+    ) -> Result<LoginListener, ConfigError> {
+        let listeners = self.login_listeners();
         let rank = |it: &&LoginListener| {
             (
                 it.needs_login,
@@ -86,7 +111,7 @@ impl BrokerConfig {
 mod tests {
     use super::*;
 
-    fn chosen(listeners: &str, further: &[(&str, &str)]) -> Result<(String, bool), String> {
+    fn config(listeners: &str, further: &[(&str, &str)]) -> BrokerConfig {
         let map = "OPEN:PLAINTEXT,TLS:SSL,USERS:SASL_PLAINTEXT,BOTH:SASL_SSL";
         let listeners = listeners
             .split(' ')
@@ -103,8 +128,25 @@ mod tests {
             .chain(further)
             .map(|it| (it.0.to_owned(), it.1.to_owned()));
         let (config, _) = BrokerConfig::from_properties(&Vec::from_iter(options)).unwrap();
-        let listener = config.registry_listener().map_err(|why| why.message)?;
+        config
+    }
+
+    fn chosen(listeners: &str, further: &[(&str, &str)]) -> Result<(String, bool), String> {
+        let listener = config(listeners, further).registry_listener();
+        let listener = listener.map_err(|why| why.message)?;
         Ok((listener.name, listener.needs_login))
+    }
+
+    #[test]
+    fn the_anonymous_port_uses_only_a_listener_without_logins() {
+        let chosen = |name| {
+            let options = [("schema.registry.anonymous.listener.name", name)];
+            let listener = config("TLS OPEN USERS", &options).anonymous_registry_listener();
+            listener.ok().map(|it| it.name)
+        };
+        assert_eq!(chosen("").as_deref(), Some("OPEN"));
+        assert_eq!(chosen("tls").as_deref(), Some("TLS"));
+        assert_eq!(chosen("USERS"), None);
     }
 
     #[test]

@@ -33,8 +33,9 @@ pub enum Fault {
         address: HttpAddress,
         source: std::io::Error,
     },
-    #[error("the schema registry cannot listen on {address} (schema.registry.address): {source}")]
+    #[error("the schema registry cannot listen on {address} ({option}): {source}")]
     Registry {
+        option: &'static str,
         address: HttpAddress,
         source: std::io::Error,
     },

@@ -19,7 +19,7 @@ pub use super::parts::DevParts;
 use super::parts::NodeParts;
 use super::preflight::StartPlan;
 use super::publish::Publisher;
-use super::registry::BoundPort;
+use super::registry::BoundPorts;
 use super::{
     authorization, controller, dirs, disks, preflight, registration, security_hints, settings,
 };
@@ -121,8 +121,8 @@ impl Node {
             (None, Some(opened.dirs))
         };
         let mut user_ports = Vec::new();
-        if let Some((port, services)) = inputs.registry_port.zip(parts.view.broker.get()) {
-            user_ports.push(Box::pin(port.open(&parts, &services.registry, schemas)).await?);
+        if let Some((ports, services)) = inputs.registry_ports.zip(parts.view.broker.get()) {
+            user_ports = Box::pin(ports.open(&parts, &services.registry, schemas)).await?;
         }
         let console = console::create(&parts, &route)?;
         if let Some((port, console)) = inputs.console_port.zip(console.clone()) {
@@ -231,7 +231,7 @@ struct RoleInputs {
     first_records: Vec<Record>,
     controller_listeners: BoundListeners,
     broker_listeners: BoundListeners,
-    registry_port: Option<BoundPort>,
+    registry_ports: Option<BoundPorts>,
     console_port: Option<BoundConsole>,
     declared: Option<Declarations>,
 }
@@ -271,7 +271,7 @@ async fn check(
     let users_on_disk = users_on_disk(&config, &plan, &sasl, &mut first_records)?;
     let broker_listeners = BoundListeners::bind(&config, ListenerKind::Broker).await?;
     let controller_listeners = BoundListeners::bind(&config, ListenerKind::Controller).await?;
-    let registry_port = BoundPort::bind(&config).await?;
+    let registry_ports = BoundPorts::bind(&config).await?;
     let console_port = BoundConsole::bind(&config).await?;
     let options = Arc::new(Options::new(config));
     let config = options.startup_config();
@@ -291,7 +291,7 @@ async fn check(
         first_records,
         controller_listeners,
         broker_listeners,
-        registry_port,
+        registry_ports,
         console_port,
         declared,
     };

@@ -1,4 +1,4 @@
-//! Creates the schema registry of a broker, registers the declared schemas, and opens its port.
+//! Creates the schema registry of a broker, registers the declared schemas, and opens its ports.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,8 +14,9 @@ use barnabas_api::auto_creation;
 use barnabas_api::context::NodeServices;
 use barnabas_base::logging::{error, info, warn};
 use barnabas_client::{ControllerRoute, NodeConnector};
-use barnabas_config::BrokerConfig;
 use barnabas_config::listeners::HttpAddress;
+use barnabas_config::login_listener::LoginListener;
+use barnabas_config::{BrokerConfig, ConfigError};
 use barnabas_coordinator::group_coordinator::GroupCoordinator;
 use barnabas_http::{HttpServer, RegistryPort};
 use barnabas_os::clock;
@@ -57,24 +58,35 @@ pub(super) fn create(
     })
 }
 
-/// The port of the registry, which is taken and still closed.
-pub(super) struct BoundPort {
+/// The ports of the registry, which are taken and still closed.
+pub(super) struct BoundPorts(Vec<BoundPort>);
+
+struct BoundPort {
+    option: &'static str,
     address: HttpAddress,
+    listener: SelectListener,
     socket: BoundSocket,
 }
 
-impl BoundPort {
+type SelectListener = fn(&BrokerConfig) -> Result<LoginListener, ConfigError>;
+
+impl BoundPorts {
     pub(super) async fn bind(config: &BrokerConfig) -> Result<Option<Self>, Fault> {
-        let Some(address) = config.registry.clone().filter(|_| config.roles.broker) else {
-            return Ok(None);
+        const MAIN: &str = "schema.registry.address";
+        const ANONYMOUS: &str = "schema.registry.anonymous.address";
+        let main = match (&config.registry, &config.anonymous_registry) {
+            _ if !config.roles.broker => return Ok(None),
+            (None, None) => return Ok(None),
+            (None, Some(_)) => return Err(Fault::Option(format!("{ANONYMOUS} needs {MAIN}"))),
+            (Some(main), _) => main,
         };
-        config
-            .registry_listener()
-            .map_err(|why| Fault::Option(why.message))?;
-        match HttpServer::bind(&address).await {
-            Ok(socket) => Ok(Some(Self { address, socket })),
-            Err(source) => Err(Fault::Registry { address, source }),
+        let listener = BrokerConfig::registry_listener;
+        let mut ports = vec![BoundPort::bind(config, MAIN, main, listener).await?];
+        if let Some(address) = &config.anonymous_registry {
+            let listener = BrokerConfig::anonymous_registry_listener;
+            ports.push(BoundPort::bind(config, ANONYMOUS, address, listener).await?);
         }
+        Ok(Some(Self(ports)))
     }
 
     pub(super) async fn open(
@@ -82,8 +94,7 @@ impl BoundPort {
         node: &NodeParts,
         registry: &Arc<Registry>,
         declared: Option<Arc<Resources>>,
-    ) -> Result<HttpServer, Fault> {
-        let Self { address, socket } = self;
+    ) -> Result<Vec<HttpServer>, Fault> {
         registry.start();
         if let Some(resources) = declared {
             let (done, has_ended) = oneshot::channel::<()>();
@@ -95,7 +106,43 @@ impl BoundPort {
                 });
             let _ = clock::timeout(DECLARED_WAIT, has_ended).await;
         }
-        let logins = node.logins("schema registry", BrokerConfig::registry_listener)?;
+        let ports = self.0.into_iter();
+        ports.map(|it| it.open(node, registry)).collect()
+    }
+}
+
+impl BoundPort {
+    async fn bind(
+        config: &BrokerConfig,
+        option: &'static str,
+        address: &HttpAddress,
+        listener: SelectListener,
+    ) -> Result<Self, Fault> {
+        listener(config).map_err(|why| Fault::Option(why.message))?;
+        let address = address.clone();
+        match HttpServer::bind(&address).await {
+            Ok(socket) => Ok(Self {
+                option,
+                address,
+                listener,
+                socket,
+            }),
+            Err(source) => Err(Fault::Registry {
+                option,
+                address,
+                source,
+            }),
+        }
+    }
+
+    fn open(self, node: &NodeParts, registry: &Arc<Registry>) -> Result<HttpServer, Fault> {
+        let Self {
+            option,
+            address,
+            listener,
+            socket,
+        } = self;
+        let logins = node.logins("schema registry", listener)?;
         let listener = &logins.listener;
         let scheme = if listener.protocol.uses_tls() {
             "https"
@@ -111,7 +158,11 @@ impl BoundPort {
         let opened = socket
             .local_addr()
             .and_then(|bound| Ok((bound, port.serve(socket)?)));
-        let (bound, server) = opened.map_err(|source| Fault::Registry { address, source })?;
+        let (bound, server) = opened.map_err(|source| Fault::Registry {
+            option,
+            address,
+            source,
+        })?;
         info!(
             listener = name,
             login, "serving the schema registry at {scheme}://{bound}"

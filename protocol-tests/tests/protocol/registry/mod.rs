@@ -1,5 +1,6 @@
 //! The schema registry. Its unit tests have the rules of the formats and of the routes.
 
+mod a_cluster_is_secured_while_it_serves;
 mod acknowledged_ids_keep_their_schemas;
 mod formats_match_their_libraries;
 pub(crate) mod logins_and_acls_apply;

@@ -42,6 +42,13 @@ macro_rules! node_keys {
     "schema.registry.address" schema_registry_address: String = "", Any, ReadOnly, Own;
     /// The listener whose TLS and logins the schema registry uses; by default the most secure one.
     "schema.registry.listener.name" schema_registry_listener_name: String = "", Any, ReadOnly, Own;
+    /// A second address of the schema registry, at which every client is `User:ANONYMOUS`. It serves
+    /// applications while you [secure a cluster](../secure/security.md), and needs a listener without logins.
+    "schema.registry.anonymous.address"
+        schema_registry_anonymous_address: String = "", Any, ReadOnly, Own;
+    /// The listener without logins whose TLS that address uses; by default one without TLS.
+    "schema.registry.anonymous.listener.name"
+        schema_registry_anonymous_listener_name: String = "", Any, ReadOnly, Own;
     /// The address of the [console](../monitor/console.md), as `host:port`; without a host,
     /// every interface. If it is empty, the node serves no console.
     "console.address" console_address: String = "", Any, ReadOnly, Own;
