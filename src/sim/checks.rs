@@ -14,7 +14,7 @@ use super::topics::{METADATA_TOPIC, PARTITIONS, TOPIC, USED_PARTITIONS};
 use super::world::World;
 use super::{committed_reader, consumer, write_history, writer};
 use barnabas_base::logging::debug;
-use barnabas_metadata::names::is_internal_topic;
+use barnabas_metadata::own_topics::is_coordinator_topic;
 use barnabas_protocol::records::batch::Batch;
 use barnabas_protocol::records::control::ControlRecord;
 use barnabas_protocol::records::record::Records;
@@ -84,7 +84,7 @@ pub(super) async fn check_full_workload(mut client: Client) {
         let name = format!("{topic}-{index}");
         let (leader, replicas) = &assignments[&name];
         // Each replica of an internal topic compacts its closed segments at a time of its own.
-        let compacting = replicas.iter().filter(|_| is_internal_topic(topic));
+        let compacting = replicas.iter().filter(|_| is_coordinator_topic(topic));
         let active = compacting.filter_map(|id| segments(cluster.node(*id), &name).pop_last());
         let start = active
             .map(|(base_offset, _)| base_offset)
@@ -92,7 +92,7 @@ pub(super) async fn check_full_workload(mut client: Client) {
             .unwrap_or(0);
         let (last, _) = stored_log(cluster.node(*leader), &name).pop_last().unwrap();
         check_replicas(cluster, &name, replicas, start..last + 1);
-        if is_internal_topic(topic) {
+        if is_coordinator_topic(topic) {
             let values = |id: &i32| last_committed_values(&stored_log(cluster.node(*id), &name));
             for replica in replicas {
                 assert!(

@@ -25,7 +25,7 @@ use barnabas_log::dirs::LogDirs;
 use barnabas_log::dirs::log_dir::{DeletedDir, LogDir};
 use barnabas_log::recovery::RecoveryProgress;
 use barnabas_metadata::image::MetadataImage;
-use barnabas_metadata::names;
+use barnabas_metadata::own_topics::Owner;
 use barnabas_os::clock;
 use barnabas_os::node_threads;
 use barnabas_os::per_worker::ReadMostly;
@@ -206,7 +206,5 @@ impl ReplicaManager {
 /// Whether the partitions of a topic have no directory before their first record. Most partitions of
 /// internal topics stay empty, and so do most of those that `barnabas dev` creates at each reset.
 pub(super) fn is_created_lazily(topic: &str) -> bool {
-    names::is_internal_topic(topic)
-        || topic == names::REMOTE_LOG_METADATA_TOPIC
-        || node_threads::current().is_some()
+    Owner::by_name(topic).is_some() || node_threads::current().is_some()
 }

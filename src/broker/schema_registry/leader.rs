@@ -162,14 +162,16 @@ impl Registry {
         let Some(partition) = self.links.replicas.partition(topic.id, 0) else {
             return Ok(());
         };
+        if topic.partitions.len() > 1 {
+            return Err(Error::store(
+                "the topic _schemas must have one partition: back up its schemas if it has any, and delete it",
+            ));
+        }
         let config = partition.reader().config();
         if config.delete || !config.compact {
             return Err(Error::store(
                 "the topic _schemas would lose schemas: set its cleanup.policy to compact",
             ));
-        }
-        if topic.partitions.len() > 1 {
-            return Err(Error::store("the topic _schemas must have one partition"));
         }
         let limit = config
             .max_message_bytes

@@ -23,7 +23,8 @@ use barnabas_controller::requests::AgeTokens;
 use barnabas_coordinator::group::requests::ExpireOffsets;
 use barnabas_coordinator::txn::requests::{AbortTimedOut, RemoveExpiredIds};
 use barnabas_log::record_ages;
-use barnabas_metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, is_internal_topic};
+use barnabas_metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
+use barnabas_metadata::own_topics::is_coordinator_topic;
 use barnabas_os::{clock_jumps, tasks};
 
 const LOGGER: &str = "barnabas::dev::expiry";
@@ -80,7 +81,7 @@ impl Cluster {
             for partition in topic.partitions.values().filter(|it| it.has_leader()) {
                 // A coordinator must commit what expires.
                 let followers = partition.isr.iter();
-                let followers = followers.filter(|_| is_internal_topic(&topic.name));
+                let followers = followers.filter(|_| is_coordinator_topic(&topic.name));
                 let mut needed = followers.chain([&partition.leader]);
                 if let Some(id) = needed.find(|id| !running.contains(id)) {
                     return Err(Pending::new(format_args!(

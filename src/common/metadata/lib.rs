@@ -3,6 +3,8 @@
 //! - `record`: all metadata records and their encoding
 //! - `image`: the state that results from replaying the records
 //! - `names`: valid topic names
+//! - `own_topics`: which topics belong to the nodes
+//! - `announcements`: what a broker tells the other nodes about its options
 //! - `placement`: the brokers for the replicas of new partitions
 //! - `view`: queries on the image for request handlers
 //! - `version`: the record versions that each metadata.version allows
@@ -11,9 +13,11 @@
 //! - `bootstrap`: the first records of a new cluster
 //! - `remote_segments`: the records of `__remote_log_metadata`, for tiered storage and `dump-log`
 
+pub mod announcements;
 pub mod bootstrap;
 pub mod image;
 pub mod names;
+pub mod own_topics;
 pub mod placement;
 pub mod record;
 pub mod releases;

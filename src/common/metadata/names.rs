@@ -8,24 +8,14 @@ pub const GROUP_METADATA_TOPIC: &str = "__consumer_offsets";
 pub const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
 /// The internal topic with the state of share groups.
 pub const SHARE_GROUP_STATE_TOPIC: &str = "__share_group_state";
-/// The list of the segments in remote storage. As in Kafka, it does not count as internal.
+/// The list of the segments in remote storage.
 pub const REMOTE_LOG_METADATA_TOPIC: &str = "__remote_log_metadata";
-/// The topic of the schema registry. It does not count as internal either.
+/// The topic of the schema registry.
 pub const SCHEMAS_TOPIC: &str = "_schemas";
 /// The name of the metadata log, which is not an ordinary topic.
 pub const CLUSTER_METADATA_TOPIC: &str = "__cluster_metadata";
 
 pub const NAME_LENGTH_MAX: usize = 249;
-
-/// Returns whether the name belongs to an internal topic of Kafka.
-pub fn is_internal_topic(name: &str) -> bool {
-    [
-        GROUP_METADATA_TOPIC,
-        TRANSACTION_STATE_TOPIC,
-        SHARE_GROUP_STATE_TOPIC,
-    ]
-    .contains(&name)
-}
 
 /// Returns Kafka's error for an invalid topic name.
 pub fn validate_topic_name(name: &str) -> Result<(), Refusal> {

@@ -191,6 +191,7 @@ impl ControllerState {
         let mut all = existing.as_ref().clone();
         for record in records {
             self.check_min_isr(resource, record)?;
+            self.check_option_of_own_topic(resource, record)?;
             match &record.value {
                 Some(value) if value.len() > MAX_CONFIG_VALUE_BYTES => {
                     let message = format!(

@@ -12,6 +12,7 @@
 //! - `brokers`: registration, heartbeats, fencing, shutdown.
 //! - `sessions`: broker sessions.
 //! - `topics`: creating and deleting topics, adding partitions.
+//! - `own_topics`: protects the topics that belong to the nodes.
 //! - `partitions`: ISR changes and leader elections.
 //! - `partition_change`: builds PartitionChangeRecords.
 //! - `last_replicas`: the replicas that had all records when a partition lost its leader.
@@ -49,6 +50,7 @@ mod features;
 #[cfg(test)]
 mod features_test;
 mod last_replicas;
+mod own_topics;
 mod partition_change;
 mod partitions;
 #[cfg(test)]

@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::configs::{Resource, ResourceType};
 use barnabas_metadata::image::quotas::QuotaEntity;
-use barnabas_metadata::names;
 use barnabas_metadata::record::{ConfigRecord, Record};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
@@ -152,7 +151,7 @@ fn growth_of_option(record: &ConfigRecord, image: &MetadataImage) -> Option<(Kin
     let resource = Resource::new(ResourceType::from_code(record.resource_type)?, name);
     let kind = match resource.kind {
         ResourceType::Group => Kind::GroupOptions,
-        ResourceType::Topic if names::is_internal_topic(name) => return None,
+        ResourceType::Topic if image.is_own_topic(name) => return None,
         ResourceType::Topic => Kind::TopicOptions,
         ResourceType::Broker | ResourceType::BrokerLogger | ResourceType::ClientMetrics => {
             Kind::OfCluster

@@ -85,6 +85,7 @@ impl ControllerState {
         records: &mut Vec<Record>,
     ) -> Result<CreatedTopic, Refusal> {
         self.check_new_name(&topic.name)?;
+        let topic = &*self.with_owners_settings(topic)?;
         let configs = creation_configs(topic)?;
         let config_records = self.new_topic_configs(&Resource::topic(&topic.name), &configs)?;
         let partitions = if topic.assignments.is_empty() {
@@ -175,7 +176,7 @@ impl ControllerState {
 
     /// The brokers on which new replicas can be placed: all except those in controlled shutdown or
     /// with only cordoned directories.
-    fn usable_brokers(&self) -> Vec<UsableBroker<'_>> {
+    pub(super) fn usable_brokers(&self) -> Vec<UsableBroker<'_>> {
         let brokers = self.image.brokers.sorted().into_iter();
         let usable = brokers.filter(|broker| broker.fenced || !broker.in_controlled_shutdown);
         let usable = usable.filter(|broker| !broker.is_cordoned());
@@ -323,17 +324,9 @@ impl ControllerState {
             let result = if refs.len() > 1 {
                 let message = "The provided topic name maps to an ID that was already supplied.";
                 Err(Refusal::new(ErrorCode::InvalidRequest, message))
-            } else if name.as_deref() == Some(names::REMOTE_LOG_METADATA_TOPIC)
-                && self
-                    .image
-                    .topics
-                    .iter()
-                    .any(|it| self.image.is_tiered(&it.name))
+            } else if let Some(Err(refusal)) = topic.map(|it| self.check_deletion_of_own_topic(it))
             {
-                // Kafka allows this, after which no remote record can be read.
-                let message = "This topic lists the remote segments of tiered topics. Delete those \
-                    topics first.";
-                Err(Refusal::new(ErrorCode::InvalidRequest, message))
+                Err(refusal)
             } else {
                 let partitions = topic.map_or(0, |topic| topic.partitions.len());
                 request.quota.take(now.instant, partitions)
@@ -403,10 +396,7 @@ impl ControllerState {
     ) -> Result<(), Refusal> {
         let topic = self.image.topics.topic_by_name(&request.name);
         let topic = topic.ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        if request.name == names::REMOTE_LOG_METADATA_TOPIC {
-            let message = "Remote segments are found by the number of partitions of this topic.";
-            return Err(Refusal::new(ErrorCode::InvalidRequest, message));
-        }
+        self.check_growth_of_own_topic(&request.name)?;
         let first = topic.partitions.values().next();
         let first = first.ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let current_count = topic.partitions.len();

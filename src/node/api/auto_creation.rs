@@ -18,6 +18,7 @@ use barnabas_config::{BrokerConfig, Membership};
 use barnabas_coordinator::share_state::TopicCreator;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::names;
+use barnabas_metadata::own_topics::{Owner, schemas_options};
 use barnabas_os::clock;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::audit::Change;
@@ -44,13 +45,16 @@ async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
     let release = ctx.image().features.release();
     let topics = names.iter().map(|name| {
         let declared = ctx.broker.declared_topics.get(*name).cloned();
-        declared.unwrap_or_else(|| new_topic(&options.config, release, is_single, name))
+        declared.unwrap_or_else(|| match ctx.image().owner_of(name) {
+            Some(Owner::SchemaRegistry) => new_schemas_topic(&options.config, release, is_single),
+            _ => new_topic(&options.config, release, is_single, name),
+        })
     });
     let request = CreateTopicsRequest::default()
         .with_topics(topics.collect())
         .with_timeout_ms(TIMEOUT_MS.into());
     // A client needs no permission for the creation of its coordinator's topic.
-    let mut results = match names.iter().all(|name| names::is_internal_topic(name)) {
+    let mut results = match names.iter().all(|name| ctx.image().is_own_topic(name)) {
         true => {
             ctx.broker
                 .controller
@@ -70,11 +74,11 @@ async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
     let change = |name| Change::new("caused the automatic creation of a topic", name);
     ctx.requester()
         .log(created.clone().map(|topic| change(topic.name.as_str())));
-    for created in created {
-        warn_of_one_replica(&options.config, is_single, &created.name, &created.name);
+    for created in created.filter(|it| ctx.image().is_own_topic(&it.name)) {
+        warn_of_one_replica(&options.config, is_single, &created.name);
     }
     results.retain(|result| match ErrorCode::check(result.error_code) {
-        Ok(()) | Err(ErrorCode::TopicAlreadyExists) => names::is_internal_topic(&result.name),
+        Ok(()) | Err(ErrorCode::TopicAlreadyExists) => ctx.image().is_own_topic(&result.name),
         Err(code) => {
             let (topic, reason) = (result.name.as_str(), result.error_message.as_deref());
             ctx.broker.creation_failures.log(topic, code, reason);
@@ -90,58 +94,20 @@ async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
     known.await.ok().map(drop)
 }
 
-/// Creates the topic of a coordinator as the first request of a client would, unless it exists.
+/// Creates a topic that belongs to the nodes as the first request of a client would, unless it exists.
 pub async fn create_internal_topic(
     node: &NodeServices,
     controller: &ControllerChannel,
     name: &str,
 ) -> Result<(), Refusal> {
-    create_like(node, controller, name, &|topic| topic).await
-}
-
-/// Creates the topic of the schema registry, with as many replicas as that of the groups. A client that
-/// asks for this name gets a topic like any other, as in Kafka.
-pub async fn create_schemas_topic(
-    node: &NodeServices,
-    controller: &ControllerChannel,
-) -> Result<(), Refusal> {
-    let adapt = |topic: CreatableTopic| {
-        let min_isr = if topic.replication_factor >= 3 {
-            "2"
-        } else {
-            "1"
-        };
-        let configs = [
-            ("cleanup.policy", "compact"),
-            // Records name an id for ever, so it must outlast a loss of power.
-            ("flush.messages", "1"),
-            ("min.insync.replicas", min_isr),
-            ("unclean.leader.election.enable", "false"),
-        ];
-        let configs = configs.map(|(name, value)| topic_option(name, value.to_owned()));
-        topic
-            .with_name(topic_name(names::SCHEMAS_TOPIC))
-            .with_num_partitions(1)
-            .with_configs(configs.into())
-    };
-    create_like(node, controller, names::GROUP_METADATA_TOPIC, &adapt).await
-}
-
-async fn create_like(
-    node: &NodeServices,
-    controller: &ControllerChannel,
-    model: &str,
-    adapt: &(dyn Fn(CreatableTopic) -> CreatableTopic + Sync),
-) -> Result<(), Refusal> {
     let options = node.options.current();
     let image = node.metadata.borrow().image.clone();
     let is_single = is_single_broker(node, &image, &options.config);
-    let topic = adapt(new_topic(
-        &options.config,
-        image.features.release(),
-        is_single,
-        model,
-    ));
+    let release = image.features.release();
+    let topic = match name {
+        names::SCHEMAS_TOPIC => new_schemas_topic(&options.config, release, is_single),
+        _ => new_topic(&options.config, release, is_single, name),
+    };
     let request = CreateTopicsRequest::default()
         .with_topics(vec![topic])
         .with_timeout_ms(TIMEOUT_MS.into());
@@ -150,7 +116,7 @@ async fn create_like(
     let result = result.ok_or(ErrorCode::RequestTimedOut)?;
     match ErrorCode::check(result.error_code) {
         Ok(()) => {
-            warn_of_one_replica(&options.config, is_single, model, &result.name);
+            warn_of_one_replica(&options.config, is_single, name);
             Ok(())
         }
         Err(ErrorCode::TopicAlreadyExists) => Ok(()),
@@ -175,8 +141,8 @@ pub fn share_state_creator(node: Arc<NodeServices>, controller: ControllerChanne
     })
 }
 
-fn warn_of_one_replica(config: &BrokerConfig, is_single: bool, model: &str, topic: &str) {
-    if let Some(option) = reduced_option(config, is_single, model) {
+fn warn_of_one_replica(config: &BrokerConfig, is_single: bool, topic: &str) {
+    if let Some(option) = reduced_option(config, is_single, topic) {
         warn!(
             "{topic} has one replica, because this node is alone and {option} is not set; \
              reassign its partitions when brokers are added"
@@ -195,7 +161,7 @@ fn is_single_broker(node: &NodeServices, image: &MetadataImage, config: &BrokerC
 /// The option with the replication factor of an internal topic, if its default is reduced to 1.
 fn reduced_option(config: &BrokerConfig, is_single: bool, topic: &str) -> Option<&'static str> {
     let option = match topic {
-        names::GROUP_METADATA_TOPIC => "offsets.topic.replication.factor",
+        names::GROUP_METADATA_TOPIC | names::SCHEMAS_TOPIC => "offsets.topic.replication.factor",
         names::TRANSACTION_STATE_TOPIC => "transaction.state.log.replication.factor",
         names::SHARE_GROUP_STATE_TOPIC => "share.coordinator.state.topic.replication.factor",
         names::REMOTE_LOG_METADATA_TOPIC => {
@@ -212,14 +178,26 @@ fn topic_option(name: &'static str, value: String) -> CreatableTopicConfig {
         .with_value(Some(value.into()))
 }
 
-/// Returns the partitions, replicas and options of a topic.
+/// The topic of the schema registry has as many replicas as that of the groups.
+fn new_schemas_topic(config: &BrokerConfig, release: Release, is_single: bool) -> CreatableTopic {
+    let model = new_topic(config, release, is_single, names::GROUP_METADATA_TOPIC);
+    let options = schemas_options(model.replication_factor.try_into().unwrap_or(1));
+    let options = options.map(|(name, value)| topic_option(name, value.to_owned()));
+    model
+        .with_name(topic_name(names::SCHEMAS_TOPIC))
+        .with_num_partitions(1)
+        .with_configs(options.into())
+}
+
+/// Returns the partitions, replicas and options of any other topic.
 fn new_topic(
     config: &BrokerConfig,
     release: Release,
     is_single: bool,
     name: &str,
 ) -> CreatableTopic {
-    let is_reduced = reduced_option(config, is_single, name).is_some();
+    let is_reduced =
+        Owner::by_name(name).is_some() && reduced_option(config, is_single, name).is_some();
     let reduce_min_isr = |option: &str, min_isr: i32, factor: i16| {
         let has_one_replica = is_single && (is_reduced || factor == 1);
         match has_one_replica && !config.given.contains_key(option) {

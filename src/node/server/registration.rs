@@ -15,7 +15,9 @@ use super::settings::duration_from_ms;
 use barnabas_base::NodeId;
 use barnabas_base::logging::warn;
 use barnabas_client::{ControllerChannel, ControllerRoute};
+use barnabas_config::BrokerConfig;
 use barnabas_log::dirs::LogDirs;
+use barnabas_metadata::announcements;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::record::Endpoint;
 use barnabas_metadata::support::{SUPPORTED_FEATURES, check_levels};
@@ -143,6 +145,7 @@ pub(super) async fn register_broker(
     .with_rack(config.broker_rack.clone().map(Into::into))
     .with_log_dirs(dirs.dirs().iter().map(|dir| dir.id().0.into()).collect())
     .with_previous_broker_epoch(clean_epoch(dirs, config.data_dirs().len()).unwrap_or(-1));
+    request.features.extend(announced_features(config));
     if let Some(lock) = node.lock_id {
         let field = lock.0.to_be_bytes().to_vec().into();
         request.unknown_tagged_fields.insert(tags::HELD_LOCK, field);
@@ -176,6 +179,20 @@ pub(super) async fn register_broker(
             },
         ))
     })
+}
+
+fn announced_features(config: &BrokerConfig) -> Vec<broker_registration_request::Feature> {
+    let mut names = Vec::new();
+    if config.registry.is_some() {
+        names.push(announcements::SCHEMA_REGISTRY.to_owned());
+    }
+    let features = names.into_iter().map(|name| {
+        broker_registration_request::Feature::default()
+            .with_name(name.into())
+            .with_min_supported_version(announcements::LEVELS.min)
+            .with_max_supported_version(announcements::LEVELS.max)
+    });
+    features.collect()
 }
 
 /// Why an attempt to register has failed.

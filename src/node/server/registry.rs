@@ -10,7 +10,7 @@ use super::fault::Fault;
 use super::parts::NodeParts;
 use barnabas_admin::declared::resources::Resources;
 use barnabas_admin::declared::schemas::{self, RegistryApi};
-use barnabas_api::auto_creation;
+use barnabas_api::auto_creation::create_internal_topic;
 use barnabas_api::context::NodeServices;
 use barnabas_base::logging::{error, info, warn};
 use barnabas_client::{ControllerRoute, NodeConnector};
@@ -19,6 +19,7 @@ use barnabas_config::login_listener::LoginListener;
 use barnabas_config::{BrokerConfig, ConfigError};
 use barnabas_coordinator::group_coordinator::GroupCoordinator;
 use barnabas_http::{HttpServer, RegistryPort};
+use barnabas_metadata::names::SCHEMAS_TOPIC;
 use barnabas_os::clock;
 use barnabas_os::net::BoundSocket;
 use barnabas_replica::manager::ReplicaManager;
@@ -50,7 +51,8 @@ pub(super) fn create(
         create_topic: Box::new(move || {
             let creator = creator.clone();
             Box::pin(async move {
-                let created = auto_creation::create_schemas_topic(&creator.0, &creator.1).await;
+                let (node, controller) = &*creator;
+                let created = create_internal_topic(node, controller, SCHEMAS_TOPIC).await;
                 created.map_err(|refusal| refusal.message_or_default().to_owned())
             })
         }),

@@ -8,4 +8,5 @@ mod records;
 mod schemas_are_declared_and_decoded;
 mod stock_clients_read_each_other;
 mod the_registry_is_quick;
+mod the_topic_belongs_to_the_nodes;
 mod the_topic_has_confluents_format;

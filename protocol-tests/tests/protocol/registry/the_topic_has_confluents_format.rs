@@ -127,9 +127,13 @@ fn a_topic_is_taken_over_with_its_ids() {
 #[test]
 fn nothing_is_written_beside_another_registry_or_to_a_topic_with_retention() {
     skip_unless_barnabas!();
-    let (broker, registry) = Registry::start(&[("group.initial.rebalance.delay.ms", "0")]);
+    let mut broker = Broker::start_with(&[("group.initial.rebalance.delay.ms", "0")]);
+    create_topic(&mut Connection::open(&broker), TOPIC, &[]);
+    broker.stop();
+    let registry = Registry::enable(&mut broker);
+    broker.restart();
+    registry.wait_until_open();
     let mut client = Connection::open(&broker);
-    create_topic(&mut client, TOPIC, &[]);
     let refusal = |number| {
         let reply = registry.call(
             "POST /subjects/s/versions",

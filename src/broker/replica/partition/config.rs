@@ -12,7 +12,8 @@ use barnabas_config::{BrokerConfig, CompressionType, OptionValues, TimestampType
 use barnabas_log::config::{LogConfig, Tiering};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::configs::Resource;
-use barnabas_metadata::names::{self, REMOTE_LOG_METADATA_TOPIC, SHARE_GROUP_STATE_TOPIC};
+use barnabas_metadata::names::{REMOTE_LOG_METADATA_TOPIC, SHARE_GROUP_STATE_TOPIC};
+use barnabas_metadata::own_topics::Owner;
 use barnabas_os::memory;
 use barnabas_protocol::records::batch;
 use barnabas_protocol::records::compress::{Codec, Compression};
@@ -143,7 +144,7 @@ pub(crate) fn partition_config(
             .or_else(|| read_partition_config(&current, &OptionValues::new()))
             .expect("the broker's own options were read at its start")
     });
-    if names::is_internal_topic(topic) || topic == REMOTE_LOG_METADATA_TOPIC {
+    if Owner::by_name(topic).is_some() {
         Arc::make_mut(&mut config.log).tiering = None;
     }
     if topic == REMOTE_LOG_METADATA_TOPIC {

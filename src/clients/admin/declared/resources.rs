@@ -8,6 +8,7 @@ use barnabas_config::value::Password;
 use barnabas_config::{BrokerConfig, OptionValues, group, key, topic};
 use barnabas_metadata::image::quotas::QuotaEntity;
 use barnabas_metadata::names;
+use barnabas_metadata::own_topics::is_coordinator_topic;
 use barnabas_protocol::text::STRING_BYTES_MAX;
 use barnabas_schemas::level::Level;
 use barnabas_schemas::schema::Format;
@@ -129,7 +130,7 @@ impl User {
 }
 
 pub(super) fn check_topic_name(name: &str) -> Result<(), String> {
-    if names::is_internal_topic(name) || name == names::CLUSTER_METADATA_TOPIC {
+    if is_coordinator_topic(name) || name == names::CLUSTER_METADATA_TOPIC {
         return Err(format!(
             "{name} is an internal topic, which the options of the brokers describe"
         ));

@@ -13,6 +13,7 @@ use crate::reassignments::Reassignments;
 use crate::topics::PartitionState;
 use crate::{Node, Outcome, separate};
 use barnabas_client::ClientError;
+use barnabas_metadata::own_topics::Owner;
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 
@@ -62,7 +63,8 @@ impl LayoutReader {
             let partitions = topic.partitions.into_iter();
             let topic = Topic {
                 id: topic.id,
-                is_internal: topic.is_internal,
+                // Apache Kafka does not mark its list of remote segments.
+                is_internal: topic.is_internal || Owner::by_name(&name).is_some(),
                 config: None,
                 partitions: partitions.map(|it| (it.index, partition(it))).collect(),
             };

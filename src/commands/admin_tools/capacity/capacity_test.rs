@@ -249,8 +249,6 @@ fn only_the_local_part_of_a_tiered_topic_needs_disks() {
     assert_eq!(by_size, json!([6000, week]));
     let with_list = observe(|it| {
         it.create("__remote_log_metadata", 1);
-        let list = it.cluster.topics.get_mut("__remote_log_metadata");
-        list.unwrap().is_internal = false;
     });
     assert_eq!(
         measured(&with_list, "")["cluster"]["topics"][1],

@@ -15,7 +15,7 @@ use barnabas_admin::sampling::sample::{BrokerState, LocalRetention, Sample, Topi
 use barnabas_admin::sampling::sampler::{Omissions, Sampler};
 use barnabas_admin::sampling::traffic::{self, TopicTraffic, Traffic};
 use barnabas_base::units;
-use barnabas_metadata::names::{REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
+use barnabas_metadata::own_topics::Owner;
 use barnabas_os::clock;
 use barnabas_tool_support::output::print_error;
 
@@ -64,8 +64,6 @@ pub(super) async fn plan(args: &CapacityArgs, bootstrap_servers: &str) -> Result
 
 fn is_selected(args: &CapacityArgs, name: &str, is_internal: bool) -> bool {
     let filter = args.topic.as_ref();
-    // Brokers describe the list of remote segments as an ordinary topic.
-    let is_internal = is_internal || name == REMOTE_LOG_METADATA_TOPIC;
     filter.map_or(!is_internal, |it| it.is_match(name))
 }
 
@@ -105,7 +103,7 @@ impl Observation {
         let mut needs = Needs::total(&topics.iter().map(|it| it.needs).collect::<Vec<_>>());
         let mut rate: Figure = topics.iter().map(|it| it.load.records_per_second).sum();
         let mut hidden = self.later.hidden_topics.keys();
-        if hidden.any(|name| is_selected(args, name, is_internal_topic(name))) {
+        if hidden.any(|name| is_selected(args, name, Owner::by_name(name).is_some())) {
             (needs, rate) = (Needs::total(&[needs, Needs::UNKNOWN]), rate.or_more());
         }
         let (group, behind, arriving) = match (args.backlog, args.group_capacity) {

@@ -21,7 +21,6 @@ use crate::serve::{Refuse, Reply};
 use crate::text::topic_name;
 use barnabas_config::{ConfigError, TopicConfig};
 use barnabas_metadata::image::configs::Resource;
-use barnabas_metadata::names;
 use barnabas_os::clock;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_replica::partition::Partition;
@@ -105,10 +104,7 @@ async fn delete_records_before(
 ) -> Result<(Arc<Partition>, i64), ErrorCode> {
     let partition = match ctx.hosted_partition(topic, index) {
         Err(ErrorCode::UnknownTopicOrPartition) => return Err(ErrorCode::UnknownTopicOrPartition),
-        // Without the first records of the list, the oldest remote segments could not be found.
-        _ if names::is_internal_topic(topic) || topic == names::REMOTE_LOG_METADATA_TOPIC => {
-            return Err(ErrorCode::InvalidTopicException);
-        }
+        _ if ctx.image().is_own_topic(topic) => return Err(ErrorCode::InvalidTopicException),
         partition => partition?,
     };
     partition.check_leader(-1).map_err(partition_error)?;

@@ -106,13 +106,13 @@ pub(crate) async fn create(
     if let Some(throttle) = ctx
         .throttle
         .as_ref()
-        .filter(|_| is_for_coordinators(&ctx, &request))
+        .filter(|_| is_for_own_topics(&ctx, &request))
     {
         throttle.exempt();
     }
     let default = ctx.node.options.current().config.num_partitions;
     let new = topics.clone().filter(|it| {
-        !names::is_internal_topic(&it.name) && ctx.image().topics.topic_by_name(&it.name).is_none()
+        !ctx.image().is_own_topic(&it.name) && ctx.image().topics.topic_by_name(&it.name).is_none()
     });
     let counts = new.map(|it| match it.num_partitions {
         -1 => it.assignments.len().max(default.try_into().unwrap_or(0)),
@@ -146,12 +146,12 @@ pub(crate) async fn create(
 
 /// Whether a broker creates internal topics. A pause of its connection would delay the requests that
 /// it forwards for other clients.
-fn is_for_coordinators(ctx: &ControllerContext, request: &CreateTopicsRequest) -> bool {
+fn is_for_own_topics(ctx: &ControllerContext, request: &CreateTopicsRequest) -> bool {
     matches!(ctx.origin, RequestOrigin::Connection)
         && request
             .topics
             .iter()
-            .all(|it| names::is_internal_topic(&it.name))
+            .all(|it| ctx.image().is_own_topic(&it.name))
         && ctx.may_quietly(Operation::ClusterAction, Resource::Cluster)
 }
 

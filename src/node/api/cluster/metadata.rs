@@ -107,7 +107,7 @@ pub(crate) async fn metadata(
                 refused = create_missing_topics(&ctx, &names).await;
             }
             let topics = names.into_iter().map(|name| match refused.contains(name) {
-                true => refused_name(name).with_is_internal(names::is_internal_topic(name)),
+                true => refused_name(name).with_is_internal(ctx.image().is_own_topic(name)),
                 false => by_name(&ctx, name),
             });
             topics.collect()
@@ -228,7 +228,7 @@ fn by_name(ctx: &RequestContext, name: &str) -> MetadataResponseTopic {
     MetadataResponseTopic::default()
         .with_error_code(unknown_topic_error(name).code())
         .with_name(Some(topic_name(name)))
-        .with_is_internal(names::is_internal_topic(name))
+        .with_is_internal(ctx.image().is_own_topic(name))
 }
 
 fn unknown_topic_error(name: &str) -> ErrorCode {
@@ -256,7 +256,7 @@ fn topic_response(ctx: &RequestContext, topic: &Topic) -> MetadataResponseTopic 
     let partitions = partitions.map(|(index, it)| partition_response(ctx, *index, it));
     let mut response = MetadataResponseTopic::default()
         .with_name(Some(topic_name(&topic.name)))
-        .with_is_internal(names::is_internal_topic(&topic.name))
+        .with_is_internal(ctx.image().is_own_topic(&topic.name))
         .with_partitions(partitions.collect());
     if ctx.version >= 10 {
         response.topic_id = topic.id.0.into();
@@ -383,7 +383,7 @@ pub(crate) async fn describe_topic_partitions(
             DescribeTopicPartitionsResponseTopic::default()
                 .with_name(Some(topic_name(&name)))
                 .with_topic_id(topic.id.0.into())
-                .with_is_internal(names::is_internal_topic(&name))
+                .with_is_internal(ctx.image().is_own_topic(&name))
                 .with_topic_authorized_operations(operations)
                 .with_partitions(partitions.collect()),
         );
@@ -440,7 +440,7 @@ fn unknown_topic_description(
     DescribeTopicPartitionsResponseTopic::default()
         .with_error_code(unknown_topic_error(name).code())
         .with_name(Some(topic_name(name)))
-        .with_is_internal(names::is_internal_topic(name))
+        .with_is_internal(ctx.image().is_own_topic(name))
         .with_topic_authorized_operations(ctx.authorized_operations(Resource::Topic(name)))
 }
 

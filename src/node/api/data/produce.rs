@@ -27,7 +27,7 @@ use barnabas_log::producers::{PRODUCER_BYTES, TransactionVerification};
 use barnabas_log::validator;
 use barnabas_metadata::image::configs;
 use barnabas_metadata::image::topics::Topic;
-use barnabas_metadata::names;
+use barnabas_metadata::own_topics::is_coordinator_topic;
 use barnabas_os::{clock, memory};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::produce::ProduceResponseFrame;
@@ -401,7 +401,7 @@ pub(super) fn check_batch(
         return Err(ErrorCode::InvalidRequiredAcks.into());
     }
     let is_admin = ctx.client_id.as_deref() == Some(ADMIN_CLIENT_ID);
-    if names::is_internal_topic(topic) && !is_admin {
+    if is_coordinator_topic(topic) && !is_admin {
         return Err(ErrorCode::InvalidTopicException.into());
     }
     Ok(())

@@ -19,7 +19,8 @@ use crate::serve::{Refuse, Reply};
 use crate::text::{to_arc_str, to_str_bytes};
 use barnabas_coordinator::group::requests::{DescribeStreamsGroups, StreamsHeartbeat};
 use barnabas_coordinator::group::streams::check_heartbeat;
-use barnabas_metadata::names::{is_internal_topic, validate_topic_name};
+use barnabas_metadata::names::validate_topic_name;
+use barnabas_metadata::own_topics::is_coordinator_topic;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::newer::streams::Topology;
 use barnabas_protocol::newer::streams_describe::{
@@ -97,7 +98,7 @@ fn check_topics(ctx: &RequestContext, topology: &Topology) -> Result<(), Refusal
         let wrong = Vec::from_iter(names.iter().copied().filter(|name| is_wrong(name)));
         (!wrong.is_empty()).then(|| wrong.join(","))
     };
-    let words = if let Some(names) = list(is_internal_topic) {
+    let words = if let Some(names) = list(is_coordinator_topic) {
         format!("Use of Kafka internal topics {names} in a Kafka Streams topology is prohibited.")
     } else if let Some(names) = list(|name| validate_topic_name(name).is_err()) {
         format!("Topic names {names} are not valid topic names.")

@@ -31,7 +31,8 @@ use crate::text::{to_arc_str, topic_name};
 use barnabas_base::TopicPartition;
 use barnabas_coordinator::shards;
 use barnabas_coordinator::txn::requests::{AddMode, AddPartitions, EndTransaction, Marker};
-use barnabas_metadata::names::{GROUP_METADATA_TOPIC, is_internal_topic};
+use barnabas_metadata::names::GROUP_METADATA_TOPIC;
+use barnabas_metadata::own_topics::is_coordinator_topic;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::newer::txn_markers::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use barnabas_security::acl::{Operation, Resource};
@@ -99,7 +100,7 @@ async fn add_to_transaction(
     let (mut partitions, mut codes) = (Vec::new(), Vec::new());
     for (name, indexes) in &topics {
         let is_allowed = is_from_broker(ctx.version)
-            || (!is_internal_topic(name) && ctx.may(Operation::Write, Resource::Topic(name)));
+            || (!is_coordinator_topic(name) && ctx.may(Operation::Write, Resource::Topic(name)));
         let topic = ctx.image().topics.topic_by_name(name);
         for index in indexes {
             codes.push(

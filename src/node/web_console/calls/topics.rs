@@ -14,7 +14,6 @@ use barnabas_admin::configs::{self, Entry, Keys, own_source};
 use barnabas_admin::sampling::sample::{Offsets, Topic};
 use barnabas_api::console::Task;
 use barnabas_base::Uuid;
-use barnabas_metadata::names::{REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_security::acl::{Operation, Resource};
 
@@ -57,7 +56,7 @@ fn row<'a>(name: &'a str, topic: &Topic) -> Row<'a> {
     let sum = |of: fn(Offsets) -> i64| partitions().map(|it| Some(of(it.offsets?) as f64)).sum();
     Row {
         name,
-        internal: is_internal(name, topic),
+        internal: topic.is_internal,
         partitions: topic.partitions.len(),
         replicas: partitions()
             .next()
@@ -68,11 +67,6 @@ fn row<'a>(name: &'a str, topic: &Topic) -> Row<'a> {
         offline: partitions().filter(|it| it.leader.is_none()).count(),
         under_replicated: partitions().filter(|it| is_under_replicated(it)).count(),
     }
-}
-
-/// The page offers no changes of such topics. Kafka's protocol marks only those of the coordinators.
-fn is_internal(name: &str, topic: &Topic) -> bool {
-    topic.is_internal || [REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC].contains(&name)
 }
 
 pub(super) async fn describe(ctx: &Context, Named { name }: Named) -> Answer {
@@ -116,7 +110,7 @@ pub(super) async fn describe(ctx: &Context, Named { name }: Named) -> Answer {
         "warnings": warnings,
         "name": name,
         "id": Uuid::from(topic.id).to_string(),
-        "internal": is_internal(&name, topic),
+        "internal": topic.is_internal,
         "compacted": policy.contains("compact"),
         "onlyCompacted": policy.contains("compact") && !policy.contains("delete"),
         "tiered": is_tiered,
