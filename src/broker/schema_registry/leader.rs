@@ -14,7 +14,7 @@ use barnabas_metadata::names::SCHEMAS_TOPIC;
 use barnabas_os::tasks;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_security::acl::{self, Operation, Resource};
-use barnabas_security::audit;
+use barnabas_security::audit::{self, Change};
 use barnabas_security::authorizer::{Action, Authorizer};
 use barnabas_security::session::Caller;
 use barnabas_security::session::{ListenerKind, Session};
@@ -29,9 +29,19 @@ fn not_yet(why: &str) -> Setback {
 }
 
 impl Registry {
-    pub(crate) async fn execute(self: &Arc<Self>, caller: &Caller, request: &Request) -> Attempt {
+    /// `sender` is the broker that has forwarded the request.
+    pub(crate) async fn execute(
+        self: &Arc<Self>,
+        caller: &Caller,
+        request: &Request,
+        sender: Option<&Session>,
+    ) -> Attempt {
         let image = self.image();
         let topic = image.topics.topic_by_name(SCHEMAS_TOPIC);
+        // Only a broker that serves the registry creates its topic.
+        if topic.is_none() && sender.is_some() {
+            return Err(Setback::NotExecuted(Error::no_leader()));
+        }
         // Most registrations find their schema, and so need not wait for their turn.
         let (mut snapshot, mut result) = self.run(topic, caller, request).await?;
         let mut _turn = None;
@@ -43,7 +53,7 @@ impl Registry {
         }
         let done = match (result, topic) {
             (Ok(done), Some(topic)) if !done.records.is_empty() => {
-                self.write(topic, snapshot, done, caller).await?
+                self.write(topic, snapshot, done, (caller, sender)).await?
             }
             (Ok(done), None) if !done.records.is_empty() => return Err(self.create_topic().await),
             (result, _) => {
@@ -131,7 +141,7 @@ impl Registry {
         topic: &Arc<Topic>,
         basis: Snapshot,
         mut done: Done,
-        caller: &Caller,
+        (caller, sender): (&Caller, Option<&Session>),
     ) -> Result<Result<Done, Error>, Setback> {
         if let Err(error) = self.check_topic(topic, &done.records) {
             return Ok(Err(error));
@@ -148,10 +158,7 @@ impl Registry {
             ))
         });
         let committed = committed?.map_err(|outdated| self.renew(topic, &outdated))?;
-        let mut session =
-            Session::without_connection("", ListenerKind::Broker, caller.principal.clone());
-        session.peer.set_ip(caller.host);
-        audit::Requester::new(&session, None, API).log(done.change.take());
+        log_change(done.change.take(), caller, sender);
         // The metrics then show the change.
         let _ = tasks::spawn_blocking(move || drop(committed.state())).await;
         Ok(Ok(done))
@@ -185,6 +192,18 @@ impl Registry {
             None => Ok(()),
         }
     }
+}
+
+fn log_change(change: Option<Change>, caller: &Caller, sender: Option<&Session>) {
+    if let Some(sender) = sender {
+        let user = format!("{} at {}", caller.principal, caller.host);
+        let sent = Change::new("sent a request in the name of a user of its registry", user);
+        audit::Requester::new(sender, None, "RegistryMessage").log([sent]);
+    }
+    let mut session =
+        Session::without_connection("", ListenerKind::Broker, caller.principal.clone());
+    session.peer.set_ip(caller.host);
+    audit::Requester::new(&session, None, API).log(change);
 }
 
 struct Acls<'a> {

@@ -18,7 +18,7 @@ use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::private_apis::RegistryMessageRequest;
 use barnabas_schemas::json::Json;
 use barnabas_security::principal::Principal;
-use barnabas_security::session::Caller;
+use barnabas_security::session::{Caller, Session};
 
 /// The group in which Confluent's registry and Karapace elect their writer.
 const GROUP: &str = "schema-registry";
@@ -160,7 +160,11 @@ impl Registry {
     }
 
     /// Answers the message of another broker, which must have been authorized as one.
-    pub fn answer(self: &Arc<Self>, message: Bytes) -> BoxFuture<'_, Result<Bytes, &'static str>> {
+    pub fn answer<'a>(
+        self: &'a Arc<Self>,
+        sender: &'a Session,
+        message: Bytes,
+    ) -> BoxFuture<'a, Result<Bytes, &'static str>> {
         const MALFORMED: &str = "the message is malformed";
         Box::pin(async move {
             let (line, body) = split(message).ok_or(MALFORMED)?;
@@ -172,7 +176,9 @@ impl Registry {
                 Some("members") => self.members().await,
                 Some("execute") => {
                     let (caller, request) = read_request(&line, body).ok_or(MALFORMED)?;
-                    return Ok(write_attempt(self.execute(&caller, &request).await));
+                    return Ok(write_attempt(
+                        self.execute(&caller, &request, Some(sender)).await,
+                    ));
                 }
                 _ => return Err(MALFORMED),
             };

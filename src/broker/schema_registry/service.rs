@@ -184,7 +184,7 @@ impl Registry {
                 Some(it) if it.leader != self.links.node => {
                     self.forward(it.leader, caller, request).await
                 }
-                Some(_) | None => self.execute(caller, request).await,
+                Some(_) | None => self.execute(caller, request, None).await,
             };
             *last_error = match attempt {
                 Ok(response) => return response,

@@ -35,6 +35,7 @@
 //! - `controller`: the parts of the controller that handlers use.
 //! - `state`: what the broker keeps between requests.
 //! - `access`: what clients may do.
+//! - `private`: who may use the APIs that only nodes of Barnabas have.
 //! - `throttle`: holds up clients that exceed their quotas.
 //! - `auto_creation`: creates missing topics.
 //! - `refusals`: error responses that several APIs create in the same way.
@@ -60,6 +61,7 @@ mod forward;
 mod groups;
 mod interceptor;
 mod local_client;
+mod private;
 mod refusals;
 mod response_errors;
 mod security;

@@ -186,6 +186,11 @@ fn announced_features(config: &BrokerConfig) -> Vec<broker_registration_request:
     if config.registry.is_some() {
         names.push(announcements::SCHEMA_REGISTRY.to_owned());
     }
+    if config.endpoints.listeners.len() > 1 {
+        names.push(announcements::inter_broker_listener(
+            &config.endpoints.inter_broker,
+        ));
+    }
     let features = names.into_iter().map(|name| {
         broker_registration_request::Feature::default()
             .with_name(name.into())

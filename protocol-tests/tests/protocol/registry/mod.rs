@@ -4,6 +4,7 @@ mod a_cluster_is_secured_while_it_serves;
 mod acknowledged_ids_keep_their_schemas;
 mod formats_match_their_libraries;
 pub(crate) mod logins_and_acls_apply;
+mod only_brokers_forward_requests;
 mod records;
 mod schemas_are_declared_and_decoded;
 mod stock_clients_read_each_other;

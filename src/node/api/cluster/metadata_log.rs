@@ -23,6 +23,7 @@ use kafka_protocol::protocol::buf::ByteBuf;
 use kafka_protocol::protocol::{Decodable, StrBytes};
 
 use crate::controller::ControllerContext;
+use crate::private;
 use crate::serve::{Refuse, Reply};
 use barnabas_base::logging::error;
 use barnabas_base::{DirectoryId, NodeId, Uuid};
@@ -290,9 +291,7 @@ pub(crate) async fn voter_message(
     ctx: ControllerContext,
     request: Arc<VoterMessageRequest>,
 ) -> Result<Reply<PrivateResponse>, Refusal> {
-    if !ctx.admits_voter_early() {
-        ctx.authorize_node()?;
-    }
+    private::admit(&ctx, &[])?;
     let (peer, connection) = (ctx.session.peer, ctx.session.end.watch());
     let quorum = &ctx.node.quorum;
     let response = quorum.handle_voter_request(request.0.clone(), peer, connection);

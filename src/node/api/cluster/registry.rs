@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use crate::context::RequestContext;
+use crate::private;
 use crate::serve::{Refuse, Reply};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::private_apis::{PrivateResponse, RegistryMessageRequest};
-use barnabas_security::acl::Operation;
 
 impl Refuse for RegistryMessageRequest {
     type Response = PrivateResponse;
@@ -16,17 +16,17 @@ impl Refuse for RegistryMessageRequest {
     }
 }
 
-/// A message names the principal of its request, so only a broker may send one.
+/// A message names the principal of its request, so the audit log also names the sender of a change.
 pub(crate) async fn registry_message(
     ctx: RequestContext,
     request: Arc<RegistryMessageRequest>,
 ) -> Result<Reply<PrivateResponse>, Refusal> {
-    ctx.authorize_on_cluster(Operation::ClusterAction)?;
+    private::admit(&ctx, &[])?;
     // Such a message can wait for other brokers, which must not delay the stop.
     let answer = ctx
         .node
         .shutdown
-        .until_stopped(ctx.broker.registry.answer(request.0.clone()));
+        .until_stopped(ctx.broker.registry.answer(&ctx.session, request.0.clone()));
     let answer = answer.await.unwrap_or(Ok(Default::default()));
     let content = answer.map_err(|why| Refusal::new(ErrorCode::InvalidRequest, why))?;
     Ok(PrivateResponse {

@@ -21,6 +21,7 @@ use super::context::{
 };
 use super::definition::{Api, find_api};
 use super::dispatch::call_broker_without_connection;
+use super::private;
 use super::serve::{Refuse, Reply, response_chunks};
 use super::text::invalid_request;
 use barnabas_client::ControllerChannel;
@@ -272,17 +273,7 @@ pub async fn console_message(
     ctx: RequestContext,
     request: &ConsoleMessageRequest,
 ) -> Result<Reply<PrivateResponse>, Refusal> {
-    ctx.authorize_on_cluster(Operation::ClusterAction)?;
-    ctx.authorize_on_cluster(Operation::Alter)?;
-    let inter_broker = &ctx.node.options.startup_config().endpoints.inter_broker;
-    if *ctx.session.listener != **inter_broker {
-        return Err(invalid_request(format!(
-            "its listener between brokers is {inter_broker}"
-        )));
-    }
-    if ctx.image().brokers.sorted().len() == 1 && ctx.node.quorum.is_only_voter() {
-        return Err(invalid_request("this broker knows no other node"));
-    }
+    private::admit(&ctx, &[Operation::Alter])?;
     let message = decode(request.0.clone());
     let (node, caller, task) =
         message.ok_or_else(|| invalid_request("the message is malformed"))?;
