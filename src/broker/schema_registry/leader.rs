@@ -3,24 +3,19 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use crate::acls::{API, Acls};
 use crate::error::Error;
 use crate::machine::{Advance, Outdated, Snapshot};
-use crate::routes::{self, Done, Environment, Permissions, Request, Response};
+use crate::routes::{self, Done, Environment, Request, Response};
 use crate::service::{Attempt, Registry, Setback};
 use crate::subjects::record::Record;
-use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::topics::Topic;
 use barnabas_metadata::names::SCHEMAS_TOPIC;
 use barnabas_os::tasks;
 use barnabas_protocol::error::ErrorCode;
-use barnabas_security::acl::{self, Operation, Resource};
 use barnabas_security::audit::{self, Change};
-use barnabas_security::authorizer::{Action, Authorizer};
-use barnabas_security::session::Caller;
-use barnabas_security::session::{ListenerKind, Session};
+use barnabas_security::session::{Caller, ListenerKind, Session};
 
-/// The name of the API in the logs of denials and changes.
-const API: &str = "SchemaRegistry";
 /// What a batch adds to its record, and a soft deletion to that.
 const RECORD_OVERHEAD: usize = 128;
 
@@ -204,31 +199,4 @@ fn log_change(change: Option<Change>, caller: &Caller, sender: Option<&Session>)
         Session::without_connection("", ListenerKind::Broker, caller.principal.clone());
     session.peer.set_ip(caller.host);
     audit::Requester::new(&session, None, API).log(change);
-}
-
-struct Acls<'a> {
-    authorizer: Option<&'a Authorizer>,
-    image: &'a MetadataImage,
-    caller: &'a Caller,
-}
-
-impl Permissions for Acls<'_> {
-    fn allow(&self, operation: Operation, topic: &str, is_quiet: bool) -> bool {
-        self.authorizer.is_none_or(|authorizer| {
-            let requester = acl::Requester {
-                principal: &self.caller.principal,
-                host: self.caller.host,
-            };
-            let action = Action {
-                requester,
-                operation,
-                resource: Resource::Topic(topic),
-            };
-            let decision = authorizer.decide(Some(&self.image.acls), action);
-            if !is_quiet {
-                authorizer.log(action, API, decision);
-            }
-            decision.is_ok()
-        })
-    }
 }

@@ -5,6 +5,7 @@
 //!
 //! - `routes`: turns a request into a response and records; without I/O.
 //! - `subjects`: the records, and the state that results from them; without I/O.
+//! - `acls`: the permissions of a caller.
 //! - `error`: the error codes.
 //! - `machine`: loads the topic and appends to it.
 //! - `leader`: executes a request on the leader.
@@ -13,6 +14,7 @@
 //!
 //! `http/registry.rs` has the port and the login. The crate `schemas` has the three formats.
 
+mod acls;
 mod error;
 mod leader;
 mod machine;

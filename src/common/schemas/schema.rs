@@ -172,6 +172,15 @@ impl Schema {
         }
     }
 
+    /// Whether serializers name subjects after this record of the schema.
+    pub fn has_record(&self, full_name: &str) -> bool {
+        match &self.parsed {
+            Parsed::Avro(it) => it.root_name() == Some(full_name),
+            Parsed::Json(it) => it.source.text_at("title") == Some(full_name),
+            Parsed::Protobuf(it) => it.has_message(full_name),
+        }
+    }
+
     /// The data of a record after its schema id, as one line of JSON.
     pub fn decode(&self, data: &[u8]) -> Result<String, Invalid> {
         match &self.parsed {

@@ -8,6 +8,7 @@
 //! - `audit`: logs administrative changes with their principal.
 //! - `quota`: decides how long a client is throttled.
 //! - `scram`: the credentials of SCRAM.
+//! - `subjects`: who may do what with a subject of the schema registry.
 //! - `token`: the HMACs of delegation tokens.
 //! - `config_providers`: the values of placeholders in options.
 //! - `fuzz`: tests only: the loop and the mutations of fuzz tests.
@@ -23,4 +24,5 @@ pub mod principal;
 pub mod quota;
 pub mod scram;
 pub mod session;
+pub mod subjects;
 pub mod token;

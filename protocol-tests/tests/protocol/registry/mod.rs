@@ -8,6 +8,7 @@ mod only_brokers_forward_requests;
 mod records;
 mod schemas_are_declared_and_decoded;
 mod stock_clients_read_each_other;
+mod subjects_have_their_own_acls;
 mod the_registry_is_quick;
 mod the_topic_belongs_to_the_nodes;
 mod the_topic_has_confluents_format;

@@ -1,5 +1,6 @@
 //! One request with what it may use, and its result.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
@@ -14,6 +15,8 @@ use barnabas_schemas::json::Json;
 use barnabas_schemas::limits::Budget;
 use barnabas_security::acl::Operation;
 use barnabas_security::audit::Change;
+use barnabas_security::authorizer::Denial;
+use barnabas_security::subjects::SUBJECT_PREFIX;
 
 #[derive(Clone, Debug)]
 pub struct Request {
@@ -38,10 +41,16 @@ impl From<Error> for Response {
     }
 }
 
-/// The ACLs of the caller on topics.
+pub(crate) type Decision = std::result::Result<(), Denial>;
+
+/// The ACLs of the caller.
 pub(crate) trait Permissions {
-    /// A denial is logged unless `is_quiet`.
-    fn allow(&self, operation: Operation, topic: &str, is_quiet: bool) -> bool;
+    fn on_topic(&self, operation: Operation, topic: &str) -> Decision;
+
+    fn on_subject(&self, operation: Operation, subject: &str) -> Decision;
+
+    /// Logs a decision that decides a request.
+    fn log(&self, _operation: Operation, _topic: &str, _decision: Decision) {}
 }
 
 #[derive(Clone, Copy)]
@@ -85,7 +94,7 @@ impl Done {
 pub(super) struct Call<'a> {
     pub(super) state: &'a State,
     pub(super) budget: Budget,
-    permissions: &'a dyn Permissions,
+    pub(super) permissions: &'a dyn Permissions,
     /// A list reads parameters for each of its items, so that must not cost more in a long query.
     query: BTreeMap<String, Vec<String>>,
     body: &'a [u8],
@@ -149,31 +158,40 @@ impl<'a> Call<'a> {
     /// Whether a list may contain the subject.
     pub(super) fn sees(&self, subject: &str) -> bool {
         self.permissions
-            .allow(Operation::Describe, topic_of(Some(subject)), true)
+            .on_subject(Operation::Describe, subject)
+            .is_ok()
     }
 
     /// Without a subject, the operation concerns the whole registry.
     pub(super) fn authorize(&self, operation: Operation, subject: Option<&str>) -> Result<()> {
-        let topic = topic_of(subject);
-        if self.permissions.allow(operation, topic, false) {
-            return Ok(());
-        }
+        // A denial names the topic for which an administrator would add an ACL.
+        let (decision, topic) = match subject {
+            None => (
+                self.permissions.on_topic(operation, SCHEMAS_TOPIC),
+                SCHEMAS_TOPIC.into(),
+            ),
+            Some(subject) => {
+                let own = || [SUBJECT_PREFIX, subject].concat().into();
+                let topic = topic_of(subject).map_or_else(own, Cow::Borrowed);
+                (self.permissions.on_subject(operation, subject), topic)
+            }
+        };
+        self.permissions.log(operation, &topic, decision);
         let operation = operation.code();
-        Err(Error::forbidden(format_args!(
-            "User is denied operation {operation} on topic {topic}"
-        )))
+        decision.map_err(|_| {
+            Error::forbidden(format_args!(
+                "User is denied operation {operation} on topic {topic}"
+            ))
+        })
     }
 }
 
-/// Kafka's ACLs know no subjects, so each subject has those of a topic.
-fn topic_of(subject: Option<&str>) -> &str {
-    let topic = subject.and_then(|it| {
-        it.strip_suffix("-value")
-            .or_else(|| it.strip_suffix("-key"))
-    });
-    topic
-        .filter(|it| validate_topic_name(it).is_ok())
-        .unwrap_or(SCHEMAS_TOPIC)
+/// The topic whose keys or values a subject describes.
+pub(crate) fn topic_of(subject: &str) -> Option<&str> {
+    let topic = subject
+        .strip_suffix("-value")
+        .or_else(|| subject.strip_suffix("-key"));
+    topic.filter(|it| validate_topic_name(it).is_ok())
 }
 
 /// An integer of a body. Some clients send it as a string.

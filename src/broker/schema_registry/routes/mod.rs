@@ -3,6 +3,7 @@
 //!
 //! - `table`: the paths and methods.
 //! - `call`: the parameters, the body and the permissions of a request.
+//! - `readers`: who may read a version without a permission for its subject.
 //! - `reads`: subjects, versions and ids.
 //! - `draft`: the schema in a request; `stored`: parses and finds those in the state.
 //! - `annotations`: checks the metadata and the rules in a request.
@@ -16,6 +17,7 @@ mod compatibility;
 mod delete;
 mod draft;
 mod mode;
+mod readers;
 mod reads;
 mod register;
 mod settings;
@@ -25,6 +27,6 @@ mod table;
 #[cfg(test)]
 mod routes_test;
 
-pub(crate) use self::call::{Done, Environment, Permissions};
+pub(crate) use self::call::{Done, Environment, Permissions, topic_of};
 pub use self::call::{Request, Response};
 pub(crate) use self::table::{execute, without_state};

@@ -6,6 +6,7 @@ use std::ops::Bound;
 use uuid::Uuid;
 
 use super::call::{Call, Done};
+use super::readers::readable_through;
 use super::stored;
 use crate::error::{Error, Result};
 use crate::subjects::content::Content;
@@ -204,14 +205,14 @@ pub(super) fn by_metadata(call: &Call<'_>, subject: &str) -> Result<Done> {
     .map(Done::from)
 }
 
-/// The caller must be allowed to see one of the subjects that have the schema.
+/// The caller must be allowed to read one of the versions that have the schema.
 fn visible<'a>(call: &Call<'a>, id: i32) -> Result<&'a Content> {
     let registered = call
         .state
         .ids
         .get(&id)
         .ok_or_else(|| Error::no_schema(id))?;
-    if !registered.uses.iter().any(|it| call.sees(&it.0)) {
+    if readable_through(call, call.state.uses(id, true)).is_none() {
         // This logs the denial. The response must not name a subject.
         let first = registered.uses.first().map(|it| it.0.as_str());
         let denial =
@@ -270,7 +271,12 @@ fn ids_with(call: &Call<'_>, guid: &str) -> Vec<(bool, i32)> {
         .into_iter()
         .flat_map(|it| call.state.ids_with_guid(it.into_bytes()));
     let mut ids: Vec<_> = ids
-        .map(|id| (!call.state.uses(id, true).any(|it| call.sees(it.0)), id))
+        .map(|id| {
+            (
+                readable_through(call, call.state.uses(id, true)).is_none(),
+                id,
+            )
+        })
         .collect();
     ids.sort_unstable();
     ids

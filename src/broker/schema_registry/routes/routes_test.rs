@@ -2,11 +2,12 @@
 
 use std::collections::HashMap;
 
-use super::{Environment, Permissions, Request, execute};
+use super::{Environment, Permissions, Request, execute, topic_of};
 use crate::subjects::record::Record;
 use crate::subjects::state::State;
 use barnabas_schemas::json::Json;
 use barnabas_security::acl::Operation;
+use barnabas_security::authorizer::Denial;
 
 #[derive(Default)]
 struct Story {
@@ -17,8 +18,13 @@ struct Story {
 }
 
 impl Permissions for Story {
-    fn allow(&self, _: Operation, topic: &str, _: bool) -> bool {
-        self.only_topic.is_none_or(|it| it == topic)
+    fn on_topic(&self, _: Operation, topic: &str) -> Result<(), Denial> {
+        let is_allowed = self.only_topic.is_none_or(|it| it == topic);
+        is_allowed.then_some(()).ok_or(Denial::NotAllowed)
+    }
+
+    fn on_subject(&self, operation: Operation, subject: &str) -> Result<(), Denial> {
+        self.on_topic(operation, topic_of(subject).unwrap_or_default())
     }
 }
 
@@ -303,5 +309,26 @@ fn no_detour_shows_a_hidden_subject() {
         PUT /config {'compatibility':'NONE'} => 40301
         POST /subjects/mine-value/versions {'schema':$ENUM} ~> 'id':1
         GET /schemas/ids/1/subjects => ['mine-value']",
+    );
+}
+
+#[test]
+fn a_reader_gets_the_records_named_after_its_topic_in_each_format() {
+    let mut story = Story::default();
+    story.plays(
+        "POST /subjects/mine-E/versions {'schema':$ENUM} ~> 'id':1
+        POST /subjects/mine-T/versions {'schemaType':'JSON','schema':$AB} ~> 'id':2
+        POST /subjects/mine-p.A.B/versions {'schemaType':'PROTOBUF','schema':'package p; message A { message B {} }'} ~> 'id':3
+        POST /subjects/mine-int/versions {'schema':$INT} ~> 'id':4
+        POST /subjects/mine-too-T/versions {'schemaType':'JSON','schema':$BA} ~> 'id':5",
+    );
+    story.only_topic = Some("mine");
+    story.plays(
+        "GET /schemas/ids/1 ~> symbols
+        GET /schemas/ids/2 ~> title
+        GET /schemas/ids/3 ~> message
+        GET /schemas/ids/4 => 40301
+        GET /schemas/ids/5 => 40301
+        POST /subjects/mine-E/versions {'schema':$ENUM} => 40301",
     );
 }

@@ -3,6 +3,7 @@
 use percent_encoding::percent_decode_str;
 
 use super::call::{Call, Done, Environment, Request, parse_version, unqualified};
+use super::readers::readable_through;
 use super::{compatibility, delete, reads, register, settings};
 use crate::error::{Error, Result};
 use barnabas_schemas::json::Json;
@@ -113,6 +114,7 @@ fn get(method: &str, read: impl FnOnce() -> Result<Done>) -> Result<Done> {
 }
 
 fn of_subject(call: &Call<'_>, method: &str, subject: &str, rest: &[&str]) -> Result<Done> {
+    let of_version = |version| subject_of_version(call, subject, version);
     let subject = |operation| aliased(call, subject, operation);
     match (method, rest) {
         ("POST", []) => register::look_up(call, &subject(Describe)?),
@@ -120,12 +122,12 @@ fn of_subject(call: &Call<'_>, method: &str, subject: &str, rest: &[&str]) -> Re
         ("GET", ["metadata"]) => reads::by_metadata(call, &subject(Describe)?),
         ("GET", ["versions"]) => reads::versions(call, &subject(Describe)?),
         ("POST", ["versions"]) => register::register(call, check_new(&subject(Write)?)?),
-        ("GET", ["versions", it]) => reads::version(call, &subject(Describe)?, parse_version(it)?),
+        ("GET", ["versions", it]) => reads::version(call, &of_version(it)?, parse_version(it)?),
         ("DELETE", ["versions", it]) => {
             delete::version(call, &subject(Delete)?, parse_version(it)?)
         }
         ("GET", ["versions", it, "schema"]) => {
-            reads::text(call, &subject(Describe)?, parse_version(it)?)
+            reads::text(call, &of_version(it)?, parse_version(it)?)
         }
         ("GET", ["versions", it, "referencedby"]) => {
             reads::referrers(call, &subject(Describe)?, parse_version(it)?)
@@ -177,6 +179,20 @@ fn aliased(call: &Call<'_>, subject: &str, operation: Operation) -> Result<Strin
     let alias = unqualified(alias)?;
     call.authorize(operation, Some(alias))?;
     Ok(alias.to_owned())
+}
+
+/// A caller that may not see a subject may still read some of its versions by their numbers.
+fn subject_of_version(call: &Call<'_>, subject: &str, version: &str) -> Result<String> {
+    let name = unqualified(subject)?;
+    let number = parse_version(version)
+        .ok()
+        .flatten()
+        .filter(|_| !call.sees(name));
+    let version = number.and_then(|it| call.state.version(name, it));
+    match readable_through(call, version.map(|it| (name, it)).into_iter()) {
+        Some(_) => Ok(name.to_owned()),
+        None => aliased(call, subject, Describe),
+    }
 }
 
 fn check_new(subject: &str) -> Result<&str> {

@@ -65,6 +65,10 @@ pub(super) const PRIMITIVES: [&str; 8] = [
 ];
 
 impl Avro {
+    pub(crate) fn root_name(&self) -> Option<&str> {
+        self.types[self.root].named().map(|it| it.name.0.as_str())
+    }
+
     pub(crate) fn top_level_fields(&self) -> Vec<&str> {
         match self.types[self.root].named().map(|it| &it.body) {
             Some(Body::Record { fields, .. }) => fields.keys().map(String::as_str).collect(),

@@ -61,6 +61,11 @@ impl Protobuf {
         print(&self.written, Style::Canonical)
     }
 
+    pub(crate) fn has_message(&self, full_name: &str) -> bool {
+        let message = self.linked.parent_pool().get_message_by_name(full_name);
+        message.is_some_and(|it| it.parent_file().name() == self.linked.name())
+    }
+
     pub(crate) fn top_level_fields(&self) -> Vec<&str> {
         let fields = self.written.message_type.iter().flat_map(|it| &it.field);
         fields.map(|it| it.name()).collect()

@@ -172,6 +172,18 @@ impl AclIndex {
         self.grants_of(requester, literals.into_iter().chain(prefixes))
     }
 
+    /// Combines the ACLs that apply to a topic and whose own names begin with `start`.
+    pub(crate) fn grants_within(
+        &self,
+        requester: Requester<'_>,
+        topic: &str,
+        start: &str,
+    ) -> Grants {
+        let prefixes = self.prefixes_of(ResourceType::TOPIC, topic);
+        let patterns = prefixes.chain([Pattern::literal(ResourceType::TOPIC, topic)]);
+        self.grants_of(requester, patterns.filter(|it| it.name.starts_with(start)))
+    }
+
     /// Allows writing if a Deny does not cover all names of some Allow. Like Kafka, it also tries
     /// one fixed name, which decides whether `allow.everyone.if.no.acl.found` applies
     /// (Authorizer.authorizeByResourceType).

@@ -11,6 +11,7 @@ use barnabas_security::acl::{
     java_address,
 };
 use barnabas_security::quota::limits::parse_address;
+use barnabas_security::subjects::SUBJECT_PREFIX;
 
 /// The most ACLs of all users. A short file with aliases could otherwise fill the memory.
 pub(super) const ACLS_MAX: usize = 100_000;
@@ -126,7 +127,7 @@ fn resource_name<'a>(
     if matches!(resource, Resource::User(_)) && !name.contains(':') {
         return Err("user is the owner of tokens with its type, such as 'User:bob'".to_owned());
     }
-    if matches!(resource, Resource::Topic(_)) {
+    if matches!(resource, Resource::Topic(_)) && !name.starts_with(SUBJECT_PREFIX) {
         let checked = names::validate_topic_name(name);
         checked.map_err(|refusal| refusal.message_or_default().to_owned())?;
     }

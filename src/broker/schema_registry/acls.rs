@@ -1,0 +1,55 @@
+//! The permissions of a caller, by the ACLs that this broker knows.
+
+use crate::routes::{Permissions, topic_of};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::names::SCHEMAS_TOPIC;
+use barnabas_security::acl::{Operation, Requester, Resource};
+use barnabas_security::authorizer::{Action, Authorizer, Denial};
+use barnabas_security::session::Caller;
+use barnabas_security::subjects::{Inherited, SUBJECT_PREFIX};
+
+/// The name of the API in the logs of denials and changes.
+pub(crate) const API: &str = "SchemaRegistry";
+
+pub(crate) struct Acls<'a> {
+    pub(crate) authorizer: Option<&'a Authorizer>,
+    pub(crate) image: &'a MetadataImage,
+    pub(crate) caller: &'a Caller,
+}
+
+impl Acls<'_> {
+    fn action<'a>(&'a self, operation: Operation, topic: &'a str) -> Action<'a> {
+        Action {
+            requester: Requester {
+                principal: &self.caller.principal,
+                host: self.caller.host,
+            },
+            operation,
+            resource: Resource::Topic(topic),
+        }
+    }
+}
+
+impl Permissions for Acls<'_> {
+    fn on_topic(&self, operation: Operation, topic: &str) -> Result<(), Denial> {
+        let action = self.action(operation, topic);
+        self.authorizer
+            .map_or(Ok(()), |it| it.decide(Some(&self.image.acls), action))
+    }
+
+    fn on_subject(&self, operation: Operation, subject: &str) -> Result<(), Denial> {
+        let Some(authorizer) = self.authorizer else {
+            return Ok(());
+        };
+        let name = [SUBJECT_PREFIX, subject].concat();
+        let inherited =
+            topic_of(subject).map_or(Inherited::OfRegistry(SCHEMAS_TOPIC), Inherited::OfRecords);
+        authorizer.decide_for_subject(&self.image.acls, self.action(operation, &name), inherited)
+    }
+
+    fn log(&self, operation: Operation, topic: &str, decision: Result<(), Denial>) {
+        if let Some(authorizer) = self.authorizer {
+            authorizer.log(self.action(operation, topic), API, decision);
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! Decides who may do what with a subject of the schema registry.
+//!
+//! Kafka's tools know no such resource, so an ACL names a subject as the topic `_schemas:SUBJECT`. No
+//! real topic has a colon. An Allow counts only if its own name has that whole beginning, so that no ACL
+//! for topics, such as one for the prefix `_`, opens the subjects of others by chance.
+
+use super::acl::{self, AclIndex, Resource};
+use super::authorizer::{Action, Authorizer, Denial};
+
+/// The beginning of the names in the ACLs of subjects.
+pub const SUBJECT_PREFIX: &str = "_schemas:";
+
+/// The other topic whose ACLs apply to a subject.
+#[derive(Clone, Copy, Debug)]
+pub enum Inherited<'a> {
+    /// The topic whose keys or values the subject describes.
+    OfRecords(&'a str),
+    /// The registry's topic. A Deny there protects that topic, and leaves the subject to its own ACLs.
+    OfRegistry(&'a str),
+}
+
+impl Authorizer {
+    /// The resource of `action` is the topic whose name is [`SUBJECT_PREFIX`] and the subject.
+    pub fn decide_for_subject(
+        &self,
+        acls: &AclIndex,
+        action: Action<'_>,
+        inherited: Inherited<'_>,
+    ) -> Result<(), Denial> {
+        let (requester, bit) = (action.requester, action.operation.bit());
+        if self.is_super_user(requester.principal) {
+            return Ok(());
+        }
+        let Resource::Topic(name) = action.resource else {
+            return Err(Denial::NotAllowed);
+        };
+        let own = acls.grants_within(requester, name, SUBJECT_PREFIX);
+        if own.denied & bit != 0 {
+            return Err(Denial::Denied);
+        }
+        let (Inherited::OfRecords(topic) | Inherited::OfRegistry(topic)) = inherited;
+        let resource = Resource::Topic(topic);
+        match self.decide(Some(acls), Action { resource, ..action }) {
+            // With allow.everyone.if.no.acl.found, the first ACL of a subject closes it, as that of a topic does.
+            Ok(()) if !own.has_acls || acl::grants(acls, requester, resource).has_acls => Ok(()),
+            Err(Denial::Denied) if matches!(inherited, Inherited::OfRecords(_)) => {
+                Err(Denial::Denied)
+            }
+            // A Deny for all topics applies here.
+            _ if own.allowed & bit != 0 => self.decide(Some(acls), action),
+            _ => Err(Denial::NotAllowed),
+        }
+    }
+}
