@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use crate::acls::{API, Acls};
 use crate::error::Error;
-use crate::machine::{Advance, Outdated, Snapshot};
+use crate::machine::{Advance, Committed, Outdated, Snapshot};
 use crate::routes::{self, Done, Environment, Request, Response};
 use crate::service::{Attempt, Registry, Setback};
 use crate::subjects::record::Record;
@@ -65,6 +65,7 @@ impl Registry {
         }))
     }
 
+    /// Waits until all that was appended is committed, as the basis of a write must be.
     async fn snapshot(&self, topic: Option<&Arc<Topic>>) -> Result<Snapshot, Setback> {
         let Some(topic) = topic else {
             return Ok(Snapshot::default());
@@ -75,7 +76,34 @@ impl Registry {
             true => Setback::NotExecuted(Error::no_leader()),
             false => not_yet("the topic _schemas is being loaded, or waits for its replicas"),
         });
-        response?.map_err(|outdated| self.renew(topic, &outdated))
+        self.note_commit(topic, response?)
+    }
+
+    /// Does not wait for a write that its replicas have yet to confirm.
+    async fn committed_snapshot(&self, topic: Option<&Arc<Topic>>) -> Result<Snapshot, Setback> {
+        let known = topic.and_then(|topic| {
+            let partition = self.links.replicas.partition(topic.id, 0)?;
+            let committed = self.committed.lock();
+            committed.as_ref()?.if_current(topic.id, &partition)
+        });
+        match known {
+            Some(snapshot) => Ok(snapshot),
+            None => self.snapshot(topic).await,
+        }
+    }
+
+    fn note_commit(
+        &self,
+        topic: &Topic,
+        response: Result<Snapshot, Outdated>,
+    ) -> Result<Snapshot, Setback> {
+        let snapshot = response.map_err(|outdated| self.renew(topic, &outdated))?;
+        let leadership = topic
+            .partitions
+            .get(&0)
+            .map(|it| (topic.id, it.leader_epoch));
+        *self.committed.lock() = leadership.map(|it| Committed::new(it, &snapshot));
+        Ok(snapshot)
     }
 
     fn renew(&self, topic: &Topic, outdated: &Outdated) -> Setback {
@@ -95,7 +123,7 @@ impl Registry {
             .clone()
             .acquire_owned()
             .await;
-        let (snapshot, this) = (self.snapshot(topic).await?, self.clone());
+        let (snapshot, this) = (self.committed_snapshot(topic).await?, self.clone());
         let (caller, request) = (caller.clone(), request.clone());
         let executed = tasks::spawn_blocking(move || {
             let (_thread, image) = (thread, this.image());
@@ -152,7 +180,7 @@ impl Registry {
                 "the topic _schemas has too few replicas in sync, a full disk or a new leader",
             ))
         });
-        let committed = committed?.map_err(|outdated| self.renew(topic, &outdated))?;
+        let committed = self.note_commit(topic, committed?)?;
         log_change(done.change.take(), caller, sender);
         // The metrics then show the change.
         let _ = tasks::spawn_blocking(move || drop(committed.state())).await;

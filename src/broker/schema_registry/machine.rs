@@ -2,7 +2,7 @@
 //! serve connections. Other threads apply the committed ones, and execute requests.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
@@ -10,10 +10,12 @@ use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use crate::subjects::record::Record;
 use crate::subjects::state::{Oddity, State};
 use barnabas_base::logging::warn;
+use barnabas_base::{LeaderEpoch, TopicId};
 use barnabas_coordinator::entry::{JournalEntry, StoredRecord};
 use barnabas_coordinator::hosted::Hosted;
 use barnabas_metadata::names::SCHEMAS_TOPIC;
 use barnabas_protocol::codec::Malformed;
+use barnabas_replica::partition::Partition;
 use barnabas_state_machine::handle::WeakHandle;
 use barnabas_state_machine::request::Request;
 use barnabas_state_machine::{Machine, Now, Outcome, RequestId};
@@ -40,7 +42,35 @@ pub struct Counts {
 #[derive(Clone, Default)]
 pub(crate) struct Snapshot {
     pub(crate) store: Arc<Store>,
+    pub(crate) end_offset: i64,
+}
+
+/// The last snapshot that a leader has got. It does not keep the store of a former leader alive.
+pub(crate) struct Committed {
+    leadership: (TopicId, LeaderEpoch),
+    store: Weak<Store>,
     end_offset: i64,
+}
+
+impl Committed {
+    pub(crate) fn new(leadership: (TopicId, LeaderEpoch), snapshot: &Snapshot) -> Self {
+        Self {
+            leadership,
+            store: Arc::downgrade(&snapshot.store),
+            end_offset: snapshot.end_offset,
+        }
+    }
+
+    /// The snapshot, unless more has been committed since, here or by another leader.
+    pub(crate) fn if_current(&self, topic: TopicId, partition: &Partition) -> Option<Snapshot> {
+        let epoch = partition.check_leader(-1).ok()?.leader_epoch;
+        let is_current =
+            self.leadership == (topic, epoch) && partition.high_watermark() <= self.end_offset;
+        Some(Snapshot {
+            store: self.store.upgrade().filter(|_| is_current)?,
+            end_offset: self.end_offset,
+        })
+    }
 }
 
 impl Snapshot {

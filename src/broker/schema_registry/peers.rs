@@ -1,19 +1,22 @@
 //! The messages between the registries of two brokers. They use the listener between brokers, since the
 //! metadata has no HTTP addresses. A message is a line of JSON, which the body of a request follows.
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
-use futures_util::future::{BoxFuture, try_join_all};
+use futures_util::future::BoxFuture;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 
 use crate::error::Error;
 use crate::routes::{Request, Response};
-use crate::service::{Attempt, Registry, Setback};
+use crate::service::{Attempt, Registry, SHORT_WAIT, Setback};
 use barnabas_base::NodeId;
 use barnabas_coordinator::group::requests::DescribeGroups;
 use barnabas_coordinator::shards::leader_of;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::names::{GROUP_METADATA_TOPIC, SCHEMAS_TOPIC};
+use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::private_apis::RegistryMessageRequest;
 use barnabas_schemas::json::Json;
@@ -105,12 +108,16 @@ impl Registry {
         let brokers: Vec<_> = brokers
             .filter(|id| partition.is_none_or(|it| it.replicas.contains(id)))
             .collect();
-        let offsets = try_join_all(
-            brokers
-                .into_iter()
-                .map(|id| self.ask_number(id, "metadataOffset")),
-        )
-        .await?;
+        // A write needs min.insync.replicas, so fewer replicas than that cannot hide one.
+        let topic = image.topics.topic_id(SCHEMAS_TOPIC);
+        let replica = topic.and_then(|id| self.links.replicas.partition(id, 0));
+        let needed = replica.map_or(usize::MAX, |it| {
+            let role = it.leader_and_isr();
+            (role.replicas.len() - role.required_in_sync()).max(1)
+        });
+        let offsets = self
+            .metadata_offsets(&brokers, needed.min(brokers.len()))
+            .await?;
         let (newest, mut metadata) = (
             offsets.into_iter().max().unwrap_or(0),
             self.links.metadata.clone(),
@@ -129,6 +136,36 @@ impl Registry {
         match current.is_ok_and(|it| leadership(&it) == leadership(image)) {
             true => Ok(()),
             false => Err(Setback::NotExecuted(Error::no_leader())),
+        }
+    }
+
+    /// Asks all these brokers, and soon settles for the `needed` number of answers.
+    async fn metadata_offsets(
+        &self,
+        brokers: &[NodeId],
+        needed: usize,
+    ) -> Result<Vec<i64>, Setback> {
+        let mut asked = FuturesUnordered::new();
+        for id in brokers {
+            asked.push(self.ask_number(*id, "metadataOffset"));
+        }
+        let (mut offsets, mut failure) = (Vec::new(), None);
+        let mut wait = pin!(clock::sleep(SHORT_WAIT));
+        loop {
+            let answer = tokio::select! {
+                biased;
+                answer = asked.next() => answer,
+                () = &mut wait, if offsets.len() >= needed => None,
+            };
+            match answer {
+                Some(Ok(offset)) => offsets.push(offset),
+                Some(Err(setback)) => failure = Some(setback),
+                None => {
+                    return failure
+                        .filter(|_| offsets.len() < needed)
+                        .map_or(Ok(offsets), Err);
+                }
+            }
         }
     }
 

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
 use crate::error::Error;
-use crate::machine::{Counts, RegistryMachine, Store};
+use crate::machine::{Committed, Counts, RegistryMachine, Store};
 use crate::routes::{self, Request, Response};
 use barnabas_base::NodeId;
 use barnabas_client::{ConnectionPool, NodeConnector};
@@ -31,6 +31,8 @@ use barnabas_security::session::Caller;
 /// How long a request is repeated. It covers the detection of a failed broker.
 const PATIENCE: Duration = Duration::from_secs(15);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long another broker is awaited if there is a way to do without it.
+pub(crate) const SHORT_WAIT: Duration = Duration::from_millis(250);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
 /// The threads for requests without a body, and those for the others, which may take a second.
 const THREADS: usize = 2;
@@ -56,6 +58,7 @@ pub struct Registry {
     pub(crate) peers: LeaderConnections,
     /// Held from the snapshot of a request that may write until its commit.
     pub(crate) turn: tokio::sync::Mutex<()>,
+    pub(crate) committed: Mutex<Option<Committed>>,
     pub(crate) threads: [Arc<Semaphore>; 2],
     pub(crate) is_used: AtomicBool,
     store: Arc<Mutex<Weak<Store>>>,
@@ -105,6 +108,7 @@ impl Registry {
             links,
             shards,
             turn: Default::default(),
+            committed: Mutex::default(),
             threads: [(); 2].map(|()| Arc::new(Semaphore::new(THREADS))),
             is_used: AtomicBool::new(false),
             store,
