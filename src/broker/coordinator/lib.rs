@@ -26,7 +26,7 @@ pub mod hosted;
 mod journal;
 pub mod lag;
 pub mod leaders;
-mod load;
+pub mod load;
 mod markers;
 pub mod shards;
 mod share_changes;

@@ -22,7 +22,7 @@ const LOGGER: &str = "barnabas::coordinator::load";
 
 /// Why a partition could not be loaded.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum LoadError {
+pub enum LoadError {
     #[error(transparent)]
     Replica(#[from] Fault),
     #[error("the batch at offset {offset} is corrupt: {source}")]
@@ -46,6 +46,17 @@ pub(super) fn load<M: Hosted>(
     bytes_at_once: usize,
 ) -> Result<LoadSummary, LoadError> {
     let since = clock::now();
+    let records = load_before(machine, partition, i64::MAX, bytes_at_once)?;
+    Ok(LoadSummary { records, since })
+}
+
+/// Replays the batches that end before `end_offset`, and returns the number of their records.
+pub fn load_before<M: Hosted>(
+    machine: &mut M,
+    partition: &Arc<Partition>,
+    end_offset: i64,
+    bytes_at_once: usize,
+) -> Result<u64, LoadError> {
     let mut records = 0;
     let mut offset = partition.offsets().log_start_offset;
     loop {
@@ -60,6 +71,9 @@ pub(super) fn load<M: Hosted>(
                 Err(_) if offset > before => break,
                 Err(source) => return Err(bad(source)),
             };
+            if batch.last_offset() >= end_offset {
+                return Ok(records);
+            }
             batch.check_crc().map_err(bad)?;
             records += match &batch {
                 AnyBatch::Current(batch) => replay(machine, batch, partition)?,
@@ -68,10 +82,9 @@ pub(super) fn load<M: Hosted>(
             offset = batch.last_offset() + 1;
         }
         if offset == before {
-            break;
+            return Ok(records);
         }
     }
-    Ok(LoadSummary { records, since })
 }
 
 fn replay<M: Hosted>(

@@ -15,6 +15,8 @@ pub(crate) struct Acls<'a> {
     pub(crate) authorizer: Option<&'a Authorizer>,
     pub(crate) image: &'a MetadataImage,
     pub(crate) caller: &'a Caller,
+    /// A denial means nothing on a state that lacks schemas.
+    pub(crate) logs_denials: bool,
 }
 
 impl Acls<'_> {
@@ -48,7 +50,10 @@ impl Permissions for Acls<'_> {
     }
 
     fn log(&self, operation: Operation, topic: &str, decision: Result<(), Denial>) {
-        if let Some(authorizer) = self.authorizer {
+        if let Some(authorizer) = self
+            .authorizer
+            .filter(|_| self.logs_denials || decision.is_ok())
+        {
             authorizer.log(self.action(operation, topic), API, decision);
         }
     }

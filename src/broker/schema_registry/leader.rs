@@ -7,8 +7,10 @@ use crate::acls::{API, Acls};
 use crate::error::Error;
 use crate::machine::{Advance, Committed, Outdated, Snapshot};
 use crate::routes::{self, Done, Environment, Request, Response};
-use crate::service::{Attempt, Registry, Setback};
+use crate::service::{Registry, Setback};
+use crate::subjects::excerpt::Excerpt;
 use crate::subjects::record::Record;
+use barnabas_base::TopicId;
 use barnabas_metadata::image::topics::Topic;
 use barnabas_metadata::names::SCHEMAS_TOPIC;
 use barnabas_os::tasks;
@@ -18,6 +20,33 @@ use barnabas_security::session::{Caller, ListenerKind, Session};
 
 /// What a batch adds to its record, and a soft deletion to that.
 const RECORD_OVERHEAD: usize = 128;
+
+pub(crate) struct Executed {
+    pub(crate) response: Response,
+    pub(crate) shown: Option<Shown>,
+}
+
+/// The version through which a response has shown a single schema.
+pub(crate) struct Shown {
+    topic: TopicId,
+    snapshot: Snapshot,
+    version: (String, i32),
+}
+
+impl Shown {
+    pub(crate) async fn excerpt(self) -> Option<Excerpt> {
+        let Self {
+            topic,
+            snapshot,
+            version: (subject, number),
+        } = self;
+        let made = tasks::spawn_blocking(move || {
+            let state = snapshot.state();
+            Excerpt::of_version((topic, snapshot.end_offset), &state, (&subject, number))
+        });
+        made.await.ok()?
+    }
+}
 
 fn not_yet(why: &str) -> Setback {
     Setback::NotExecuted(Error::timed_out(why))
@@ -30,7 +59,7 @@ impl Registry {
         caller: &Caller,
         request: &Request,
         sender: Option<&Session>,
-    ) -> Attempt {
+    ) -> Result<Executed, Setback> {
         let image = self.image();
         let topic = image.topics.topic_by_name(SCHEMAS_TOPIC);
         // Only a broker that serves the registry creates its topic.
@@ -46,9 +75,19 @@ impl Registry {
                 (snapshot, result) = self.run(topic, caller, request).await?;
             }
         }
-        let done = match (result, topic) {
+        let mut done = match (result, topic) {
             (Ok(done), Some(topic)) if !done.records.is_empty() => {
-                self.write(topic, snapshot, done, (caller, sender)).await?
+                let is_deletion =
+                    request.method == "DELETE" || done.records.iter().any(|it| it.value.is_none());
+                let deletion = is_deletion.then(|| done.records.clone());
+                let written = self
+                    .write(topic, &mut snapshot, done, (caller, sender))
+                    .await?;
+                if let Some(records) = deletion.filter(|_| written.is_ok()) {
+                    let excerpt = Excerpt::of_deletion((topic.id, snapshot.end_offset), records);
+                    self.announce_deletion(excerpt).await;
+                }
+                written
             }
             (Ok(done), None) if !done.records.is_empty() => return Err(self.create_topic().await),
             (result, _) => {
@@ -59,10 +98,15 @@ impl Registry {
                 result
             }
         };
-        Ok(done.map_or_else(Response::from, |it| Response {
-            status: 200,
-            body: it.body.into(),
-        }))
+        let version = done.as_mut().ok().and_then(|it| it.shown.take());
+        Ok(Executed {
+            response: done.map_or_else(Response::from, Response::from),
+            shown: version.zip(topic).map(|(version, topic)| Shown {
+                topic: topic.id,
+                snapshot,
+                version,
+            }),
+        })
     }
 
     /// Waits until all that was appended is committed, as the basis of a write must be.
@@ -131,6 +175,7 @@ impl Registry {
                 authorizer: this.links.authorizer.as_deref(),
                 image: &image,
                 caller: &caller,
+                logs_denials: true,
             };
             let state = snapshot.state();
             let environment = Environment {
@@ -159,10 +204,11 @@ impl Registry {
         Setback::NotExecuted(Error::store(why))
     }
 
+    /// Replaces the snapshot on which the records are based by one that has them.
     async fn write(
         &self,
         topic: &Arc<Topic>,
-        basis: Snapshot,
+        snapshot: &mut Snapshot,
         mut done: Done,
         (caller, sender): (&Caller, Option<&Session>),
     ) -> Result<Result<Done, Error>, Setback> {
@@ -174,13 +220,14 @@ impl Registry {
                 "the group schema-registry has members, so another registry may write to _schemas; stop it first",
             )));
         }
-        let write = Advance(Some((basis, std::mem::take(&mut done.records))));
+        let write = Advance(Some((snapshot.clone(), std::mem::take(&mut done.records))));
         let committed = self.shards.send_to_partition(0, write).await.map_err(|_| {
             Setback::Uncertain(Error::store(
                 "the topic _schemas has too few replicas in sync, a full disk or a new leader",
             ))
         });
         let committed = self.note_commit(topic, committed?)?;
+        snapshot.clone_from(&committed);
         log_change(done.change.take(), caller, sender);
         // The metrics then show the change.
         let _ = tasks::spawn_blocking(move || drop(committed.state())).await;

@@ -9,6 +9,7 @@
 //! - `error`: the error codes.
 //! - `machine`: loads the topic and appends to it.
 //! - `leader`: executes a request on the leader.
+//! - `fallback`: serves single schemas while the leader is silent.
 //! - `service`: finds the leader, and repeats a request while that changes.
 //! - `peers`: the messages between brokers.
 //!
@@ -16,6 +17,7 @@
 
 mod acls;
 mod error;
+mod fallback;
 mod leader;
 mod machine;
 mod peers;

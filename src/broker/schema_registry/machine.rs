@@ -13,6 +13,7 @@ use barnabas_base::logging::warn;
 use barnabas_base::{LeaderEpoch, TopicId};
 use barnabas_coordinator::entry::{JournalEntry, StoredRecord};
 use barnabas_coordinator::hosted::Hosted;
+use barnabas_coordinator::load::{LoadError, load_before};
 use barnabas_metadata::names::SCHEMAS_TOPIC;
 use barnabas_protocol::codec::Malformed;
 use barnabas_replica::partition::Partition;
@@ -21,6 +22,8 @@ use barnabas_state_machine::request::Request;
 use barnabas_state_machine::{Machine, Now, Outcome, RequestId};
 
 const LOGGER: &str = "barnabas::registry::machine";
+
+pub(crate) const LOAD_BUFFER_BYTES: usize = 1 << 20;
 
 /// What one load of the topic has read, and what was appended since.
 #[derive(Default)]
@@ -132,6 +135,17 @@ impl RegistryMachine {
             oddities: Some(BTreeMap::new()),
         }
     }
+}
+
+/// The state that the records of a replica before `end_offset` leave. Blocks.
+pub(crate) fn load_replica(
+    partition: &Arc<Partition>,
+    end_offset: i64,
+) -> Result<State, LoadError> {
+    let mut machine = RegistryMachine::new(Arc::default(), end_offset);
+    load_before(&mut machine, partition, end_offset, LOAD_BUFFER_BYTES)?;
+    let state = std::mem::take(&mut *machine.store.state.write());
+    Ok(state)
 }
 
 impl Machine for RegistryMachine {

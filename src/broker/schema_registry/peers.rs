@@ -3,14 +3,16 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 
 use crate::error::Error;
 use crate::routes::{Request, Response};
 use crate::service::{Attempt, Registry, SHORT_WAIT, Setback};
+use crate::subjects::excerpt::Excerpt;
 use barnabas_base::NodeId;
 use barnabas_coordinator::group::requests::DescribeGroups;
 use barnabas_coordinator::shards::leader_of;
@@ -25,6 +27,7 @@ use barnabas_security::session::{Caller, Session};
 
 /// The group in which Confluent's registry and Karapace elect their writer.
 const GROUP: &str = "schema-registry";
+const DELETION_WAIT: Duration = Duration::from_secs(1);
 
 impl Registry {
     /// Returns the line and the body of the answer.
@@ -37,7 +40,7 @@ impl Registry {
         line.set("node", node.0);
         let response = self
             .peers
-            .call(node, &RegistryMessageRequest(join(&line, body)))
+            .call(node, &RegistryMessageRequest(join(&line, &[body])))
             .await;
         let response = response.ok_or_else(|| Setback::Uncertain(Error::forwarding(node)))?;
         if response.error_code != 0 {
@@ -77,8 +80,15 @@ impl Registry {
             ("host", caller.host.to_string().into()),
             ("method", request.method.as_str().into()),
             ("target", request.target.as_str().into()),
+            ("keepsExcerpts", true.into()),
         ]);
-        let (line, body) = self.ask(leader, line, &request.body).await?;
+        let (line, mut body) = self.ask(leader, line, &request.body).await?;
+        let size = line.get("excerptBytes").and_then(Json::as_number::<usize>);
+        if let Some(excerpt) =
+            size.and_then(|it| Excerpt::decode(body.split_to(it.min(body.len()))))
+        {
+            self.keep(excerpt);
+        }
         if let Some(status) = line.get("status").and_then(Json::as_number) {
             return Ok(Response { status, body });
         }
@@ -93,6 +103,19 @@ impl Registry {
             Some(false) => Err(Setback::NotExecuted(error)),
             Some(true) | None => Err(Setback::Uncertain(error)),
         }
+    }
+
+    /// Tells all brokers that may have kept the deleted schemas. One that hangs does not stop a deletion.
+    pub(crate) async fn announce_deletion(&self, excerpt: Excerpt) {
+        let (image, body) = (self.image(), excerpt.encode());
+        let mut asked = Vec::new();
+        for broker in image.alive_brokers() {
+            if broker.serves_schema_registry() && broker.id != self.links.node {
+                asked.push(self.ask(broker.id, Json::object([("ask", "keep".into())]), &body));
+            }
+        }
+        self.keep(excerpt);
+        let _ = clock::timeout(DELETION_WAIT, join_all(asked)).await;
     }
 
     /// Fails unless `image` still tells who leads the topic, or that it does not exist.
@@ -213,9 +236,23 @@ impl Registry {
                 Some("members") => self.members().await,
                 Some("execute") => {
                     let (caller, request) = read_request(&line, body).ok_or(MALFORMED)?;
-                    return Ok(write_attempt(
-                        self.execute(&caller, &request, Some(sender)).await,
-                    ));
+                    let mut excerpt = None;
+                    let attempt = match self.execute(&caller, &request, Some(sender)).await {
+                        Ok(executed) => {
+                            // A broker of release 0.5 would pass an excerpt on to its client.
+                            let keeps = line.get("keepsExcerpts").is_some();
+                            if let Some(shown) = executed.shown.filter(|_| keeps) {
+                                excerpt = shown.excerpt().await;
+                            }
+                            Ok(executed.response)
+                        }
+                        Err(setback) => Err(setback),
+                    };
+                    return Ok(write_attempt(attempt, excerpt));
+                }
+                Some("keep") => {
+                    self.keep(Excerpt::decode(body).ok_or(MALFORMED)?);
+                    None
                 }
                 _ => return Err(MALFORMED),
             };
@@ -224,8 +261,10 @@ impl Registry {
     }
 }
 
-fn join(line: &Json, body: &[u8]) -> Bytes {
-    [line.to_string().as_bytes(), b"\n", body].concat().into()
+fn join(line: &Json, body: &[&[u8]]) -> Bytes {
+    let mut message = format!("{line}\n").into_bytes();
+    body.iter().for_each(|it| message.extend_from_slice(it));
+    message.into()
 }
 
 fn split(mut message: Bytes) -> Option<(Json, Bytes)> {
@@ -259,13 +298,17 @@ fn read_request(line: &Json, body: Bytes) -> Option<(Caller, Request)> {
     ))
 }
 
-fn write_attempt(attempt: Attempt) -> Bytes {
+/// An excerpt precedes the body of the response.
+fn write_attempt(attempt: Attempt, excerpt: Option<Excerpt>) -> Bytes {
     let (error, is_uncertain) = match attempt {
         Ok(response) => {
-            return join(
-                &Json::object([("status", i32::from(response.status).into())]),
-                &response.body,
-            );
+            let excerpt = excerpt.map(|it| it.encode());
+            let size = excerpt.as_ref().and_then(|it| i64::try_from(it.len()).ok());
+            let line = Json::object([
+                ("status", i32::from(response.status).into()),
+                ("excerptBytes", size.into()),
+            ]);
+            return join(&line, &[&excerpt.unwrap_or_default(), &response.body]);
         }
         Err(Setback::NotExecuted(error)) => (error, false),
         Err(Setback::Uncertain(error)) => (error, true),

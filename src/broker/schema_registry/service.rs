@@ -11,8 +11,10 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
 use crate::error::Error;
-use crate::machine::{Committed, Counts, RegistryMachine, Store};
+use crate::fallback::Fallback;
+use crate::machine::{Committed, Counts, LOAD_BUFFER_BYTES, RegistryMachine, Store};
 use crate::routes::{self, Request, Response};
+use crate::subjects::excerpt::KeptExcerpts;
 use barnabas_base::NodeId;
 use barnabas_client::{ConnectionPool, NodeConnector};
 use barnabas_coordinator::group_coordinator::GroupCoordinator;
@@ -48,6 +50,8 @@ pub struct BrokerLinks {
     pub metadata: watch::Receiver<PublishedImage>,
     pub authorizer: Option<Arc<Authorizer>>,
     pub create_topic: Box<dyn Fn() -> BoxFuture<'static, Result<(), String>> + Send + Sync>,
+    /// The memory of the node.
+    pub memory_bytes: usize,
     pub tasks: Tasks,
 }
 
@@ -59,6 +63,8 @@ pub struct Registry {
     /// Held from the snapshot of a request that may write until its commit.
     pub(crate) turn: tokio::sync::Mutex<()>,
     pub(crate) committed: Mutex<Option<Committed>>,
+    pub(crate) excerpts: Mutex<KeptExcerpts>,
+    pub(crate) fallback: Arc<tokio::sync::Mutex<Option<Fallback>>>,
     pub(crate) threads: [Arc<Semaphore>; 2],
     pub(crate) is_used: AtomicBool,
     store: Arc<Mutex<Weak<Store>>>,
@@ -85,7 +91,7 @@ impl Registry {
             node: links.node,
             options: ShardOptions {
                 compression: Default::default(),
-                load_buffer_bytes: 1 << 20,
+                load_buffer_bytes: LOAD_BUFFER_BYTES,
                 commit_timeout: COMMIT_TIMEOUT,
             },
             replicas: links.replicas.clone(),
@@ -109,6 +115,8 @@ impl Registry {
             shards,
             turn: Default::default(),
             committed: Mutex::default(),
+            excerpts: Mutex::default(),
+            fallback: Arc::default(),
             threads: [(); 2].map(|()| Arc::new(Semaphore::new(THREADS))),
             is_used: AtomicBool::new(false),
             store,
@@ -163,13 +171,15 @@ impl Registry {
     ) -> BoxFuture<'a, Response> {
         Box::pin(async move {
             if let Some(result) = routes::without_state(request, &self.links.cluster_id) {
-                return result.map_or_else(Response::from, |it| Response {
-                    status: 200,
-                    body: it.body.into(),
-                });
+                return result.map_or_else(Response::from, Response::from);
             }
             let mut error = Error::timed_out("the registry is busy");
-            let served = clock::timeout(PATIENCE, self.repeat(caller, request, &mut error)).await;
+            let served = tokio::select! {
+                biased;
+                served = clock::timeout(PATIENCE, self.repeat(caller, request, &mut error)) => served,
+                Some(response) = self.serve_without_leader(caller, request) => return response,
+            };
+            self.drop_unused_fallback();
             served.unwrap_or_else(|_| error.into())
         })
     }
@@ -188,7 +198,10 @@ impl Registry {
                 Some(it) if it.leader != self.links.node => {
                     self.forward(it.leader, caller, request).await
                 }
-                Some(_) | None => self.execute(caller, request, None).await,
+                Some(_) | None => self
+                    .execute(caller, request, None)
+                    .await
+                    .map(|it| it.response),
             };
             *last_error = match attempt {
                 Ok(response) => return response,

@@ -247,6 +247,7 @@ impl TestBroker {
                 metadata: metadata.subscribe(),
                 authorizer: None,
                 create_topic: Box::new(|| Box::pin(async { Ok(()) })),
+                memory_bytes: 0,
                 tasks: Tasks::new(),
             });
         let services = BrokerServices {

@@ -45,6 +45,7 @@ impl Node {
                     metadata: handlers.subscribe(),
                     authorizer: None,
                     create_topic: Box::new(|| Box::pin(async { Ok(()) })),
+                    memory_bytes: 0,
                     tasks: parts.tasks.clone(),
                 }),
             }),

@@ -20,8 +20,8 @@ use barnabas_config::{BrokerConfig, ConfigError};
 use barnabas_coordinator::group_coordinator::GroupCoordinator;
 use barnabas_http::{HttpServer, RegistryPort};
 use barnabas_metadata::names::SCHEMAS_TOPIC;
-use barnabas_os::clock;
 use barnabas_os::net::BoundSocket;
+use barnabas_os::{clock, memory};
 use barnabas_replica::manager::ReplicaManager;
 use barnabas_schema_registry::{BrokerLinks, Registry, Request};
 use barnabas_security::principal::Principal;
@@ -56,6 +56,7 @@ pub(super) fn create(
                 created.map_err(|refusal| refusal.message_or_default().to_owned())
             })
         }),
+        memory_bytes: memory::of_node(node.options.startup_config().node_memory_bytes),
         tasks: node.tasks.on_workers(&node.workers),
     })
 }

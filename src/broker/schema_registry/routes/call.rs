@@ -9,7 +9,7 @@ use url::form_urlencoded;
 
 use crate::error::{Error, Result};
 use crate::subjects::record::Record;
-use crate::subjects::state::State;
+use crate::subjects::state::{State, Version};
 use barnabas_metadata::names::{SCHEMAS_TOPIC, validate_topic_name};
 use barnabas_schemas::json::Json;
 use barnabas_schemas::limits::Budget;
@@ -41,6 +41,15 @@ impl From<Error> for Response {
     }
 }
 
+impl From<Done> for Response {
+    fn from(done: Done) -> Self {
+        Self {
+            status: 200,
+            body: done.body.into(),
+        }
+    }
+}
+
 pub(crate) type Decision = std::result::Result<(), Denial>;
 
 /// The ACLs of the caller.
@@ -66,6 +75,8 @@ pub(crate) struct Done {
     pub(crate) records: Vec<Record>,
     /// The line for the audit log.
     pub(crate) change: Option<Change>,
+    /// The subject and the version through which the caller has got a single schema.
+    pub(crate) shown: Option<(String, i32)>,
 }
 
 impl From<Json> for Done {
@@ -79,6 +90,13 @@ impl Done {
         Self {
             body,
             ..Self::default()
+        }
+    }
+
+    pub(super) fn showing(self, (subject, version): (&str, &Version)) -> Self {
+        Self {
+            shown: Some((subject.to_owned(), version.number)),
+            ..self
         }
     }
 

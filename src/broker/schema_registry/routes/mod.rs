@@ -29,4 +29,4 @@ mod routes_test;
 
 pub(crate) use self::call::{Done, Environment, Permissions, topic_of};
 pub use self::call::{Request, Response};
-pub(crate) use self::table::{execute, without_state};
+pub(crate) use self::table::{execute, names_one_schema, without_state};

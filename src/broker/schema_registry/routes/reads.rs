@@ -6,7 +6,7 @@ use std::ops::Bound;
 use uuid::Uuid;
 
 use super::call::{Call, Done};
-use super::readers::readable_through;
+use super::readers::{Named, readable_through};
 use super::stored;
 use crate::error::{Error, Result};
 use crate::subjects::content::Content;
@@ -161,15 +161,18 @@ pub(super) fn find<'a>(
 
 pub(super) fn version(call: &Call<'_>, subject: &str, number: Option<i32>) -> Result<Done> {
     let found = find(call, subject, number, call.flag("deleted"))?;
-    describe(call, Some(subject), found).map(Done::from)
+    let done = describe(call, Some(subject), found)?.into();
+    Ok(showing(call, done, (subject, found)))
 }
 
 pub(super) fn text(call: &Call<'_>, subject: &str, number: Option<i32>) -> Result<Done> {
-    text_of(
-        call,
-        &find(call, subject, number, call.flag("deleted"))?.content,
-    )
-    .map(Done::text)
+    let found = find(call, subject, number, call.flag("deleted"))?;
+    let done = Done::text(text_of(call, &found.content)?);
+    Ok(showing(call, done, (subject, found)))
+}
+
+fn showing<'a>(call: &Call<'a>, done: Done, named: Named<'a>) -> Done {
+    done.showing(readable_through(call, [named].into_iter()).unwrap_or(named))
 }
 
 pub(super) fn referrers(call: &Call<'_>, subject: &str, number: Option<i32>) -> Result<Done> {
@@ -206,41 +209,42 @@ pub(super) fn by_metadata(call: &Call<'_>, subject: &str) -> Result<Done> {
 }
 
 /// The caller must be allowed to read one of the versions that have the schema.
-fn visible<'a>(call: &Call<'a>, id: i32) -> Result<&'a Content> {
+fn visible<'a>(call: &Call<'a>, id: i32) -> Result<(&'a Content, Named<'a>)> {
     let registered = call
         .state
         .ids
         .get(&id)
         .ok_or_else(|| Error::no_schema(id))?;
-    if readable_through(call, call.state.uses(id, true)).is_none() {
+    let Some(through) = readable_through(call, call.state.uses(id, true)) else {
         // This logs the denial. The response must not name a subject.
         let first = registered.uses.first().map(|it| it.0.as_str());
-        let denial =
-            format_args!("User is denied operation DESCRIBE on all subjects of schema {id}");
-        call.authorize(Operation::Describe, first)
-            .map_err(|_| Error::forbidden(denial))?;
-    }
-    Ok(&registered.content)
+        let _ = call.authorize(Operation::Describe, first);
+        return Err(Error::forbidden(format_args!(
+            "User is denied operation DESCRIBE on all subjects of schema {id}"
+        )));
+    };
+    Ok((&registered.content, through))
 }
 
 pub(super) fn by_id(call: &Call<'_>, id: i32) -> Result<Done> {
     let subject = call.parameter("subject").filter(|it| call.sees(it));
-    let used =
-        subject.and_then(|subject| Some((subject, call.state.uses_in(id, subject).next()?.number)));
+    let used = subject.and_then(|subject| Some((subject, call.state.uses_in(id, subject).next()?)));
     let head = Json::object([
         ("subject", used.map(|it| it.0).into()),
-        ("version", used.map(|it| it.1).into()),
+        ("version", used.map(|it| it.1.number).into()),
     ]);
-    let mut json = with_content(call, head, visible(call, id)?)?;
-    json.set(
-        "maxId",
-        call.flag("fetchMaxId").then_some(call.state.highest_id),
-    );
-    Ok(json.into())
+    let (content, through) = visible(call, id)?;
+    let mut json = with_content(call, head, content)?;
+    if call.flag("fetchMaxId") {
+        json.set("maxId", call.state.highest_id);
+        return Ok(json.into());
+    }
+    Ok(Done::from(json).showing(used.unwrap_or(through)))
 }
 
 pub(super) fn text_by_id(call: &Call<'_>, id: i32) -> Result<Done> {
-    text_of(call, visible(call, id)?).map(Done::text)
+    let (content, through) = visible(call, id)?;
+    Ok(Done::text(text_of(call, content)?).showing(through))
 }
 
 fn visible_uses<'a>(call: &Call<'a>, id: i32) -> Result<Vec<(&'a str, &'a Version)>> {
@@ -286,7 +290,8 @@ pub(super) fn by_guid(call: &Call<'_>, guid: &str) -> Result<Done> {
     let (_, id) = *ids_with(call, guid)
         .first()
         .ok_or_else(|| Error::no_schema(guid))?;
-    with_content(call, Json::object([]), visible(call, id)?).map(Done::from)
+    let (content, through) = visible(call, id)?;
+    Ok(Done::from(with_content(call, Json::object([]), content)?).showing(through))
 }
 
 pub(super) fn ids_of_guid(call: &Call<'_>, guid: &str) -> Result<Done> {

@@ -34,12 +34,8 @@ pub(super) fn look_up(call: &Call<'_>, subject: &str) -> Result<Done> {
     let found = candidates
         .into_iter()
         .find_map(|it| stored::find_in(state, subject, &parsed.content(it), with_deleted));
-    reads::describe(
-        call,
-        Some(subject),
-        found.ok_or_else(Error::no_equal_schema)?,
-    )
-    .map(Done::from)
+    let found = found.ok_or_else(Error::no_equal_schema)?;
+    Ok(Done::from(reads::describe(call, Some(subject), found)?).showing((subject, found)))
 }
 
 /// A new version takes over the annotations of the latest one and of the config.
@@ -78,7 +74,7 @@ pub(super) fn register(call: &Call<'_>, subject: &str) -> Result<Done> {
             &parsed.content(draft.annotations.clone()),
         )
     {
-        return reads::describe(call, None, found).map(Done::from);
+        return Ok(Done::from(reads::describe(call, None, found)?).showing((subject, found)));
     }
     let next = state
         .versions(subject)
@@ -99,7 +95,7 @@ pub(super) fn register(call: &Call<'_>, subject: &str) -> Result<Done> {
     if let Some(found) = existing(state, subject, &draft, &unnumbered)
         .filter(|_| draft.annotations.version().is_none())
     {
-        return reads::describe(call, None, found).map(Done::from);
+        return Ok(Done::from(reads::describe(call, None, found)?).showing((subject, found)));
     }
     if is_numbered {
         annotations = annotations.with_version(Some(next));
@@ -218,9 +214,6 @@ fn add(
     }
     let change = Change::new("registered a schema", subject)
         .with_new(Some(format_args!("version {number}, id {id}")));
-    Ok(Done::changing(
-        reads::describe(call, None, &version)?,
-        records,
-        change,
-    ))
+    let body = reads::describe(call, None, &version)?;
+    Ok(Done::changing(body, records, change).showing((subject, &version)))
 }

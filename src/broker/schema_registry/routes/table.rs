@@ -60,6 +60,22 @@ pub(crate) fn without_state(request: &Request, cluster_id: &str) -> Option<Resul
     })
 }
 
+/// Whether a request reads one schema that it names exactly. No later registration changes its success.
+pub(crate) fn names_one_schema(request: &Request) -> bool {
+    let (path, _) = split(request);
+    match (
+        request.method.as_str(),
+        &Vec::from_iter(path.iter().map(String::as_str))[..],
+    ) {
+        ("GET", ["schemas", "ids" | "guids", _] | ["schemas", "ids", _, "schema"])
+        | ("POST", ["subjects", _]) => true,
+        ("GET", ["subjects", _, "versions", it] | ["subjects", _, "versions", it, "schema"]) => {
+            matches!(parse_version(it), Ok(Some(_)))
+        }
+        _ => false,
+    }
+}
+
 pub(crate) fn execute(environment: Environment<'_>, request: &Request) -> Result<Done> {
     if let Some(result) = without_state(request, environment.cluster_id) {
         return result;

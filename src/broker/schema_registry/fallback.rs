@@ -1,0 +1,123 @@
+//! Serves single schemas while the leader is silent, from the committed records that this broker has: those
+//! of its replica, and the excerpts that the leader has sent.
+//!
+//! The request runs as on the leader, so the ACLs of the moment apply. Only a success counts, because
+//! the state may lack schemas. It is built when it is needed, and dropped when it no longer is.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::acls::Acls;
+use crate::machine;
+use crate::routes::{self, Environment, Request, Response};
+use crate::service::{Registry, SHORT_WAIT};
+use crate::subjects::excerpt::{self, Excerpt};
+use crate::subjects::state::State;
+use barnabas_base::TopicId;
+use barnabas_base::logging::warn;
+use barnabas_metadata::names::SCHEMAS_TOPIC;
+use barnabas_os::{clock, tasks};
+use barnabas_security::session::Caller;
+
+const LOGGER: &str = "barnabas::registry::fallback";
+
+/// The excerpts may take this fraction of the node's memory, and the replica that is loaded this one.
+const EXCERPTS_DIVISOR: usize = 64;
+const REPLICA_DIVISOR: usize = 16;
+/// A leader that is only slow now and then must not cause a load each time.
+const RETENTION: Duration = Duration::from_secs(60);
+
+pub(crate) struct Fallback {
+    sources: Sources,
+    state: State,
+    last_use: Instant,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+struct Sources {
+    topic: TopicId,
+    /// 0 without a replica that can be loaded.
+    high_watermark: i64,
+    revision_of_excerpts: u64,
+}
+
+impl Registry {
+    pub(crate) fn keep(&self, excerpt: Excerpt) {
+        let bytes_max = self.links.memory_bytes / EXCERPTS_DIVISOR;
+        self.excerpts.lock().keep(excerpt, bytes_max);
+    }
+
+    /// Gives the leader a moment, since only it knows the latest deletions for sure.
+    pub(crate) async fn serve_without_leader(
+        self: &Arc<Self>,
+        caller: &Caller,
+        request: &Request,
+    ) -> Option<Response> {
+        clock::sleep(SHORT_WAIT).await;
+        if !routes::names_one_schema(request) {
+            return None;
+        }
+        let mut fallback = self.fallback.clone().lock_owned().await;
+        let (this, caller, request) = (self.clone(), caller.clone(), request.clone());
+        let served = tasks::spawn_blocking(move || {
+            let image = this.image();
+            let topic = image.topics.topic_id(SCHEMAS_TOPIC)?;
+            let acls = Acls {
+                authorizer: this.links.authorizer.as_deref(),
+                image: &image,
+                caller: &caller,
+                logs_denials: false,
+            };
+            let environment = Environment {
+                state: this.refresh(&mut fallback, topic),
+                permissions: &acls,
+                cluster_id: &this.links.cluster_id,
+            };
+            let done = routes::execute(environment, &request).ok()?;
+            done.shown.is_some().then(|| done.into())
+        });
+        served.await.ok()?
+    }
+
+    /// Blocks.
+    fn refresh<'a>(&self, fallback: &'a mut Option<Fallback>, topic: TopicId) -> &'a State {
+        let bytes_max = (self.links.memory_bytes / REPLICA_DIVISOR) as u64;
+        let replica = self.links.replicas.partition(topic, 0);
+        let replica =
+            replica.filter(|it| !it.dir().watch.is_hanging() && it.reader().size() <= bytes_max);
+        let sources = Sources {
+            topic,
+            high_watermark: replica.as_ref().map_or(0, |it| it.high_watermark()),
+            revision_of_excerpts: self.excerpts.lock().revision,
+        };
+        fallback.take_if(|it| it.sources != sources);
+        let fallback = fallback.get_or_insert_with(|| {
+            let loaded = replica.map(|it| machine::load_replica(&it, sources.high_watermark));
+            let (mut state, end_offset) = match loaded {
+                Some(Ok(state)) => (state, sources.high_watermark),
+                Some(Err(fault)) => {
+                    warn!(%fault, "the replica of {SCHEMAS_TOPIC} cannot stand in for its leader");
+                    Default::default()
+                }
+                None => Default::default(),
+            };
+            let excerpts = self.excerpts.lock().of_topic(topic);
+            excerpt::apply_newer(&mut state, end_offset, &excerpts);
+            Fallback {
+                sources,
+                state,
+                last_use: clock::now(),
+            }
+        });
+        fallback.last_use = clock::now();
+        &fallback.state
+    }
+
+    pub(crate) fn drop_unused_fallback(&self) {
+        if let Ok(mut fallback) = self.fallback.try_lock()
+            && let Some(unused) = fallback.take_if(|it| clock::now() > it.last_use + RETENTION)
+        {
+            tasks::spawn_blocking(move || drop(unused));
+        }
+    }
+}
