@@ -7,6 +7,7 @@ pub(crate) mod logins_and_acls_apply;
 mod only_brokers_forward_requests;
 mod reads_survive_hanging_brokers;
 mod records;
+mod schemas_are_backed_up_and_restored;
 mod schemas_are_declared_and_decoded;
 mod stock_clients_read_each_other;
 mod subjects_have_their_own_acls;
