@@ -20,6 +20,7 @@
 //! - `view`: what the rest of the node can read and ask
 //! - `fetches`: serves the log to brokers, and to voters that run Apache Kafka
 //! - `changes/`: adds, removes and moves voters
+//! - `second_cluster`: stops a voter that has founded another cluster on an empty disk
 //! - `driver`: the thread that runs the part of a controller or of a broker
 //! - `repair/`: reads and replaces the log of a stopped node
 //!
@@ -44,6 +45,7 @@ mod progress;
 mod raft;
 mod repair;
 mod rpc;
+mod second_cluster;
 mod settings;
 mod shared;
 mod stats;

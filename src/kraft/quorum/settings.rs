@@ -31,6 +31,8 @@ pub struct Settings {
     pub dir: PathBuf,
     /// The cluster id that is sent to other voters. The quorum does not write it to disk.
     pub cluster_id: String,
+    /// Whether the cluster id comes neither from an option nor from `format`.
+    pub has_invented_cluster_id: bool,
     /// controller.quorum.voters: the voters until the log or a snapshot contains a voter set.
     pub voters: Vec<NodeId>,
     /// The addresses in controller.quorum.voters.
@@ -101,6 +103,7 @@ impl Settings {
             directory_id,
             dir,
             cluster_id: String::new(),
+            has_invented_cluster_id: false,
             voters: vec![node_id],
             voter_addresses: BTreeMap::new(),
             bootstrap_servers: Vec::new(),

@@ -202,7 +202,7 @@ impl QuorumView {
         self.shared.fault.subscribe()
     }
 
-    /// The leader of another quorum of this cluster that counts this node, the only voter here, as its own.
+    /// A leader of an earlier release whose quorum counts on this node, the only voter here.
     pub fn rival_leader(&self) -> Option<NodeId> {
         self.shared.rival_leader.get().copied()
     }

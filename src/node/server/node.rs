@@ -172,6 +172,9 @@ impl Node {
                 "the node stops because it cannot write the metadata log; restart it when the \
                  directory of the metadata log is writable again"
             ),
+            Some(barnabas_quorum::Fault::SecondCluster { .. }) => {
+                error!("the node stops because it has founded a second cluster");
+            }
             Some(fault) => error!(%fault, "the node stops because its metadata log has failed"),
             None => error!("a task of the node has failed, the node stops"),
         }

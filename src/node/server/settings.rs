@@ -39,6 +39,8 @@ pub(super) fn quorum_settings(
     let time = |ms: i32| duration_from_ms(ms.max(1).into());
     barnabas_quorum::Settings {
         cluster_id: plan.identity.cluster_id.clone(),
+        has_invented_cluster_id: plan.bootstrap_records.is_none()
+            && config.given_cluster_id().is_none(),
         voters,
         voter_addresses: config
             .voters

@@ -1,5 +1,6 @@
 //! Several nodes: the quorum, replication, failures, and nodes of Apache Kafka.
 
+mod a_second_cluster_stops;
 mod balance_moves_replicas;
 mod brokers_are_fenced_only_on_proof;
 mod cluster_tools_match_kafka;

@@ -5,7 +5,6 @@ use std::process::Command;
 
 use protocol_tests::broker::{CLUSTER_ID, binary};
 use protocol_tests::cluster::{Cluster, QUICK_FAILOVER};
-use protocol_tests::health::HttpServer;
 use protocol_tests::log_dirs::{files_below, paths_in, utf8, with_suffix};
 use protocol_tests::topics::create_topic;
 use protocol_tests::wire::Connection;
@@ -194,20 +193,6 @@ fn a_rebuild_names_the_records_that_it_loses_and_brokers_keep_a_copy() {
         let mut contents = segments.iter().flat_map(fs::read);
         assert!(contents.any(|it| String::from_utf8_lossy(&it).contains("acknowledged later")));
     }
-}
-
-#[test]
-fn a_voter_that_founds_a_second_cluster_on_an_empty_disk_is_not_ready() {
-    skip_unless_barnabas!();
-    let mut cluster = Cluster::start_combined(3, QUICK_FAILOVER);
-    cluster.stop(1);
-    let node = cluster.node_mut(1);
-    fs::remove_dir_all(node.log_dir()).unwrap();
-    let only_itself = format!("1@{}", node.controller_address());
-    node.set_option("controller.quorum.voters", &only_itself);
-    let http = HttpServer::enable(node);
-    node.launch();
-    http.wait_for("/readyz", "leads a quorum that counts on it");
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use crate::rpc::rejection::RejectedRequest;
 use crate::rpc::wire::{RequestHeader, VoterRequest};
+use crate::second_cluster;
 use crate::shared::Shared;
 use barnabas_base::NodeId;
 use barnabas_base::Uuid;
@@ -11,6 +12,9 @@ pub(super) fn decode_and_check(
     message: &[u8],
 ) -> Result<VoterRequest, RejectedRequest> {
     let request = VoterRequest::decode(message)?;
+    if let VoterRequest::Append(append) = &request {
+        second_cluster::check_append(shared, append)?;
+    }
     join_rebuilt_quorum(shared, &request)?;
     check_parties(shared, &request)?;
     check_content(shared, &request)?;
@@ -78,7 +82,7 @@ fn check_parties(shared: &Shared, request: &VoterRequest) -> Result<(), Rejected
             let meant = header.receiver;
             return Err(RejectedRequest::Receiver { meant, actual });
         }
-        if matches!(request, VoterRequest::Append(_))
+        if matches!(request, VoterRequest::Append(it) if it.missing_voter.silence_ms < 0)
             && ours == [actual]
             && header.voters.contains(&actual)
             && shared.kraft_version() == 0

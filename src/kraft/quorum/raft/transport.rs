@@ -17,9 +17,10 @@ use crate::rpc::fragments::FragmentSize;
 use crate::rpc::peers::{Peers, RequestError, decode_response};
 use crate::rpc::wire::{
     AppendBatchesRequest, AppendBatchesResponse, EntryPosition, FragmentRequest, FragmentResponse,
-    GrantVoteRequest, GrantVoteResponse, InstallSnapshotRequest, RequestHeader, VoteState,
-    VoterRequest,
+    GrantVoteRequest, GrantVoteResponse, InstallSnapshotRequest, MissingVoter, RequestHeader,
+    VoteState, VoterRequest,
 };
+use crate::second_cluster;
 use crate::storage::members::Member;
 use barnabas_base::{Backoff, NodeId, Uuid};
 use barnabas_os::{clock, tasks};
@@ -96,6 +97,13 @@ impl VoterClient {
             vote: vote.into(),
             header: self.header(),
             acknowledged_offset: self.acknowledged_offset,
+            missing_voter: match self.accepts_fragments {
+                None => second_cluster::describe_missing_voter(&self.peers, self.voter),
+                Some(_) => MissingVoter {
+                    silence_ms: 0,
+                    ..MissingVoter::default()
+                },
+            },
             ..AppendBatchesRequest::default()
         }
     }

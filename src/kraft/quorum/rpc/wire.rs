@@ -50,6 +50,16 @@ message! {
         end_offset: i64 = -1,
     }
 
+    /// What the leader has about the receiver while that does not accept its requests
+    /// (`second_cluster.rs`). `silence_ms` is 0 at other times, and -1 from earlier releases.
+    /// `listeners` are those of the voter's registration; the request was sent to `host` and `port`.
+    pub(crate) struct MissingVoter {
+        silence_ms: i64 = -1,
+        listeners: Vec<VoterEndpoint>,
+        host: String,
+        port: u16,
+    }
+
     /// A request of the leader to append batches; without batches it is a heartbeat.
     /// `acknowledged_offset` is the end of what the receiver has acknowledged to this leader.
     pub(crate) struct AppendBatchesRequest {
@@ -62,6 +72,7 @@ message! {
         0 header: RequestHeader,
         1 before_checksum: i64 = -1,
         2 acknowledged_offset: i64,
+        3 missing_voter: MissingVoter,
     }
 
     /// The question whether the receiver would vote for the sender (KIP-996).

@@ -19,7 +19,7 @@
 //! - `eligibility`: whom a voter may elect after it has lost records
 //! - `origin`: how a log began
 //!
-//! Beside Kafka's files, the directory has up to four that Kafka ignores:
+//! Beside Kafka's files, the directory has up to five that Kafka ignores:
 //!
 //! | file | content |
 //! |---|---|
@@ -27,6 +27,7 @@
 //! | `quorum-voter` | the origin of the log, and whether the voter is catching up |
 //! | `quorum-committed` | an offset up to which the log is known to be committed |
 //! | `quorum-reserve` | nothing; it holds space for a full disk, and a backup may omit it |
+//! | `second-cluster` | the leader that has proved this log to be that of a second cluster |
 
 pub(super) mod control;
 pub(super) mod eligibility;

@@ -14,7 +14,7 @@ use super::segment::{file_name, offset_in_file_name};
 use super::snapshot::SnapshotId;
 use crate::fault::{Fault, IoContext};
 use barnabas_os::disk::{Disk, File, OpenMode};
-use barnabas_protocol::records::batch::{BadBatch, Batch};
+use barnabas_protocol::records::batch::{BadBatch, Batch, BatchHeader, HEADER_LEN};
 
 /// The sector size: the number of bytes that a disk writes atomically.
 const SECTOR: u64 = 512;
@@ -80,6 +80,16 @@ pub(crate) fn for_each_stored_batch(
         for_each_valid_batch(&file, first, &mut unless_replaced).context("read", &path)?;
     }
     Ok(())
+}
+
+/// The header of the oldest batch in the files of `dir`, if it can be read.
+pub(crate) fn oldest_batch(disk: Disk, dir: &Path) -> Option<BatchHeader> {
+    let files = disk.list(dir).ok()?;
+    let starts = files.iter().map(|it| offset_in_file_name(&it.name, "log"));
+    let path = dir.join(file_name(starts.flatten().min()?, "log"));
+    let (file, mut header) = (disk.open(&path, OpenMode::Read).ok()?, [0; HEADER_LEN]);
+    file.read_exact_at(&mut header, 0).ok()?;
+    BatchHeader::parse(&header).ok()
 }
 
 /// Returns the position of the first valid batch from `position` on that may belong to the log.

@@ -12,6 +12,7 @@ use super::snapshot;
 use super::state_files::QuorumState;
 use super::voter_state::VoterFile;
 use crate::fault::Fault;
+use crate::second_cluster;
 use barnabas_base::NodeId;
 use barnabas_metadata::record::Record;
 use barnabas_os::disk::Disk;
@@ -46,7 +47,8 @@ pub enum StoredVoters {
 
 impl StoredVoters {
     /// Reads the voters of the metadata log in `metadata_dir`. If `quorum-state` has the `expected`
-    /// voters, as at nearly every start of a controller, the log is not read.
+    /// voters, as at nearly every start of a controller, the log is not read. The log of a second
+    /// cluster is refused, because its voter belongs to another quorum.
     pub fn read(
         disk: Disk,
         metadata_dir: &Path,
@@ -56,6 +58,7 @@ impl StoredVoters {
         if !disk.exists(&dir) {
             return Ok(Self::EmptyLog);
         }
+        second_cluster::check_directory(disk, &dir)?;
         let state = QuorumState::read_voters(disk, &dir)?;
         // The voters in the log may have changed since the last vote.
         let is_dynamic = VoterFile::read(disk, &dir)?.is_bound_to_directory;

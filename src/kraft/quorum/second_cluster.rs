@@ -1,0 +1,210 @@
+//! Stops a voter that has lost its disk and founded a second cluster, because its options name no
+//! other controller.
+//!
+//! Such a node remembers nothing, so the proof comes from the leader that still counts on it. A
+//! request alone proves nothing: cluster ids are copied from examples, and addresses are reused or
+//! mistyped. All of this must hold:
+//!
+//! 1. The sender leads a quorum that has this node id among its voters. Like every message of voters,
+//!    its request has passed the login and the ACLs of the controller listener.
+//! 2. This node has always been the only voter of its log.
+//! 3. The cluster ids are equal, or this node has made its id up.
+//! 4. The voter has registered in that cluster with a listener that this node has now.
+//! 5. This log began after that cluster did, and after the voter last acknowledged an append. So the
+//!    two are not known to have run at the same time. Each side measures on its own clock.
+//!
+//! The file `second-cluster` then prevents every start until an operator has decided.
+
+use std::path::Path;
+
+use crate::fault::Fault;
+use crate::rpc::peers::Peers;
+use crate::rpc::rejection::RejectedRequest;
+use crate::rpc::wire::{AppendBatchesRequest, MissingVoter};
+use crate::settings::Settings;
+use crate::shared::Shared;
+use crate::storage::reserve::with_reserve;
+use crate::storage::scan;
+use barnabas_base::NodeId;
+use barnabas_base::logging::error;
+use barnabas_client::HostAndPort;
+use barnabas_os::clock;
+use barnabas_os::disk::Disk;
+use barnabas_protocol::records::control::VoterEndpoint;
+
+const LOGGER: &str = "barnabas::quorum::second_cluster";
+
+const FILE: &str = "second-cluster";
+
+/// What a leader has about a voter that has not accepted its last request.
+pub(crate) fn describe_missing_voter(peers: &Peers, voter: NodeId) -> MissingVoter {
+    let shared = &peers.shared;
+    let image = shared.images.subscribe().borrow().image.clone();
+    let registered = image.controllers.registration(voter);
+    let listeners = registered.iter().flat_map(|it| &it.endpoints);
+    let listeners = listeners.map(|it| VoterEndpoint {
+        name: it.name.clone(),
+        host: it.host.clone(),
+        port: it.port,
+    });
+    let oldest = scan::oldest_batch(shared.disk, &shared.dir);
+    let last_append_ms = peers.activity(voter).last_append_ms;
+    let since_ms = oldest.map(|it| it.max_timestamp).max(last_append_ms);
+    let address = shared.voter_address(voter).unwrap_or_default();
+    MissingVoter {
+        silence_ms: since_ms.map_or(0, |ms| clock::wall_ms().saturating_sub(ms).max(0)),
+        listeners: listeners.collect(),
+        host: address.host,
+        port: address.port,
+    }
+}
+
+/// Stops this node if the request of a leader proves that it has founded a second cluster.
+pub(crate) fn check_append(
+    shared: &Shared,
+    append: &AppendBatchesRequest,
+) -> Result<(), RejectedRequest> {
+    // A log gets its origin with its second voter, or from a rebuild.
+    if !shared.is_only_voter() || shared.voter_state.lock().origin().is_known() {
+        return Ok(());
+    }
+    let first = scan::oldest_batch(shared.disk, &shared.dir).filter(|it| it.base_offset == 0);
+    let age_ms = first.map(|it| clock::wall_ms().saturating_sub(it.max_timestamp));
+    if !age_ms.is_some_and(|age_ms| is_missing_voter(&shared.settings, age_ms, append)) {
+        return Ok(());
+    }
+    let cluster: String = append.cluster_id.escape_debug().take(64).collect();
+    let leader = format!("controller {} of the cluster {cluster}", append.vote.leader);
+    let path = shared.dir.join(FILE);
+    let write = || shared.disk.write_atomically(&path, leader.as_bytes());
+    if let Err(cause) = with_reserve(&path, write) {
+        error!(path = %path.display(), %cause, "cannot write the file that prevents the next start");
+    }
+    shared.report_fault(Fault::SecondCluster { leader, path });
+    Err(RejectedRequest::SecondCluster)
+}
+
+/// Refuses the metadata log in `dir` if it belongs to a second cluster.
+pub(crate) fn check_directory(disk: Disk, dir: &Path) -> Result<(), Fault> {
+    let path = dir.join(FILE);
+    if !disk.exists(&path) {
+        return Ok(());
+    }
+    let leader = String::from_utf8_lossy(&disk.read(&path).unwrap_or_default()).into_owned();
+    Err(Fault::SecondCluster { leader, path })
+}
+
+/// Whether a node whose log is `age_ms` old stands in the place of the voter that a leader misses.
+fn is_missing_voter(settings: &Settings, age_ms: i64, append: &AppendBatchesRequest) -> bool {
+    let (header, missing) = (&append.header, &append.missing_voter);
+    let (own, leader) = (settings.node_id.0, append.vote.leader);
+    let directories = [header.recorded_directory, header.receiver_directory];
+    header.receiver == own
+        && leader != own
+        && [own, leader].iter().all(|id| header.voters.contains(id))
+        && (append.cluster_id == settings.cluster_id || settings.has_invented_cluster_id)
+        && !directories.contains(&settings.directory_id.0)
+        && has_listener_of(settings, missing)
+        && (0..missing.silence_ms).contains(&age_ms)
+}
+
+/// A listener without a host has the name of its machine, which each new container changes. The
+/// leader must then have used the address that the options give this node.
+fn has_listener_of(settings: &Settings, missing: &MissingVoter) -> bool {
+    let configured = settings.voter_addresses.get(&settings.node_id);
+    let is_used = |it: &HostAndPort| it.host == missing.host && it.port == missing.port;
+    let mut configured = configured.into_iter().chain(&settings.bootstrap_servers);
+    let is_at_configured_address = configured.any(is_used);
+    settings.endpoints.iter().any(|own| {
+        let has_any_host =
+            is_at_configured_address && settings.listeners_without_host.contains(&own.name);
+        missing.listeners.iter().any(|it| {
+            (&it.name, it.port) == (&own.name, own.port)
+                && (has_any_host || it.host.eq_ignore_ascii_case(&own.host))
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rpc::wire::{RequestHeader, VoteState};
+    use barnabas_base::{DirectoryId, Uuid};
+
+    const AGE_MS: i64 = 1000;
+
+    fn at(host: &str) -> Vec<VoterEndpoint> {
+        let (name, host, port) = ("CONTROLLER".to_owned(), host.to_owned(), 9093);
+        vec![VoterEndpoint { name, host, port }]
+    }
+
+    fn node() -> Settings {
+        Settings {
+            cluster_id: "ours".to_owned(),
+            endpoints: at("host1"),
+            ..Settings::single_voter(NodeId(1), DirectoryId(Uuid::ONE), "unused".into())
+        }
+    }
+
+    fn append() -> AppendBatchesRequest {
+        AppendBatchesRequest {
+            cluster_id: "ours".to_owned(),
+            vote: VoteState {
+                leader: 2,
+                ..VoteState::in_epoch(3)
+            },
+            header: RequestHeader {
+                receiver: 1,
+                voters: vec![1, 2, 3],
+                ..RequestHeader::default()
+            },
+            missing_voter: MissingVoter {
+                silence_ms: AGE_MS + 1,
+                listeners: at("host1"),
+                host: "host1".to_owned(),
+                port: 9093,
+            },
+            ..AppendBatchesRequest::default()
+        }
+    }
+
+    #[test]
+    fn each_part_of_the_proof_is_needed() {
+        assert!(is_missing_voter(&node(), AGE_MS, &append()));
+        let flaws: [fn(&mut AppendBatchesRequest); 10] = [
+            |it| it.cluster_id = "theirs".to_owned(),
+            |it| it.header.receiver = 3,
+            |it| it.header.voters = vec![2, 3],
+            |it| it.vote.leader = 4,
+            |it| it.vote.leader = 1,
+            |it| it.header.recorded_directory = Uuid::ONE,
+            |it| it.missing_voter.listeners.clear(),
+            |it| it.missing_voter.listeners = at("elsewhere"),
+            |it| it.missing_voter.silence_ms = AGE_MS,
+            |it| it.missing_voter = MissingVoter::default(),
+        ];
+        for (number, flaw) in flaws.into_iter().enumerate() {
+            let mut request = append();
+            flaw(&mut request);
+            assert!(!is_missing_voter(&node(), AGE_MS, &request), "{number}");
+        }
+    }
+
+    #[test]
+    fn a_cluster_id_that_the_node_has_made_up_does_not_count() {
+        let mut node = node();
+        (node.cluster_id, node.has_invented_cluster_id) = ("random".to_owned(), true);
+        assert!(is_missing_voter(&node, AGE_MS, &append()));
+    }
+
+    #[test]
+    fn a_listener_without_a_host_is_recognized_by_the_configured_address() {
+        let mut node = node();
+        node.endpoints = at("new-container");
+        node.listeners_without_host = vec!["CONTROLLER".to_owned()];
+        assert!(!is_missing_voter(&node, AGE_MS, &append()));
+        let (host, port) = ("host1".to_owned(), 9093);
+        node.bootstrap_servers = vec![HostAndPort { host, port }];
+        assert!(is_missing_voter(&node, AGE_MS, &append()));
+    }
+}
