@@ -29,6 +29,11 @@ const REPLACED: &[(&str, &str)] = &[
         "SupportedMaxVersion: 4.1-IV1",
     ),
     ("only supports versions 7-33", "only supports versions 7-27"),
+    // Kafka 4.1 stores no id with an offset that was committed by the name of its topic.
+    (
+        r#""commitTimestamp":*,"topicId":"*""#,
+        r#""commitTimestamp":*"#,
+    ),
 ];
 
 /// The APIs with newer versions: the key, and the newest version in Kafka 4.1 and in Kafka 4.4.

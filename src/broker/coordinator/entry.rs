@@ -29,6 +29,9 @@ pub enum JournalEntry<R> {
     },
 }
 
+/// The name and the value of a record's header.
+pub type Header<'a> = (&'a [u8], Option<&'a [u8]>);
+
 /// A record type with Kafka's encoding.
 pub trait StoredRecord: Sized {
     /// The encoded key.
@@ -36,6 +39,14 @@ pub trait StoredRecord: Sized {
 
     /// The encoded value; `None` for a tombstone.
     fn value(&self) -> Option<Vec<u8>>;
+
+    /// A header for what the value cannot hold. Apache Kafka and earlier releases ignore it.
+    fn header(&self) -> Option<Header<'_>> {
+        None
+    }
+
+    /// Completes a decoded record with one of its headers.
+    fn read_header(&mut self, _header: Header<'_>) {}
 
     /// Decodes a record. Returns `None` for a record type of a later Kafka version.
     fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self>, Malformed>;

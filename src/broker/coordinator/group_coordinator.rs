@@ -2,8 +2,9 @@
 //! (`org.apache.kafka.coordinator.group.GroupCoordinatorService`). Each group belongs to a partition
 //! of `__consumer_offsets`, whose groups are one state machine.
 //!
-//! Committed offsets refer to topics by name. The offsets of a deleted topic are therefore removed
-//! before offsets can be committed for a new topic of the same name.
+//! The key of a committed offset names its topic. The offsets of a deleted topic are therefore removed
+//! before offsets can be committed for a new topic of the same name. A coordinator may miss that, for
+//! example in a crash, so each offset also has the id of its topic, and counts only for that one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::entry::{JournalEntry, Producer, StoredRecord};
+use super::entry::{Header, JournalEntry, Producer, StoredRecord};
 use barnabas_base::LeaderEpoch;
 use barnabas_base::logging::error;
 use barnabas_os::clock;
@@ -206,19 +206,27 @@ pub(super) fn record_batch_bytes(
     limit: usize,
     compression: Compression,
 ) -> usize {
-    let (key, value) = (record.key(), record.value());
-    let bytes = HEADER_LEN + record_bytes(&key, value.as_deref());
+    let (key, value, header) = (record.key(), record.value(), record.header());
+    let bytes = HEADER_LEN + record_bytes(&key, value.as_deref(), header);
     if bytes <= limit {
         return bytes;
     }
     let mut batch = BatchBuilder::new(0).compression(compression);
-    batch.append(clock::wall_ms(), Some(&key), value.as_deref(), &[]);
+    batch.append(
+        clock::wall_ms(),
+        Some(&key),
+        value.as_deref(),
+        header.as_slice(),
+    );
     finish(batch).len()
 }
 
 /// An upper bound for the size of a record in a batch.
-fn record_bytes(key: &[u8], value: Option<&[u8]>) -> usize {
-    key.len() + value.map_or(0, <[u8]>::len) + RECORD_OVERHEAD
+fn record_bytes(key: &[u8], value: Option<&[u8]>, header: Option<Header<'_>>) -> usize {
+    let bytes = |key: &[u8], value: Option<&[u8]>| {
+        key.len() + value.map_or(0, <[u8]>::len) + RECORD_OVERHEAD
+    };
+    bytes(key, value) + header.map_or(0, |(name, value)| bytes(name, value))
 }
 
 /// Builds a batch of the first entries, and returns it with their number. All records of a batch
@@ -252,11 +260,11 @@ fn build_batch<R: StoredRecord>(
             | JournalEntry::Transactional(..)
             | JournalEntry::EndTransaction { .. } => break,
         };
-        let (key, value) = (record.key(), record.value());
-        if count > 0 && batch.size() + record_bytes(&key, value.as_deref()) > size_max {
+        let (key, value, header) = (record.key(), record.value(), record.header());
+        if count > 0 && batch.size() + record_bytes(&key, value.as_deref(), header) > size_max {
             break;
         }
-        batch.append(now_ms, Some(&key), value.as_deref(), &[]);
+        batch.append(now_ms, Some(&key), value.as_deref(), header.as_slice());
         count += 1;
     }
     (finish(batch), count)

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 
-use super::entry::{JournalEntry, Producer, StoredRecord};
+use super::entry::{Header, JournalEntry, Producer, StoredRecord};
 use super::hosted::Hosted;
 use barnabas_base::ProducerId;
 use barnabas_base::logging::warn;
@@ -126,7 +126,13 @@ fn replay<M: Hosted>(
         }
         count += 1;
         let producer = header.is_transactional().then_some(producer);
-        replay_record(machine, (key, record.value), producer, (partition, offset));
+        replay_record(
+            machine,
+            (key, record.value),
+            record.headers(),
+            producer,
+            (partition, offset),
+        );
     }
     Ok(count)
 }
@@ -148,23 +154,27 @@ fn replay_legacy<M: Hosted>(
         let value = message.value().map_err(|source| bad(source.into()))?;
         let Some(key) = key else { continue };
         count += 1;
-        replay_record(machine, (key, value), None, (partition, offset));
+        replay_record(machine, (key, value), [], None, (partition, offset));
     }
     Ok(count)
 }
 
 /// Replays one record. A transactional record stays pending until its transaction ends.
-fn replay_record<M: Hosted>(
+fn replay_record<'a, M: Hosted>(
     machine: &mut M,
     (key, value): (&[u8], Option<&[u8]>),
+    headers: impl IntoIterator<Item = Header<'a>>,
     producer: Option<Producer>,
     (partition, offset): (&Partition, i64),
 ) {
     match M::Stored::decode(key, value) {
-        Ok(Some(record)) => match producer {
-            Some(producer) => machine.replay(&JournalEntry::Transactional(producer, record)),
-            None => machine.replay(&JournalEntry::Record(record)),
-        },
+        Ok(Some(mut record)) => {
+            headers.into_iter().for_each(|it| record.read_header(it));
+            match producer {
+                Some(producer) => machine.replay(&JournalEntry::Transactional(producer, record)),
+                None => machine.replay(&JournalEntry::Record(record)),
+            }
+        }
         // Record types of later Kafka versions are skipped.
         Ok(None) => {}
         Err(error) => {

@@ -7,5 +7,6 @@ mod groups_read_every_record;
 mod kcat_streams_and_connect_use_groups;
 mod large_groups_rebalance_evenly;
 mod new_groups_read_without_delay;
+mod offsets_end_with_their_topic;
 mod reported_group_bugs_are_absent;
 mod waiting_commits_delay_no_others;

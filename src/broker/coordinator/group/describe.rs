@@ -31,15 +31,14 @@ impl GroupMachine {
     }
 
     pub(super) fn summarize(&self) -> Vec<GroupSummary> {
+        let image = (self.settings.view)().image;
         let summaries = self.groups.iter().map(|(id, group)| {
             let (members, epoch) = group.size_and_epoch();
             let share = self.share(id).map(|it| it.partitions.initialized.clone());
-            let topics = self.offsets.committed.get(id).into_iter().flatten();
-            let offsets = topics.flat_map(|(topic, partitions)| {
-                let partitions = partitions.iter();
-                partitions.map(|(index, it)| {
-                    (TopicPartition::new(topic.clone(), *index), it.value.offset)
-                })
+            let topics = self.offsets.current_offsets(id, &image);
+            let offsets = topics.flat_map(|(topic, offsets)| {
+                let offsets = offsets.into_iter();
+                offsets.map(|(index, offset)| (TopicPartition::new(topic.clone(), index), offset))
             });
             GroupSummary {
                 group: id.clone(),

@@ -176,7 +176,7 @@ impl GroupMachine {
         let topics = match &req.topics {
             Some(topics) => topics,
             None => {
-                all = self.offsets.committed_partitions(&req.group);
+                all = self.committed_partitions(&req.group);
                 &all
             }
         };
@@ -191,6 +191,17 @@ impl GroupMachine {
         Ok(topics.iter().map(fetch).collect())
     }
 
+    fn committed_partitions(&self, group: &str) -> Vec<RequestedTopic> {
+        let image = (self.settings.view)().image;
+        let topics = self.offsets.current_offsets(group, &image);
+        let requested = topics.map(|(name, offsets)| RequestedTopic {
+            name: name.clone(),
+            id: TopicId::ZERO,
+            partitions: offsets.into_iter().map(|(index, _)| index).collect(),
+        });
+        requested.collect()
+    }
+
     fn fetch_partition(
         &self,
         req: &FetchOffsets,
@@ -200,13 +211,8 @@ impl GroupMachine {
         if req.require_stable && self.offsets.is_pending(&req.group, &topic.name, partition) {
             return Err(ErrorCode::UnstableOffsetCommit);
         }
-        // An offset that was committed for a deleted topic of the same name does not count.
-        let is_current = |value: &&OffsetCommitValue| {
-            let ids = [value.topic_id, topic.id];
-            ids[0] == ids[1] || ids.contains(&TopicId::ZERO)
-        };
         let value = self.offsets.get(&req.group, &topic.name, partition);
-        Ok(match value.filter(is_current) {
+        Ok(match value.filter(|it| !it.is_stale(topic.id)) {
             None => FetchedOffset::none(),
             Some(value) => FetchedOffset {
                 offset: value.offset,
@@ -296,20 +302,23 @@ impl GroupMachine {
         self.timers.set(Deadline::OffsetExpiry, now + interval);
     }
 
-    /// Deletes expired offsets, and groups that have neither members nor offsets. Share groups
-    /// never expire.
+    /// Deletes expired and stale offsets, and groups that have neither members nor offsets. Share
+    /// groups never expire.
     pub(super) fn expire_offsets(&mut self, ctx: &mut EventContext) {
         ctx.outcome.is_divisible = true;
         let keep_ms = i64::from(self.config().offsets_retention_minutes) * 60_000;
+        let image = (self.settings.view)().image;
         for (id, group) in &self.groups {
             let expiration = group.offset_expiration();
             let mut keeps_any = self.offsets.has_pending(id);
             let topics = self.offsets.committed.get(id).into_iter().flatten();
             for (topic, partitions) in topics {
                 let is_subscribed = group.is_subscribed_to(topic);
+                let topic_id = image.topics.topic_id(topic).unwrap_or(TopicId::ZERO);
                 for (partition, stored) in partitions {
-                    let stays = is_subscribed
-                        || !expiration.is_expired(&stored.value, ctx.now, keep_ms)
+                    let is_needed =
+                        is_subscribed || !expiration.is_expired(&stored.value, ctx.now, keep_ms);
+                    let stays = (is_needed && !stored.value.is_stale(topic_id))
                         || self.offsets.is_pending(id, topic, *partition);
                     if stays {
                         keeps_any = true;

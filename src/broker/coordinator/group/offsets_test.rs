@@ -7,6 +7,8 @@ use super::records::{GroupRecord, NO_EXPIRY};
 use super::requests::{DeleteOffsets, DeleteTopicOffsets, ExpireOffsets};
 use super::scenario::{GroupScenario, JoinOptions, TOPIC, arc, new_group, secs, stable_group};
 use barnabas_base::{LeaderEpoch, TopicId, Uuid};
+use barnabas_metadata::record::TopicRecord;
+use barnabas_metadata::testkit::image_from_records;
 use barnabas_protocol::error::ErrorCode::{
     FencedInstanceId, GroupIdNotFound, GroupSubscribedToTopic, IllegalGeneration, NonEmptyGroup,
     OffsetMetadataTooLarge, RebalanceInProgress, UnknownMemberId, UnstableOffsetCommit,
@@ -197,6 +199,21 @@ fn an_offset_of_an_earlier_topic_with_the_same_name_is_not_returned() {
     let other = TopicId(Uuid([8; 16]));
     assert_eq!(it.fetches_offset(other, false).unwrap().offset, -1);
     assert_eq!(it.fetches_offset(TopicId::ZERO, false).unwrap().offset, 4);
+}
+
+#[test]
+fn a_stale_offset_is_not_listed_and_is_deleted_by_the_next_check() {
+    let (mut it, _) = group_with_offset(SUBSCRIBED_TO_T);
+    let topic = TopicRecord {
+        name: "t".into(),
+        topic_id: TopicId(Uuid([8; 16])),
+    };
+    it.metadata.lock().image = image_from_records(&[topic.into()]).into();
+    assert!(it.fetches_offsets(None, false).is_empty());
+    assert_eq!(it.committed_offset(), 5);
+    it.requests(ExpireOffsets);
+    assert_eq!(it.committed_offset(), -1);
+    it.reloads();
 }
 
 // Test of KIP-447.

@@ -13,8 +13,8 @@ use super::streams_schemas::{
     StreamsGroupCurrentMemberAssignmentValue, StreamsGroupMemberMetadataValue,
     StreamsGroupMetadataValue, StreamsGroupTargetAssignmentMetadataValue,
 };
-use crate::entry::StoredRecord;
-use barnabas_base::{LeaderEpoch, TopicId};
+use crate::entry::{Header, StoredRecord};
+use barnabas_base::{LeaderEpoch, TopicId, Uuid};
 use barnabas_protocol::codec::{self, Field, Malformed, Reader, Writer, message};
 use barnabas_protocol::inspect::{Content, Inspect};
 use barnabas_protocol::newer::streams::Topology;
@@ -32,6 +32,10 @@ const TYPICAL_BYTES: usize = 128;
 /// The expire timestamp of a commit without its own retention time. The retention time of the
 /// broker applies.
 pub(crate) const NO_EXPIRY: i64 = -1;
+
+/// The header with the topic id of a commit that has its own retention time. Only version 1 of the
+/// value has that time, and only version 4 has the id.
+const TOPIC_ID_HEADER: &[u8] = b"topicId";
 
 macro_rules! records {
     ($(
@@ -221,6 +225,22 @@ impl StoredRecord for GroupRecord {
         let mut out = Vec::with_capacity(TYPICAL_BYTES);
         out.extend_from_slice(&version.to_be_bytes());
         self.write_value(version, &mut out).then_some(out)
+    }
+
+    fn header(&self) -> Option<Header<'_>> {
+        let Self::OffsetCommit(_, Some(value)) = self else {
+            return None;
+        };
+        let id = &value.topic_id.0.0[..];
+        (value.expire_timestamp != NO_EXPIRY).then_some((TOPIC_ID_HEADER, Some(id)))
+    }
+
+    fn read_header(&mut self, header: Header<'_>) {
+        if let (Self::OffsetCommit(_, Some(value)), (TOPIC_ID_HEADER, Some(id))) = (self, header)
+            && let Ok(id) = id.try_into()
+        {
+            value.topic_id = TopicId(Uuid(id));
+        }
     }
 }
 

@@ -19,7 +19,6 @@ use crate::context::RequestContext;
 use crate::serve::{Refuse, Reply};
 use crate::text::to_arc_str;
 use barnabas_base::TopicId;
-use barnabas_config::release::Release;
 use barnabas_coordinator::entry::Producer;
 use barnabas_coordinator::group::requests::{
     CommitOffsets, CommittedPartition, CommittedTopic, DeleteOffsets, FetchOffsets, RequestedTopic,
@@ -136,8 +135,6 @@ fn select_known_topics(
     topics_by: TopicsBy,
     codes: &mut Vec<Vec<ErrorCode>>,
 ) -> (RequestPositions, Vec<CommittedTopic>) {
-    // Kafka 4.1 stores no id for a topic that a request has named.
-    let stores_ids = topics_by == TopicsBy::Id || ctx.image().features.release() >= Release::V4_2;
     let mut positions = Vec::new();
     let mut known = Vec::new();
     for (at, topic) in topics.iter().enumerate() {
@@ -156,7 +153,7 @@ fn select_known_topics(
             positions.push((at, indexes));
             known.push(CommittedTopic {
                 name: found.name.clone(),
-                id: if stores_ids { found.id } else { TopicId::ZERO },
+                id: found.id,
                 partitions,
             });
         }

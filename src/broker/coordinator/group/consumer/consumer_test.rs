@@ -648,7 +648,7 @@ fn a_commit_must_carry_the_current_member_epoch() {
 #[test]
 fn offsets_of_subscribed_topics_neither_expire_nor_can_be_deleted() {
     let mut group = group_of(&["ann"]);
-    group.commits("ann", 1, 7).unwrap().unwrap();
+    group.commits_partitions("ann", 1, "t:0").unwrap();
     let kept = Ok(Err(GroupSubscribedToTopic));
     assert_eq!(group.deletes_offset(), kept);
     // More than a week passes, which is the default retention time of offsets.

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use crate::group::records::{GroupRecord, OffsetCommitKey, OffsetCommitValue};
-use crate::group::requests::RequestedTopic;
 use barnabas_base::{ProducerId, TopicId};
+use barnabas_metadata::image::MetadataImage;
 
 /// Stored offsets by group id, topic name and partition.
 type OffsetsByGroup = BTreeMap<Arc<str>, BTreeMap<Arc<str>, BTreeMap<i32, StoredOffset>>>;
@@ -17,6 +17,14 @@ pub(crate) struct StoredOffset {
     /// The position of this commit among all replayed commits. The latest commit of a partition
     /// wins, even if the transaction of an earlier one ends after it.
     order: u64,
+}
+
+impl OffsetCommitValue {
+    /// Whether this was committed for another topic than the one that has its name now. Offsets of
+    /// Kafka 4.1 and of earlier releases may have no id, and then count for any topic.
+    pub(crate) fn is_stale(&self, current: TopicId) -> bool {
+        self.topic_id != current && ![self.topic_id, current].contains(&TopicId::ZERO)
+    }
 }
 
 /// The committed offsets of all groups, and the pending offsets of open transactions.
@@ -87,15 +95,19 @@ impl Offsets {
         Some(&found.value)
     }
 
-    /// All partitions for which a group has committed offsets.
-    pub(crate) fn committed_partitions(&self, group: &str) -> Vec<RequestedTopic> {
+    /// The committed offsets of a group by topic, without the stale ones.
+    pub(crate) fn current_offsets<'a>(
+        &'a self,
+        group: &str,
+        image: &'a MetadataImage,
+    ) -> impl Iterator<Item = (&'a Arc<str>, Vec<(i32, i64)>)> {
         let topics = self.committed.get(group).into_iter().flatten();
-        let requested = topics.map(|(name, partitions)| RequestedTopic {
-            name: name.clone(),
-            id: TopicId::ZERO,
-            partitions: partitions.keys().copied().collect(),
-        });
-        requested.collect()
+        topics.filter_map(move |(name, partitions)| {
+            let id = image.topics.topic_id(name).unwrap_or(TopicId::ZERO);
+            let current = partitions.iter().filter(|(_, it)| !it.value.is_stale(id));
+            let offsets = Vec::from_iter(current.map(|(index, it)| (*index, it.value.offset)));
+            (!offsets.is_empty()).then_some((name, offsets))
+        })
     }
 
     /// Whether an open transaction has a pending offset for this partition.
