@@ -10,6 +10,7 @@
 //! - `metrics`: metrics for Prometheus.
 //! - `guard`: keeps foreign web pages from the console and the control API.
 //! - `logins`: checks the users of the registry and of the console.
+//! - `refusals`: reports their failed logins and refused requests.
 //! - `registry`: the port of the schema registry, which is a second server.
 
 mod client_connection;
@@ -18,6 +19,7 @@ mod guard;
 mod health;
 mod logins;
 mod metrics;
+mod refusals;
 mod registry;
 mod routes;
 mod server;
@@ -28,6 +30,7 @@ pub use self::guard::{Forbidden, Guard, Pages, parse_host};
 pub use self::health::{ACCEPT_UNAVOIDABLE, Answer, FREE_BYTES_MIN, Question};
 pub use self::logins::{Credentials, Logins};
 pub use self::metrics::metrics_as_markdown;
+pub use self::refusals::PortRefusals;
 pub use self::registry::RegistryPort;
-pub use self::server::{HttpServer, Peer};
+pub use self::server::{HttpServer, Peer, PortTls};
 pub use self::view::NodeView;

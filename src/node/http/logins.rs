@@ -4,19 +4,19 @@ use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
-use super::server::Peer;
+use super::refusals::PortRefusals;
+use super::server::{Peer, PortTls};
 use barnabas_authentication::sasl::step::Rejection;
 use barnabas_authentication::tls::TlsListeners;
-use barnabas_base::logging::warn;
 use barnabas_config::login_listener::LoginListener;
 use barnabas_config::options::Options;
 use barnabas_config::{BrokerConfig, ConfigError};
 use barnabas_net::authenticate::Authentication;
-use barnabas_os::log_limit::LogLimit;
+use barnabas_net::failed_login::Stage;
 use barnabas_os::{clock, tasks};
 use barnabas_security::principal::Principal;
 
-const LOGGER: &str = "barnabas::http::registry";
+const TOKEN_MECHANISM: &str = "OAUTHBEARER";
 
 /// The check of a password takes milliseconds of a processor, and anyone can ask for one.
 static PASSWORD_CHECKS: Semaphore = Semaphore::const_new(2);
@@ -29,8 +29,6 @@ pub enum Credentials {
 }
 
 pub struct Logins {
-    /// What the port serves, for the log.
-    pub service: &'static str,
     pub options: Arc<Options>,
     /// The listener that `select` has returned at the start.
     pub listener: LoginListener,
@@ -38,14 +36,17 @@ pub struct Logins {
     pub tls: TlsListeners,
     /// Set if the listener uses SASL.
     pub sasl: Option<Authentication>,
-    pub log_limit: LogLimit,
+    pub refusals: Arc<PortRefusals>,
 }
 
 impl Logins {
     /// The certificates of the port, if it has TLS.
-    pub fn tls(&self) -> Option<(TlsListeners, String)> {
-        let uses_tls = self.listener.protocol.uses_tls();
-        uses_tls.then(|| (self.tls.clone(), self.listener.name.clone()))
+    pub fn tls(&self) -> Option<PortTls> {
+        self.listener.protocol.uses_tls().then(|| PortTls {
+            listeners: self.tls.clone(),
+            listener: self.listener.name.clone(),
+            refusals: self.refusals.clone(),
+        })
     }
 
     /// Listeners can be added and changed while the node runs, and may then secure it.
@@ -65,18 +66,21 @@ impl Logins {
     pub fn takes_tokens(&self) -> bool {
         self.sasl
             .as_ref()
-            .is_some_and(|it| it.sasl.mechanism("OAUTHBEARER").is_some())
+            .is_some_and(|it| it.sasl.mechanism(TOKEN_MECHANISM).is_some())
     }
 
     /// The principal of a client on a port that takes no credentials.
     pub fn without_credentials(&self, peer: &Peer) -> Result<Principal, &'static str> {
-        match self.listener.needs_login && peer.principal == Principal::ANONYMOUS {
-            true => Err("a client certificate is needed"),
-            false => Ok(peer.principal.clone()),
+        if self.listener.needs_login && peer.principal == Principal::ANONYMOUS {
+            let cause = "a client certificate is needed";
+            self.refusals
+                .report_failed_login(peer.address, Stage::Tls, &Rejection::because(cause));
+            return Err(cause);
         }
+        Ok(peer.principal.clone())
     }
 
-    /// A failure is logged, and delayed as on the listener.
+    /// A failure is reported and delayed as on the listener.
     pub async fn check(
         &self,
         credentials: Credentials,
@@ -85,22 +89,24 @@ impl Logins {
         let Authentication { sasl, stored } =
             self.sasl.as_ref().ok_or("the port takes no login")?;
         let checked = match credentials {
-            Credentials::Token(token) => sasl.check_token(&token).await,
+            Credentials::Token(token) => {
+                let checked = sasl.check_token(&token).await;
+                checked.map_err(|why| (Some(TOKEN_MECHANISM), why))
+            }
             Credentials::Password(name, password) => {
                 let (sasl, stored) = (sasl.clone(), stored.clone());
                 let turn = PASSWORD_CHECKS.acquire().await;
                 let check = move || (sasl.check_password(&*stored, &name, &password), drop(turn)).0;
                 let checked = tasks::spawn_blocking(check).await;
-                checked.unwrap_or_else(|_| Err(Rejection::default()))
+                checked.unwrap_or_else(|_| Err((None, Rejection::default())))
             }
         };
-        let Rejection { user, cause, .. } = match checked {
+        let (mechanism, rejection) = match checked {
             Ok(identity) => return Ok(identity.principal),
-            Err(rejection) => rejection,
+            Err(failure) => failure,
         };
-        if let Some(line) = self.log_limit.admit() {
-            warn!(peer = %peer.address, user, cause = &*cause, omitted = line.omitted, "a login at the {} has failed", self.service);
-        }
+        self.refusals
+            .report_failed_login(peer.address, Stage::Sasl(mechanism), &rejection);
         clock::sleep(sasl.failure_delay).await;
         Err("the credentials are invalid")
     }

@@ -14,7 +14,10 @@ use base64::prelude::BASE64_STANDARD;
 
 use super::logins::{Credentials, Logins};
 use super::server::{HttpServer, Peer};
+use barnabas_authentication::sasl::step::Rejection;
 use barnabas_base::logging::warn;
+use barnabas_net::activity::{Refused, SCHEMA_REGISTRY};
+use barnabas_net::failed_login::Stage;
 use barnabas_os::log_limit::LogLimit;
 use barnabas_os::net::BoundSocket;
 use barnabas_schema_registry::{Error, Registry, Request, Response};
@@ -27,6 +30,7 @@ const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const CONNECTIONS_MAX: usize = 512;
 const TARGET_BYTES_MAX: usize = 8 << 10;
 const BODY_BYTES_MAX: usize = 4 << 20;
+const REFUSAL_BYTES_MAX: usize = 450;
 
 /// What the port of the registry needs of its node.
 pub struct RegistryPort {
@@ -73,7 +77,12 @@ impl RegistryPort {
             target: target.to_owned(),
             body: to_bytes(body, BODY_BYTES_MAX).await.map_err(too_large)?,
         };
-        Ok(self.registry.serve(&caller, &request).await)
+        let response = self.registry.serve(&caller, &request).await;
+        if is_refusal(&response) {
+            let refusals = &self.logins.refusals;
+            refusals.record(&caller, || describe_refusal(head, &response));
+        }
+        Ok(response)
     }
 
     async fn log_in(&self, head: &Parts, peer: &Peer) -> Result<Principal, Error> {
@@ -92,20 +101,45 @@ impl RegistryPort {
             "basic" => basic(text),
             _ => None,
         };
+        // A client sends its credentials only after it was asked for them, so none is no failure.
+        if credentials.is_none() && head.headers.contains_key(header::AUTHORIZATION) {
+            let why = Rejection::because("the header Authorization is not valid Basic or Bearer");
+            let refusals = &self.logins.refusals;
+            refusals.report_failed_login(peer.address, Stage::Sasl(None), &why);
+        }
         let missing = || Error::unauthorized("log in with a user and a password, or with a token");
         let checked = self.logins.check(credentials.ok_or_else(missing)?, peer);
         checked.await.map_err(Error::unauthorized)
     }
 
-    /// Clients ask for what does not exist, and try without a login, in their normal work.
     fn log_refusal(&self, head: &Parts, peer: &Peer, response: &Response) {
-        if !matches!(response.status, 200 | 401 | 404)
+        if is_refusal(response)
             && let Some(line) = self.log_limit.admit()
         {
             let reason = String::from_utf8_lossy(&response.body[..response.body.len().min(400)]);
             let request = format!("{:.20} {:.200}", head.method.as_str(), head.uri.path());
             warn!(peer = %peer.address, request, reason = &*reason, omitted = line.omitted, "the schema registry refuses a request");
         }
+    }
+}
+
+/// Clients ask for what does not exist in their normal work, and a failed login has its own report.
+fn is_refusal(response: &Response) -> bool {
+    !matches!(response.status, 200 | 401 | 404)
+}
+
+/// The text is cut between words, since ACLs cannot be applied to a part of a name.
+fn describe_refusal(head: &Parts, response: &Response) -> Refused {
+    let (method, path, status) = (&head.method, head.uri.path(), response.status);
+    let mut text = format!("{method} {path} got {status}: {}", response.error_message());
+    if text.len() > REFUSAL_BYTES_MAX {
+        let mut spaces = text.match_indices(' ').map(|(at, _)| at);
+        let end = spaces.rfind(|at| *at <= REFUSAL_BYTES_MAX);
+        text.truncate(end.unwrap_or(0));
+    }
+    Refused {
+        api: Some(SCHEMA_REGISTRY),
+        ..Refused::because(&text)
     }
 }
 

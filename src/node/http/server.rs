@@ -28,12 +28,15 @@ use tokio_rustls::server::TlsStream;
 
 use super::client_connection::ClientConnection;
 use super::deadline::{CLIENT_TIMEOUT, DeadlineStream};
+use super::refusals::PortRefusals;
 use super::routes;
 use super::view::NodeView;
+use barnabas_authentication::sasl::step::Rejection;
 use barnabas_authentication::tls::TlsListeners;
-use barnabas_authentication::tls::failure::tls_error;
+use barnabas_authentication::tls::failure::{self, tls_error};
 use barnabas_base::logging::{debug, error, info, warn};
 use barnabas_config::listeners::HttpAddress;
+use barnabas_net::failed_login::Stage;
 use barnabas_os::clock;
 use barnabas_os::log_limit::LogLimit;
 use barnabas_os::net::{self, BoundSocket, SocketOptions, TcpListener, TcpStream};
@@ -57,8 +60,14 @@ struct Settings {
     connections_max: usize,
     /// The largest request line with headers.
     head_bytes_max: usize,
-    /// The listener whose certificates the server uses.
-    tls: Option<(TlsListeners, String)>,
+    tls: Option<PortTls>,
+}
+
+/// The listener whose certificates a server uses.
+pub struct PortTls {
+    pub(super) listeners: TlsListeners,
+    pub(super) listener: String,
+    pub(super) refusals: Arc<PortRefusals>,
 }
 
 impl Settings {
@@ -117,7 +126,7 @@ impl HttpServer {
     pub fn serve_users(
         socket: BoundSocket,
         router: Router,
-        tls: Option<(TlsListeners, String)>,
+        tls: Option<PortTls>,
         connections_max: usize,
     ) -> io::Result<Self> {
         let settings = Settings {
@@ -231,10 +240,8 @@ impl Connections {
             Ok(client) => client,
             Err(error) => return warn!(%error, "cannot accept an HTTP connection"),
         };
-        let (stream, principal) = match self.secure(stream).await {
-            Ok(secured) => secured,
-            Err(None) => return debug!(%peer, "lost an HTTP connection"),
-            Err(Some(cause)) => return self.log_closed(peer, &cause),
+        let Some((stream, principal)) = self.secure(stream, peer).await else {
+            return;
         };
         let routes = TowerToHyperService::new(self.router.clone());
         let known = Peer {
@@ -265,24 +272,36 @@ impl Connections {
         }
     }
 
-    /// Performs the handshake of TLS, if the server has one. An error has the cause for the log.
+    /// Performs the handshake of TLS, if the server has one, and reports its failure.
     async fn secure(
         &self,
         stream: TcpStream,
-    ) -> Result<(Box<dyn Stream>, Principal), Option<String>> {
-        let Some((listeners, name)) = &self.settings.tls else {
-            return Ok((Box::new(stream), Principal::ANONYMOUS));
+        peer: SocketAddr,
+    ) -> Option<(Box<dyn Stream>, Principal)> {
+        let Some(port) = &self.settings.tls else {
+            return Some((Box::new(stream), Principal::ANONYMOUS));
         };
-        let tls = listeners
-            .get(name)
-            .ok_or_else(|| format!("the listener {name} no longer has TLS"))?;
+        let Some(tls) = port.listeners.get(&port.listener) else {
+            let cause = format!("the listener {} no longer has TLS", port.listener);
+            self.log_closed(peer, &cause);
+            return None;
+        };
         let handshake = Box::pin(accept_tls(tls.server_config().into(), stream));
-        let handshake = clock::timeout(CLIENT_TIMEOUT, handshake).await;
-        let stream = handshake.map_err(|_| "the client is too slow".to_owned())??;
-        let principal = tls
-            .principal(stream.get_ref().1.peer_certificates())
-            .map_err(|why| why.to_string())?;
-        Ok((Box::new(stream), principal))
+        let cause = match clock::timeout(CLIENT_TIMEOUT, handshake).await {
+            Ok(Ok(stream)) => match tls.principal(stream.get_ref().1.peer_certificates()) {
+                Ok(principal) => return Some((Box::new(stream), principal)),
+                Err(why) => why.to_string(),
+            },
+            Ok(Err(Some(cause))) => cause,
+            Ok(Err(None)) => {
+                debug!(%peer, "lost an HTTP connection");
+                return None;
+            }
+            Err(_) => "the client has not completed the TLS handshake in time".to_owned(),
+        };
+        port.refusals
+            .report_failed_login(peer, Stage::Tls, &Rejection::because(cause));
+        None
     }
 
     fn log_failure(&self, peer: SocketAddr, error: &hyper::Error) {
@@ -320,6 +339,5 @@ async fn accept_tls(
         return Err(Some("the client sent HTTP without TLS".to_owned()));
     }
     let accepted = acceptor.accept(stream).await;
-    accepted
-        .map_err(|why| tls_error(&why).map(|it| format!("the handshake of TLS has failed: {it}")))
+    accepted.map_err(|why| tls_error(&why).map(|it| failure::describe(it, failure::Peer::Client)))
 }

@@ -25,6 +25,9 @@ const ENTRIES_MAX: usize = 1000;
 pub const NAME_BYTES_MAX: usize = 255;
 const MESSAGE_BYTES_MAX: usize = 500;
 
+/// What the refusals of the schema registry have in the place of an API.
+pub const SCHEMA_REGISTRY: &str = "Schema registry";
+
 #[derive(Default)]
 pub struct Activity {
     is_recording: AtomicBool,
@@ -146,7 +149,7 @@ impl RefusedClient {
     }
 
     /// A client that has not logged in.
-    pub(super) fn unidentified(host: IpAddr) -> Self {
+    pub fn unidentified(host: IpAddr) -> Self {
         Self {
             host: host.to_canonical(),
             user: Principal::ANONYMOUS.name().into(),

@@ -18,6 +18,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -27,14 +28,14 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Request, StrBytes};
 
-use super::activity::{NAME_BYTES_MAX, Refused, RefusedClient};
+use super::activity::RefusedClient;
+use super::failed_login::{FailedLogin, Stage};
 use super::receive::{self, Socket};
 use super::{EncodedReply, Service};
 use barnabas_authentication::sasl::credentials::StoredCredentials;
 use barnabas_authentication::sasl::listener::{EnabledMechanism, ListenerSasl};
 use barnabas_authentication::sasl::step::{Identity, Rejection, Step};
-use barnabas_base::logging::{debug, warn};
-use barnabas_base::text::shorten;
+use barnabas_base::logging::debug;
 use barnabas_os::clock;
 use barnabas_os::log_limit::LogLimit;
 use barnabas_protocol::chunk::{Chunk, Chunks};
@@ -127,6 +128,8 @@ pub(super) struct Login<'a> {
     pub(super) authentication: &'a Authentication,
     pub(super) session: &'a Arc<Session>,
     pub(super) log_limit: &'a LogLimit,
+    /// The counter of failed logins, or that of failed renewals.
+    pub(super) failures: &'a AtomicU64,
     /// The mechanism that the client has chosen so far.
     pub(super) mechanism: Option<&'static str>,
     pub(super) is_logged: bool,
@@ -330,8 +333,8 @@ impl<'a> Login<'a> {
 
     fn log(&mut self, rejection: &Rejection) {
         if !std::mem::replace(&mut self.is_logged, true) {
-            record_failure(self.service, self.session, rejection);
-            log_failure(self.session, self.log_limit, self.mechanism, rejection);
+            let failed = failed_login(self.session, self.mechanism, rejection);
+            failed.report(Some(self.failures), self.service.activity(), self.log_limit);
         }
     }
 }
@@ -345,36 +348,26 @@ pub(super) fn log_expiry(
 ) {
     let rejection = Rejection::because("the session has expired, and was not renewed");
     let rejection = rejection.of_user(session.principal.name());
-    record_failure(service, session, &rejection);
-    log_failure(session, limit, Some(ended.mechanism), &rejection);
+    // As in Kafka, this is not counted: the client has presented nothing wrong.
+    failed_login(session, Some(ended.mechanism), &rejection).report(
+        None,
+        service.activity(),
+        limit,
+    );
 }
 
-/// Records a failed login for the console.
-fn record_failure(service: &dyn Service, session: &Session, why: &Rejection) {
-    let activity = service.activity().filter(|it| it.is_recording());
-    let Some((activity, mut client)) =
-        activity.and_then(|it| Some((it, RefusedClient::of(session)?)))
-    else {
-        return;
-    };
-    // The cause may show whether a user exists, so it is not for all anonymous clients to see.
-    client.principal = None;
-    if let Some(user) = why.user.as_deref().filter(|_| why.is_user_known) {
-        client.user = shorten(user, NAME_BYTES_MAX);
-    }
-    let refused = Refused {
-        error: Some(ErrorCode::SaslAuthenticationFailed),
-        ..Refused::because(&why.cause)
-    };
-    activity.record(&client, refused);
-}
-
-fn log_failure(session: &Session, limit: &LogLimit, mechanism: Option<&str>, why: &Rejection) {
-    if let Some(line) = limit.admit() {
-        let Session { listener, peer, .. } = session;
-        let (user, cause) = (why.user.as_deref(), &*why.cause);
-        let omitted = line.omitted;
-        warn!(%listener, %peer, mechanism, user, cause, omitted, "Failed authentication");
+fn failed_login<'a>(
+    session: &'a Session,
+    mechanism: Option<&'static str>,
+    rejection: &'a Rejection,
+) -> FailedLogin<'a> {
+    FailedLogin {
+        listener: &session.listener,
+        service: None,
+        peer: session.peer,
+        client: RefusedClient::of(session),
+        stage: Stage::Sasl(mechanism),
+        rejection,
     }
 }
 

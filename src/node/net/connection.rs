@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -22,6 +22,7 @@ use super::authenticate::{
 };
 use super::budget::{RequestBudget, ReservedBytes};
 use super::buffers::return_read_buffer;
+use super::failed_login::{FailedLogin, Stage};
 use super::handshake::{self, HandshakeError};
 use super::memory_pool::Reservation;
 use super::receive::{Socket, describe_bad_frame, read_available, release_buffer};
@@ -29,6 +30,7 @@ use super::registry::ConnectionGuard;
 use super::stats::ListenerStats;
 use super::transport::Transport;
 use super::{CloseConnection, EncodedReply, Received, Service};
+use barnabas_authentication::sasl::step::Rejection;
 use barnabas_authentication::tls::ListenerTls;
 use barnabas_base::logging::{debug, warn};
 use barnabas_os::log_limit::LogLimit;
@@ -138,6 +140,20 @@ impl ListenerContext {
     }
 
     #[cold]
+    fn report_tls_failure(&self, session: &Session, cause: &str) {
+        let failed = FailedLogin {
+            listener: &session.listener,
+            service: None,
+            peer: session.peer,
+            client: Some(RefusedClient::unidentified(session.peer.ip())),
+            stage: Stage::Tls,
+            rejection: &Rejection::because(cause.to_owned()),
+        };
+        let count = Some(&self.stats.failed_logins);
+        failed.report(count, self.service.activity(), &self.log_limit);
+    }
+
+    #[cold]
     fn refuse_frame(&self, session: &Session, bad: BadFrame) -> CloseConnection {
         let cause = describe_bad_frame(bad, FRAME_LIMITS);
         if let Some(activity) = self.service.activity() {
@@ -219,16 +235,6 @@ pub(super) async fn serve_connection(
     }
 }
 
-/// A client that only connects and leaves has not failed to log in.
-fn count_login(result: &Result<(), EndReason>, successes: &AtomicU64, failures: &AtomicU64) {
-    let counter = match result {
-        Ok(()) => successes,
-        Err(EndReason::ClosedByServer(_) | EndReason::NotAuthenticated) => failures,
-        Err(EndReason::Disconnected(_) | EndReason::ServerStopped) => return,
-    };
-    counter.fetch_add(1, Ordering::Relaxed);
-}
-
 fn log_end(session: &Session, end: &EndReason) {
     let Session { listener, peer, .. } = session;
     match end {
@@ -290,20 +296,16 @@ impl Connection {
             Ok(()) => self.log_in(None).await,
             failed => failed,
         };
-        let stats = &self.context.stats;
-        count_login(&identified, &stats.logins, &stats.failed_logins);
         let Err(end) = identified else {
+            self.context.stats.logins.fetch_add(1, Ordering::Relaxed);
             return true;
         };
         match &end {
             EndReason::ClosedByServer(CloseConnection { cause, .. }) => {
-                self.context.record_refusal(self.session.peer, cause);
-                if let Some(line) = self.context.log_limit.admit() {
-                    let (Session { listener, peer, .. }, omitted) = (&*self.session, line.omitted);
-                    warn!(%listener, %peer, client = "unknown", cause, omitted, "connection closed");
-                }
+                self.context.report_tls_failure(&self.session, cause);
             }
             EndReason::NotAuthenticated => {}
+            // A client that only connects and leaves has not failed to log in.
             EndReason::Disconnected(_) | EndReason::ServerStopped => {
                 log_end(&self.session, &end);
                 return false;
@@ -334,6 +336,10 @@ impl Connection {
             authentication,
             session: &self.session,
             log_limit: &context.log_limit,
+            failures: match renewal {
+                Some(_) => &context.stats.failed_renewals,
+                None => &context.stats.failed_logins,
+            },
             mechanism: None,
             is_logged: false,
         };
@@ -377,9 +383,10 @@ impl Connection {
         };
         let renewed = self.log_in(Some(renewal)).await;
         self.guard.set_session(&self.session);
+        renewed?;
         let stats = &self.context.stats;
-        count_login(&renewed, &stats.renewed_logins, &stats.failed_renewals);
-        renewed
+        stats.renewed_logins.fetch_add(1, Ordering::Relaxed);
+        Ok(())
     }
 
     async fn accept_tls(&mut self) -> Result<(), EndReason> {

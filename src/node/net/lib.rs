@@ -8,6 +8,7 @@
 //! - `activity`: the clients and the latest refusals, for the console.
 //! - `connection`: the task that serves one connection.
 //! - `authenticate`: the SASL login of a connection.
+//! - `failed_login`: counts and logs a failed authentication, also for the HTTP ports.
 //! - `receive`: reads frames.
 //! - `budget`: the memory and the number of requests that all connections share.
 //! - `memory_limits`: the shares in the memory of a node.
@@ -27,6 +28,7 @@ pub mod authenticate;
 pub mod budget;
 mod buffers;
 mod connection;
+pub mod failed_login;
 mod handshake;
 mod limits;
 pub mod listener;

@@ -17,8 +17,9 @@ pub struct ListenerStats {
     pub accepted: AtomicU64,
     /// The connections that were closed at once because of a limit for their address.
     pub rejected: AtomicU64,
-    /// The connections whose client has passed TLS and SASL, or has failed in one of them.
+    /// The connections whose client has passed TLS and SASL.
     pub logins: AtomicU64,
+    /// The failures in TLS or SASL, also on the HTTP ports that use this listener's logins.
     pub failed_logins: AtomicU64,
     pub renewed_logins: AtomicU64,
     pub failed_renewals: AtomicU64,

@@ -17,7 +17,7 @@ use barnabas_base::{LockId, NodeId, ProducerId, Uuid};
 use barnabas_config::login_listener::LoginListener;
 use barnabas_config::options::Options;
 use barnabas_config::{BrokerConfig, ConfigError, Membership};
-use barnabas_http::{Logins, NodeView};
+use barnabas_http::{Logins, NodeView, PortRefusals};
 use barnabas_net::authenticate::Authentication;
 use barnabas_os::tasks::Tasks;
 use barnabas_os::workers::WorkerPool;
@@ -84,13 +84,12 @@ impl NodeParts {
             )));
         }
         Ok(Logins {
-            service,
+            refusals: PortRefusals::new(service, &listener.name, &self.view),
             options: self.options.clone(),
             listener,
             select,
             tls: self.tls.clone(),
             sasl: sasl.map(|sasl| Authentication { sasl, stored }),
-            log_limit: Default::default(),
         })
     }
 

@@ -63,7 +63,7 @@ fn a_session_ends_with_a_logout_or_a_new_password() {
         stranger.failure("login", json!({"user": "ann", "password": ["guess"]})),
         "invalid"
     );
-    broker.wait_for_log("a login at the console has failed");
+    broker.wait_for_log("Failed authentication");
     let (first, second) = (stranger.log_in(ann()), stranger.log_in(ann()));
     first.call("logout", json!({}));
     assert_eq!(first.failure("topics", json!({})), "login_needed");

@@ -88,7 +88,7 @@ fn users_get_what_the_acls_of_topics_allow() {
             (401, 401)
         );
     }
-    broker.wait_for_log("a login at the schema registry has failed");
+    broker.wait_for_log("Failed authentication");
 
     assert_eq!(ann.register("orders-value", r#""int""#), 1);
     assert_eq!(admin.register("salaries-value", r#""long""#), 2);

@@ -6,6 +6,7 @@ mod an_openid_provider_issues_tokens;
 mod clients_keep_to_their_quotas;
 mod clients_log_in;
 mod clients_use_tls;
+mod every_port_reports_failed_logins;
 mod issuers_have_their_habits;
 mod key_stores_are_used_and_renewed;
 mod listeners_change_at_run_time;

@@ -32,6 +32,15 @@ pub struct Response {
     pub body: Bytes,
 }
 
+impl Response {
+    /// The message of a refusal; empty for any other response.
+    pub fn error_message(&self) -> String {
+        let body = Json::parse(&String::from_utf8_lossy(&self.body)).ok();
+        let message = body.as_ref().and_then(|it| it.text_at("message"));
+        message.unwrap_or_default().to_owned()
+    }
+}
+
 impl From<Error> for Response {
     fn from(error: Error) -> Self {
         Self {

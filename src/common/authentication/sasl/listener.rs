@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use super::credentials::StoredCredentials;
 use super::oauth::{self, KeyStatus, TokenCheck};
 use super::plain::{self, Passwords};
-use super::scram::{Challenged, check_password};
+use super::scram::{Challenged, UNKNOWN_USER, check_password};
 use super::step::{Identity, Rejection, Step};
 use barnabas_base::logging::warn;
 use barnabas_config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
@@ -109,25 +109,33 @@ impl ListenerSasl {
     }
 
     /// Checks a password of HTTP with each mechanism that has passwords. This blocks for milliseconds.
+    /// A rejection comes from the first mechanism that has the user, and with the name of that one.
     pub fn check_password(
         &self,
         stored: &dyn StoredCredentials,
         name: &str,
         password: &str,
-    ) -> Result<Identity, Rejection> {
-        let mut result = Err(Rejection::because(
-            "the listener has no mechanism with passwords",
-        ));
+    ) -> Result<Identity, (Option<&'static str>, Rejection)> {
+        let mut known = None;
         for enabled in &self.mechanisms {
-            result = result.or_else(|earlier| match &enabled.check {
+            let checked = match &enabled.check {
                 Check::Plain(passwords) => passwords.check(&plain::message(name, password)),
                 Check::Scram(mechanism) => {
                     check_password(*mechanism, stored, (name, password), clock::wall_ms())
                 }
-                Check::OAuth(_) => Err(earlier),
-            });
+                Check::OAuth(_) => continue,
+            };
+            match checked {
+                Ok(identity) => return Ok(identity),
+                Err(why) if [plain::UNKNOWN_USER, UNKNOWN_USER].contains(&&*why.cause) => {}
+                Err(why) if known.is_none() => known = Some((Some(enabled.name()), why)),
+                Err(_) => {}
+            }
         }
-        result
+        Err(known.unwrap_or_else(|| {
+            let cause = "no mechanism of the listener has a password for this user";
+            (None, Rejection::because(cause).of_user(name))
+        }))
     }
 
     /// Checks a bearer token of HTTP.

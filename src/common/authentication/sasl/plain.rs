@@ -10,6 +10,8 @@ use super::step::{Identity, Rejection};
 use barnabas_config::OptionValues;
 use barnabas_security::principal::Principal;
 
+pub(super) const UNKNOWN_USER: &str = "the JAAS entry of the listener has no such user";
+
 /// The users of a listener. Digests have one length, so a comparison does not show a password's.
 pub(super) struct Passwords(HashMap<String, Digest>);
 
@@ -38,7 +40,7 @@ impl Passwords {
         let (given, expected) = (hash(password), self.0.get(name));
         let is_equal = verify_slices_are_equal(given.as_ref(), expected.unwrap_or(&given).as_ref());
         let cause = match (expected, is_equal) {
-            (None, _) => Some("the JAAS entry of the listener has no such user"),
+            (None, _) => Some(UNKNOWN_USER),
             (Some(_), Err(_)) => Some("the password is wrong"),
             (Some(_), Ok(())) => None,
         };

@@ -127,7 +127,7 @@ impl Challenged {
     }
 }
 
-const UNKNOWN_USER: &str = "no user of this name has a credential for the mechanism";
+pub(super) const UNKNOWN_USER: &str = "no user of this name has a credential for the mechanism";
 
 /// The salt and the iterations for a challenge, and what the proof must match.
 type Found = Result<(Vec<u8>, u32, Expected), &'static str>;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::recording::start;
 use super::visibility::{is_restricted, may_read, may_see};
 use crate::context::{NodeContext, RequestContext};
-use barnabas_net::activity::{RefusalEntry, Refused};
+use barnabas_net::activity::{RefusalEntry, SCHEMA_REGISTRY};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_security::acl::Resource;
 
@@ -43,7 +43,7 @@ pub(crate) fn refusals(ctx: &RequestContext) -> Value {
             "count": entry.count,
             "api": refused.api,
             "error": refused.error.map(ErrorCode::name),
-            "reason": reason(ctx, refused),
+            "reason": reason(ctx, entry),
             "host": client.host.to_string(),
             "user": &*client.user,
             "clientId": client.client_id.as_deref(),
@@ -59,16 +59,22 @@ pub(crate) fn refusals(ctx: &RequestContext) -> Value {
 }
 
 /// The message if it reveals no hidden name, and else the default one.
-fn reason<'a>(ctx: &NodeContext, refused: &'a Refused) -> &'a str {
+fn reason<'a>(ctx: &NodeContext, entry: &'a RefusalEntry) -> &'a str {
+    let refused = &entry.refused;
     let is_open = match (refused.api, refused.error) {
         (None, _) => true,
         // Such a message is about one batch for the topic of the entry.
         (Some("Produce"), Some(_)) => refused.topic.is_some(),
+        // The user has got this message in the response.
+        (Some(SCHEMA_REGISTRY), _) => {
+            entry.client.principal.as_ref() == Some(&ctx.session.principal)
+        }
         (Some(_), error) => error.is_some_and(|it| WITH_OPEN_MESSAGE.contains(&it)),
     };
     match (refused.message.as_deref(), refused.error) {
         (Some(message), _) if is_open || may_read(ctx, message) => message,
         (_, Some(error)) => error.message(),
+        (_, None) if refused.api == Some(SCHEMA_REGISTRY) => "the registry has refused a request",
         (_, None) => "the request has failed, and its connection was closed",
     }
 }

@@ -122,7 +122,7 @@ metrics! {
         RejectedConnections: Counter "barnabas_rejected_connections_total" [listener];
         /// Connections that have completed TLS and SASL, on listeners with one of these.
         Logins: Counter "kafka_server_socket_server_metrics_successful_authentication_total" [listener];
-        /// Connections that have failed in TLS or SASL.
+        /// Failures in TLS or SASL, also at a console or a registry with the logins of this listener.
         FailedLogins: Counter "kafka_server_socket_server_metrics_failed_authentication_total" [listener];
         /// SASL sessions that were renewed.
         RenewedLogins: Counter "kafka_server_socket_server_metrics_successful_reauthentication_total" [listener];
