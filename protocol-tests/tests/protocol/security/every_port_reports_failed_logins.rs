@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use protocol_tests::console::{Console, rows};
-use protocol_tests::metrics::MetricsEndpoint;
+use protocol_tests::metrics::{MetricsEndpoint, commit};
 use protocol_tests::registry::Registry;
 use protocol_tests::users::create_user;
 use protocol_tests::wire::{Connection, api_versions, frame};
@@ -113,4 +113,25 @@ fn a_failure_in_tls_is_reported_on_each_port() {
     ] {
         assert_logged(&broker, fields);
     }
+}
+
+#[test]
+fn the_audit_line_of_a_reset_in_the_console_names_the_group() {
+    skip_unless_barnabas!();
+    let (broker, console) = Console::start(&[("offsets.topic.num.partitions", "1")]);
+    let mut client = Connection::open(&broker);
+    client.create_topic("t", 1);
+    client.produce("t", -1, &[b"a", b"b"]);
+    commit(&mut client, "billing", "t", 2);
+    let plan = console.call("plan-reset", json!({"id": "billing", "to": "earliest"}));
+    console.call(
+        "reset-offsets",
+        json!({"id": "billing", "changes": plan["changes"]}),
+    );
+    // The commit of the client has no such line.
+    let line = broker.wait_for_log("reset an offset of a group");
+    assert!(
+        line.contains(r#"resource="billing" key="t-0" new="0""#),
+        "{line}"
+    );
 }

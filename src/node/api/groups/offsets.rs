@@ -54,8 +54,30 @@ pub(crate) async fn commit(
 ) -> Result<Reply<OffsetCommitResponse>, Refusal> {
     let topics_by = TopicsBy::id_from_version(10, &ctx);
     let codes = commit_offsets(&ctx, &request, topics_by, std::future::ready(Ok(None))).await?;
+    if !ctx.session.has_connection() {
+        log_reset(&ctx, &request, &codes);
+    }
     let response = commit_response(&request, |topic, partition| codes[topic][partition]);
     Ok(response.into())
+}
+
+/// Logs a commit of the console, which is always a reset. That of a tool looks like a consumer's.
+#[cold]
+fn log_reset(ctx: &RequestContext, request: &OffsetCommitRequest, codes: &[Vec<ErrorCode>]) {
+    let mut changes = Vec::new();
+    for (topic, codes) in request.topics.iter().zip(codes) {
+        let by_id = ctx.image().topics.topic_by_id(topic.topic_id);
+        let name = by_id.map_or(topic.name.as_str(), |it| &it.name);
+        for (partition, code) in topic.partitions.iter().zip(codes) {
+            if *code == ErrorCode::None {
+                let change = Change::new("reset an offset of a group", &request.group_id)
+                    .with_key(format_args!("{name}-{}", partition.partition_index))
+                    .with_new(Some(partition.committed_offset));
+                changes.push(change);
+            }
+        }
+    }
+    ctx.requester().log(changes);
 }
 
 /// How a request names its topics.
