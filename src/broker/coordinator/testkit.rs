@@ -181,7 +181,7 @@ impl TestGroupNode {
         for record in new_topic_records(GROUP_METADATA_TOPIC, OFFSETS_TOPIC_ID, 1) {
             image.replay(&record).unwrap();
         }
-        replicas.load_logs(&Arc::new(image.clone()));
+        replicas.load_logs(&Arc::new(image.clone()), &|_| false);
         let tasks = Tasks::new();
         Self {
             groups: Arc::new(new_coordinator(&image, &options, &replicas, &tasks)),

@@ -19,6 +19,7 @@
 //! - `raft/`: a controller, which runs openraft
 //! - `view`: what the rest of the node can read and ask
 //! - `fetches`: serves the log to brokers, and to voters that run Apache Kafka
+//! - `removed_topics`: finds the deletions of topics in the log
 //! - `changes/`: adds, removes and moves voters
 //! - `second_cluster`: stops a voter that has founded another cluster on an empty disk
 //! - `driver`: the thread that runs the part of a controller or of a broker
@@ -43,6 +44,7 @@ mod metadata_loader;
 mod observer;
 mod progress;
 mod raft;
+mod removed_topics;
 mod repair;
 mod rpc;
 mod second_cluster;

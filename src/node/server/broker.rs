@@ -1,5 +1,6 @@
 //! The broker of a node: it registers, opens its logs, is unfenced, and then serves clients.
 
+use std::cell::LazyCell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,6 +28,7 @@ use barnabas_log::dirs::LogDirs;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_os::clock;
 use barnabas_os::tasks::{self, Tasks};
+use barnabas_quorum::{PublishedImage, QuorumView};
 use barnabas_replica::manager::ReplicaManager;
 
 const LOGGER: &str = "barnabas::server::broker";
@@ -93,7 +95,8 @@ impl Broker {
         let mut lifecycle =
             Lifecycle::start(node, channel, epoch, replicas.clone(), cut_off.clone());
 
-        let image = node.applied.borrow().image.clone();
+        let applied = node.applied.borrow().clone();
+        let image = applied.image.clone();
         // A stored option can make a listener ask for certificates.
         node.options
             .current()
@@ -104,7 +107,7 @@ impl Broker {
         warn_of_settings(node, route, &image);
         let tiered =
             tiered::create(node, route, &services, &brokers, &listeners.advertised).await?;
-        load_logs(&replicas, image.clone(), tiered.is_some()).await?;
+        load_logs(&replicas, node.quorum.clone(), applied, tiered.is_some()).await?;
         disks::watch_log_dirs(node, &replicas);
         replicas.start_background_tasks(&node.tasks);
         if let Some(tiered) = &tiered {
@@ -220,13 +223,16 @@ fn warn_of_settings(node: &NodeParts, route: &ControllerRoute, image: &MetadataI
 
 async fn load_logs(
     replicas: &Arc<ReplicaManager>,
-    image: Arc<MetadataImage>,
+    quorum: QuorumView,
+    PublishedImage { image, end_offset }: PublishedImage,
     has_store: bool,
 ) -> Result<(), Fault> {
     let loading = replicas.clone();
     let loaded = tasks::spawn_blocking(move || {
         tiered::check_remote_records(loading.dirs(), &image, has_store)?;
-        loading.load_logs(&image);
+        // Only a log whose topic is not in the image causes this search.
+        let removed = LazyCell::new(|| quorum.removed_topics(end_offset));
+        loading.load_logs(&image, &|id| removed.contains(&id));
         Ok(())
     });
     let crashed = |_| Err("opening the logs crashed, which is a bug".to_owned());

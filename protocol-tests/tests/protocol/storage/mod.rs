@@ -13,6 +13,7 @@ mod kafka_log_directories_are_usable;
 mod log_directory_tools_match_kafka;
 mod lost_writes_leave_no_holes;
 mod metadata_outlasts_a_full_disk;
+mod missed_deletions_are_completed;
 mod missing_partition_directories_are_created;
 mod replicas_move_between_log_directories;
 mod reported_storage_bugs_are_absent;

@@ -170,6 +170,14 @@ impl LogDirs {
             .collect()
     }
 
+    /// The partitions with a damaged log, and its topic id if that could be read.
+    pub fn topics_of_damaged_logs(&self) -> Vec<(TopicPartition, Option<TopicId>)> {
+        let all = self.damaged.read();
+        all.iter()
+            .map(|(name, log)| (name.clone(), log.partition_dir.topic_id))
+            .collect()
+    }
+
     /// Renames a damaged log to `-delete`. The caller removes the returned directory.
     pub fn delete_damaged(&self, partition: &TopicPartition) -> Option<DeletedDir> {
         let log = self.damaged.write().remove(partition)?;

@@ -70,7 +70,7 @@ async fn violations_in_a_log_are_reported_once_and_leave_its_directory_online() 
 async fn a_shutdown_just_after_a_violation_is_not_clean() {
     let dir = TempDir::new();
     let (manager, id) = open(dir.path());
-    manager.load_logs(&image(id, &[ME], &[]));
+    manager.load_logs(&image(id, &[ME], &[]), &|_| false);
     let violation = Invariant::EpochsRise.check_order(1, 0).unwrap_err();
     manager.partition(TOPIC, 0).unwrap().stop(violation);
     manager.close_logs(7);
@@ -84,7 +84,7 @@ async fn expect_stop_after(bug: fn(&Partition)) {
     let dir = TempDir::new();
     {
         let (manager, id) = open_boxed(dir.path());
-        manager.load_logs(&image(id, &[ME], &[]));
+        manager.load_logs(&image(id, &[ME], &[]), &|_| false);
         let partition = manager.partition(TOPIC, 0).unwrap();
         append(&partition).await.unwrap();
         let offsets = partition.offsets();
@@ -110,7 +110,7 @@ async fn expect_stop_after(bug: fn(&Partition)) {
     let (manager, id) = open_boxed(dir.path());
     // The start recovers the log, which was not closed.
     assert_eq!(manager.dirs().dirs()[0].clean_broker_epoch(), None);
-    manager.load_logs(&image(LOST, &[ME], &[]));
+    manager.load_logs(&image(LOST, &[ME], &[]), &|_| false);
     assert_eq!(reported(&manager), Some(id));
     let partition = manager.partition(TOPIC, 0).unwrap();
     assert_eq!(append(&partition).await.unwrap(), 1);

@@ -81,7 +81,7 @@ fn may_be_unfenced(manager: &ReplicaManager) -> bool {
 /// Leaves a log with one committed record that is not flushed.
 fn write_and_crash(root: &Path) {
     let (manager, id) = open(root);
-    manager.load_logs(&image(id, &[ME], &[]));
+    manager.load_logs(&image(id, &[ME], &[]), &|_| false);
     let partition = manager.partition(TOPIC, 0).unwrap();
     let appended = partition.with_log(|log| log.append(&batch(1, 100), client_append(0)));
     appended.unwrap();
@@ -104,7 +104,7 @@ fn a_removed_segment_is_a_lost_log_but_one_that_a_power_loss_emptied_is_not() {
         // A crash before the report does not hide the loss.
         for _ in 0..2 {
             let (manager, id) = open(dir.path());
-            manager.load_logs(&image(id, isr, &[]));
+            manager.load_logs(&image(id, isr, &[]), &|_| false);
             assert_eq!(reported(&manager), is_removed.then_some(EMPTY));
             assert_eq!(manager.partition(TOPIC, 0).is_none(), is_removed);
         }
@@ -115,7 +115,7 @@ fn a_removed_segment_is_a_lost_log_but_one_that_a_power_loss_emptied_is_not() {
 fn an_eligible_replica_copies_its_lost_log_and_is_empty_until_it_is_in_sync() {
     let dir = TempDir::new();
     let (manager, id) = open(dir.path());
-    manager.load_logs(&image(EMPTY, &[OTHER], &[ME]));
+    manager.load_logs(&image(EMPTY, &[OTHER], &[ME]), &|_| false);
     assert!(manager.partition(TOPIC, 0).is_some());
     assert!(may_be_unfenced(&manager));
     apply(&manager, &image(EMPTY, &[], &[ME, OTHER]));
@@ -129,7 +129,7 @@ fn an_eligible_replica_copies_its_lost_log_and_is_empty_until_it_is_in_sync() {
 fn a_stop_during_the_copy_does_not_count_as_clean() {
     let dir = TempDir::new();
     let (manager, _) = open(dir.path());
-    manager.load_logs(&image(EMPTY, &[OTHER], &[ME]));
+    manager.load_logs(&image(EMPTY, &[OTHER], &[ME]), &|_| false);
     manager.close_logs(7);
     let (manager, _) = open(dir.path());
     assert_eq!(manager.dirs().dirs()[0].clean_broker_epoch(), Some(-1));
@@ -140,7 +140,7 @@ fn a_broker_stays_fenced_until_the_metadata_names_a_log_that_is_back() {
     let dir = TempDir::new();
     write_and_crash(dir.path());
     let (manager, id) = open(dir.path());
-    manager.load_logs(&image(EMPTY, &[], &[ME]));
+    manager.load_logs(&image(EMPTY, &[], &[ME]), &|_| false);
     assert_eq!(reported(&manager), Some(id));
     assert!(!may_be_unfenced(&manager));
     apply(&manager, &image(id, &[], &[ME]));

@@ -98,7 +98,7 @@ impl TestNode {
         let (config, _) = BrokerConfig::from_properties(&properties).unwrap();
         let registered = registered.unwrap_or_else(|| dirs.dirs()[0].id());
         let manager = ReplicaManager::new(ME, Arc::new(Options::new(config)), dirs);
-        manager.load_logs(&image(registered, epoch));
+        manager.load_logs(&image(registered, epoch), &|_| false);
         Self {
             manager,
             tasks: Tasks::new(),

@@ -23,10 +23,17 @@ use barnabas_os::clock;
 
 const LOGGER: &str = "barnabas::replica::dirs::startup";
 
+/// Whether a log with this topic id belongs to a topic that was certainly deleted.
+type IsDeleted<'a> = &'a dyn Fn(Option<TopicId>) -> bool;
+
 impl ReplicaManager {
-    /// Opens all existing logs and creates the partitions of this node. Other logs are set aside as
-    /// stray. Blocks on disk I/O.
-    pub fn load_logs(&self, image: &Arc<MetadataImage>) {
+    /// Opens all existing logs and creates the partitions of this node. Other logs are deleted if
+    /// `was_removed` proves the deletion of their topic, and else set aside as stray. Blocks on disk
+    /// I/O.
+    pub fn load_logs(&self, image: &Arc<MetadataImage>, was_removed: &dyn Fn(TopicId) -> bool) {
+        let is_deleted = |id: Option<TopicId>| {
+            id.is_some_and(|id| image.topics.topic_by_id(id).is_none() && was_removed(id))
+        };
         let started = clock::now();
         let configs = Mutex::new(HashMap::new());
         let log_config = |name: &TopicPartition| {
@@ -61,10 +68,11 @@ impl ReplicaManager {
         }
         self.handle_failed_dirs(loaded.failed);
         for duplicate in loaded.duplicates {
-            self.resolve_duplicate_log(image, duplicate);
+            self.resolve_duplicate_log(image, duplicate, &is_deleted);
         }
         let resumable_moves = self.open_future_logs(image, loaded.futures);
-        let strays = self.set_aside_stray_logs(image);
+        let mut strays = self.delete_logs_of_deleted_topics(&is_deleted);
+        strays.extend(self.set_aside_stray_logs(image));
         self.find_lost_logs(image, &strays);
         self.update_partitions(image, image.partitions_on_broker(self.node).collect(), None);
         self.handle_failed_dirs(self.dirs.correct_checkpoints());
@@ -83,6 +91,38 @@ impl ReplicaManager {
             logs = self.dirs.logs().len(),
             duration_ms, "the logs are open"
         );
+    }
+
+    /// Completes the deletions that this node has missed, or that a crash has undone. Returns their
+    /// partitions.
+    fn delete_logs_of_deleted_topics(&self, is_deleted: IsDeleted<'_>) -> HashSet<TopicPartition> {
+        let mut deleted = HashSet::new();
+        for (name, log) in self.dirs.logs() {
+            if is_deleted(log.topic_id) {
+                match self.dirs.delete(&name) {
+                    Ok(Some(dir)) => self.delete_dir_later(dir),
+                    Ok(None) => {}
+                    Err(fault) => self.background.report_fault(&name, &fault),
+                }
+                deleted.insert(name);
+            }
+        }
+        for (name, topic_id) in self.dirs.topics_of_damaged_logs() {
+            if is_deleted(topic_id)
+                && let Some(dir) = self.dirs.delete_damaged(&name)
+            {
+                self.delete_dir_later(dir);
+                deleted.insert(name);
+            }
+        }
+        if !deleted.is_empty() {
+            info!(logs = deleted.len(), "deleting the logs of deleted topics");
+            // New logs may get the same names.
+            for dir in self.dirs.dirs() {
+                self.handle_failed_dirs(Vec::from_iter(self.dirs.sync(&dir)));
+            }
+        }
+        deleted
     }
 
     fn set_aside_stray_logs(&self, image: &MetadataImage) -> HashSet<TopicPartition> {
@@ -104,7 +144,12 @@ impl ReplicaManager {
     /// the process ended while a move replaced one log with the other, or when a directory failed
     /// at that moment. The log with the later leader epoch wins, then the one with the higher end
     /// offset.
-    fn resolve_duplicate_log(&self, image: &MetadataImage, duplicate: LogHandle) {
+    fn resolve_duplicate_log(
+        &self,
+        image: &MetadataImage,
+        duplicate: LogHandle,
+        is_deleted: IsDeleted<'_>,
+    ) {
         let topic_partition = duplicate.log.lock().partition().clone();
         let Some(present) = self.dirs.log(&topic_partition) else {
             self.dirs.replace_log(&topic_partition, duplicate);
@@ -133,7 +178,7 @@ impl ReplicaManager {
         let is_done = Some(used.dir.id()) == registered;
         self.dirs.replace_log(&topic_partition, used);
         let mut log = other.log.lock();
-        let deleted = match is_done {
+        let deleted = match is_done || is_deleted(other.topic_id) {
             true => other.dir.delete(&mut log).map(Some),
             false => other.dir.mark_stray(&mut log).map(|()| None),
         };
