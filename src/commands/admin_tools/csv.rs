@@ -20,7 +20,7 @@ pub(crate) struct Mistake {
 }
 
 /// Returns what `interpret` makes of the rows, with the first separator for which it succeeds. The
-/// error is that for the most frequent separator.
+/// error is that for the separator that has got furthest, or else for the most frequent one.
 pub(crate) fn parse<T>(
     text: &str,
     interpret: impl Fn(Vec<Row>) -> Result<T, Mistake>,
@@ -32,10 +32,19 @@ pub(crate) fn parse<T>(
     let mut separators = SEPARATORS;
     separators.sort_by_key(|it| std::cmp::Reverse(text.matches(*it).count()));
     let read = |separator| interpret(split(&text, separator, 1)?);
-    read(separators[0]).or_else(|mistake| {
-        let mut others = separators[1..].iter();
-        others.find_map(|it| read(*it).ok()).ok_or(mistake)
-    })
+    separators[1..]
+        .iter()
+        .fold(read(separators[0]), |so_far, it| {
+            so_far.or_else(|earlier| {
+                read(*it).map_err(|next| {
+                    if next.line > earlier.line {
+                        next
+                    } else {
+                        earlier
+                    }
+                })
+            })
+        })
 }
 
 /// Reads Excel's first line `sep=;`, and returns the other lines too.

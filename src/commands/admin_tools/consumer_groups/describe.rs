@@ -17,7 +17,7 @@ use barnabas_tool_support::output::Width::{Fit, Fixed};
 use barnabas_tool_support::output::{print_line, print_table};
 
 /// What stands in a cell without a value.
-const MISSING: &str = "-";
+pub(super) const MISSING: &str = "-";
 
 pub(super) async fn describe(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
     let is_verbose = options.has("verbose");

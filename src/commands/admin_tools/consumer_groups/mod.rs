@@ -12,6 +12,7 @@
 //! - `failure`: why an action fails.
 //! - `json`: the documents of `--json`.
 //! - `plan`: offsets as comma-separated values.
+//! - `printed`: reads offsets from the documents and the tables of the tools.
 
 pub(super) mod arguments;
 pub(super) mod delete;
@@ -22,6 +23,7 @@ pub(super) mod json;
 pub(super) mod list;
 pub(super) mod partitions;
 pub(super) mod plan;
+mod printed;
 pub(super) mod reset;
 pub(super) mod specs;
 

@@ -1,13 +1,16 @@
 //! New offsets of groups as comma-separated values, for `--export` and `--from-file`: lines of topic,
 //! partition and offset, with the group before them unless the command line has a single one.
+//! `--from-file` also reads the output of `--describe`.
 //!
-//! Each row of a file has its effect, or a warning or an error names its line.
+//! Each row with an offset has its effect, or a warning or an error names its line.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
 
+use super::describe::MISSING;
 use super::partitions::partitions_of;
+use super::printed::{self, AlignedTable};
 use crate::admin::exception;
 use crate::csv::{self, Mistake, Row};
 use crate::json_output;
@@ -39,6 +42,9 @@ const TITLES: [&[&str]; 4] = [
     &["offset", "newoffset"],
 ];
 
+/// The titles of the offset in a table of `--describe`, which count if there is no new offset.
+const DESCRIBED_TITLES: &[&str] = &["currentoffset", "startoffset"];
+
 /// Without that title, the rows of other groups would change the selected one.
 const UNTITLED_GROUP: &str = "the column of the groups needs the title \"group\"";
 
@@ -50,11 +56,13 @@ pub(crate) struct Plan {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-struct PlannedOffset {
-    line: usize,
-    group: String,
-    partition: Partition,
-    offset: i64,
+pub(super) struct PlannedOffset {
+    pub(super) line: usize,
+    pub(super) group: String,
+    pub(super) partition: Partition,
+    pub(super) offset: i64,
+    /// Whether the row comes from `--describe`.
+    pub(super) is_described: bool,
 }
 
 impl Plan {
@@ -77,6 +85,12 @@ impl Plan {
         let mut offsets = BTreeMap::new();
         offsets.extend(rows.map(|row| (row.partition.clone(), row.offset)));
         offsets
+    }
+
+    /// The groups whose description the file has. They may be lost by now.
+    pub(super) fn described_groups(&self) -> impl Iterator<Item = &String> {
+        let rows = self.rows.iter().filter(|row| row.is_described);
+        rows.map(|row| &row.group)
     }
 
     /// Names the rows without effect on the selected groups. Returns an error if a partition does not
@@ -146,15 +160,22 @@ impl Plan {
 }
 
 fn parse(text: &str, single_group: Option<&str>) -> Result<Vec<PlannedOffset>, Mistake> {
+    if printed::is_json(text) {
+        return printed::read_json(text);
+    }
     csv::parse(text, |rows| {
-        let (mut planned, mut header) = (Vec::new(), None);
-        for row in rows {
+        let (mut planned, mut header, mut aligned) = (Vec::new(), None, None);
+        for mut row in rows.into_iter().filter(|it| !printed::is_remark(&it.cells)) {
             let line = row.line;
             let mistake = |cause| Mistake { line, cause };
+            aligned = AlignedTable::of_header(&row.cells).or(aligned);
+            if let Some(table) = &aligned {
+                row.cells = table.values(&row.cells).map_err(mistake)?;
+            }
             // Joined files have several headers.
             match Columns::of_header(&row.cells) {
                 Some(columns) => header = Some(columns.map_err(mistake)?),
-                None => planned.push(parse_row(&row, header, single_group).map_err(mistake)?),
+                None => planned.extend(parse_row(&row, header, single_group).map_err(mistake)?),
             }
         }
         Ok(planned)
@@ -169,6 +190,7 @@ struct Columns {
     partition: usize,
     offset: usize,
     count: usize,
+    is_described: bool,
 }
 
 impl Columns {
@@ -176,10 +198,15 @@ impl Columns {
     fn of_header(cells: &[String]) -> Option<Result<Self, String>> {
         let letters = |cell: &String| cell.to_lowercase().replace([' ', '-', '_', '.'], "");
         let cells = Vec::from_iter(cells.iter().map(letters));
-        let [group, topic, partition, offset] = TITLES.map(|titles| {
+        let find = |titles: &[&str]| {
             let found = cells.iter().enumerate();
             Vec::from_iter(found.filter_map(|(at, it)| titles.contains(&it.as_str()).then_some(at)))
-        });
+        };
+        let [group, topic, partition, mut offset] = TITLES.map(find);
+        let is_described = offset.is_empty();
+        if is_described {
+            offset = find(DESCRIBED_TITLES);
+        }
         match (&group[..], &topic[..], &partition[..], &offset[..]) {
             ([], [_], [_], [_]) if cells.iter().any(|it| it.contains("group")) => {
                 Some(Err(UNTITLED_GROUP.to_owned()))
@@ -190,9 +217,13 @@ impl Columns {
                 partition,
                 offset,
                 count: cells.len(),
+                is_described,
             })),
             (_, [_, ..], [_, ..], [_, ..]) => Some(Err(
                 "the header has two columns for the group, topic, partition or offset".to_owned(),
+            )),
+            (_, [_], [_], []) if !cells.iter().any(|it| it.parse::<i64>().is_ok()) => Some(Err(
+                "the header has no column offset, new-offset or current-offset".to_owned(),
             )),
             _ => None,
         }
@@ -206,15 +237,17 @@ impl Columns {
             partition: count - 2,
             offset: count - 1,
             count,
+            is_described: false,
         })
     }
 }
 
+/// Returns `None` for a described partition in which the group had no offset.
 fn parse_row(
     Row { line, cells }: &Row,
     header: Option<Columns>,
     single_group: Option<&str>,
-) -> Result<PlannedOffset, String> {
+) -> Result<Option<PlannedOffset>, String> {
     let count = cells.len();
     let columns = header.or_else(|| Columns::of_count(count));
     let Some(columns) = columns.filter(|it| count <= it.count) else {
@@ -230,6 +263,10 @@ fn parse_row(
         cell.map(String::as_str)
             .ok_or_else(|| format!("the {name} is missing"))
     };
+    let offset = cell(columns.offset, "offset")?;
+    if columns.is_described && offset == MISSING {
+        return Ok(None);
+    }
     let is_group = |(at, cell): (usize, &String)| {
         ![columns.topic, columns.partition, columns.offset].contains(&at)
             && single_group == Some(cell)
@@ -244,19 +281,20 @@ fn parse_row(
         })?,
     };
     let topic = cell(columns.topic, "topic")?.to_owned();
-    Ok(PlannedOffset {
+    Ok(Some(PlannedOffset {
         line: *line,
         group: group.to_owned(),
         partition: (
             topic,
             number("partition", cell(columns.partition, "partition")?)?,
         ),
-        offset: number("offset", cell(columns.offset, "offset")?)?,
-    })
+        offset: number("offset", offset)?,
+        is_described: columns.is_described,
+    }))
 }
 
 /// Refuses `1.000` and `1.2E+11`, whose meaning depends on the language or which have lost digits.
-fn number<N: std::str::FromStr>(name: &str, cell: &str) -> Result<N, String> {
+pub(super) fn number<N: std::str::FromStr>(name: &str, cell: &str) -> Result<N, String> {
     let parsed = cell.trim().parse();
     parsed.map_err(|_| format!("the {name} {cell:?} is not a whole number in plain digits"))
 }
@@ -328,6 +366,83 @@ mod tests {
             let mistake = parse(text, Some("g")).unwrap_err();
             assert!(mistake.cause.contains(cause), "{mistake:?}");
         }
+    }
+
+    const DESCRIBED: &str = "
+Consumer group 'night shift' has no active members.
+
+GROUP           TOPIC  PARTITION  CURRENT-OFFSET  LOG-END-OFFSET  LAG  CONSUMER-ID  HOST  CLIENT-ID
+night shift     t      0          5               9               4    -            -     -
+
+GROUP           TOPIC  PARTITION  CURRENT-OFFSET  LOG-END-OFFSET  LAG  CONSUMER-ID  HOST  CLIENT-ID
+a,b             t      0          -               9               -    x,y z-1      /h    x,y z
+a,b             t      1          7               9               2    -1           /h
+";
+
+    fn rows(text: &str) -> Vec<String> {
+        let rows = parse(text, None).unwrap().into_iter();
+        let text = |it: PlannedOffset| {
+            let (topic, index) = it.partition;
+            format!("{}: {}/{topic}/{index}/{}", it.line, it.group, it.offset)
+        };
+        rows.map(text).collect()
+    }
+
+    #[test]
+    fn a_description_is_read_as_printed_and_as_spreadsheets_save_it() {
+        let expected = ["5: night shift/t/0/5", "9: a,b/t/1/7"];
+        let quoted = |line: &str| format!("\"{line}\"\r\n");
+        let in_columns = |line: &str| {
+            let cells = line.split("  ").map(str::trim).filter(|it| !it.is_empty());
+            Vec::from_iter(cells).join(";") + "\n"
+        };
+        for text in [
+            DESCRIBED.to_owned(),
+            DESCRIBED.lines().map(quoted).collect(),
+            DESCRIBED.lines().map(in_columns).collect(),
+            DESCRIBED.replace(' ', ";"),
+        ] {
+            assert_eq!(rows(&text), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_description_that_is_cut_off_is_refused() {
+        let (beginning, _) = DESCRIBED.rsplit_once('7').unwrap();
+        assert_eq!(parse(&format!("{beginning}7"), None).unwrap_err().line, 9);
+    }
+
+    #[test]
+    fn a_new_offset_beside_a_described_one_wins() {
+        let text = "GROUP,TOPIC,PARTITION,CURRENT-OFFSET,NEW-OFFSET\ng,t,0,-,3";
+        assert_eq!(rows(text), ["2: g/t/0/3"]);
+    }
+
+    #[test]
+    fn documents_are_read_one_after_the_other() {
+        let text = r#"{"groups": [{"name": "g", "offsets": [
+            {"topic": "t", "partition": 0, "current_offset": null},
+            {"topic": "t", "partition": 1, "current_offset": 9007199254740993}]}]}
+            {"offsets": [{"group": "h", "topic": "t", "partition": 0, "new_offset": 2}]}"#;
+        assert_eq!(rows(text), ["3: g/t/1/9007199254740993", "4: h/t/0/2"]);
+        for (wrong, line, cause) in [
+            (text.replace("9007199254740993", "1.5"), 3, "whole number"),
+            (text.replace("current_offset", "lag"), 2, "is missing"),
+            (text.replace("offsets", "members"), 1, "--members"),
+            (text.replace("2}]}", "2"), 4, "not valid"),
+        ] {
+            let mistake = parse(&wrong, None).unwrap_err();
+            assert!(
+                mistake.line == line && mistake.cause.contains(cause),
+                "{mistake:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn rows_of_kafka_are_not_taken_for_a_document_or_a_header() {
+        let text = "{g},t,0,1\ntopic,partition,0,2";
+        assert_eq!(rows(text), ["1: {g}/t/0/1", "2: topic/partition/0/2"]);
     }
 
     #[test]

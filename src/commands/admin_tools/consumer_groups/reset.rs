@@ -92,7 +92,14 @@ pub(super) async fn reset_offsets(admin: &mut Admin, options: &Options) -> Resul
         ));
     }
     let scenario = Scenario::parse(options, Release::V4_1)?;
-    let ids = selected_groups(admin, options).await?;
+    let mut ids = selected_groups(admin, options).await?;
+    if let Scenario::Plan(plan, _) = &scenario
+        && options.has("all-groups")
+    {
+        ids.extend(plan.described_groups().cloned());
+        ids.sort();
+        ids.dedup();
+    }
     scenario.check(admin, &ids).await?;
     let mut resets: Vec<(String, Offsets)> = Vec::new();
     for id in ids {

@@ -56,7 +56,7 @@ pub(crate) const BY_DURATION: OptionSpec = OptionSpec::with_value(
 pub(crate) const FROM_FILE: OptionSpec = OptionSpec::with_value(
     "from-file",
     "String: path to CSV file",
-    "Reset to the offsets in a file that --export has printed.",
+    "Reset to the offsets in a file that --export or --describe has printed.",
 );
 pub(crate) const LIST: OptionSpec = OptionSpec::flag("list", "List the groups.");
 pub(crate) const DELETE: OptionSpec = OptionSpec::flag("delete", "Delete groups without members.");
