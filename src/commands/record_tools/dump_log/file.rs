@@ -100,7 +100,11 @@ pub(super) fn base_offset(path: &Path) -> Result<i64, Failure> {
         Some(_) | None => stem(path),
     };
     digits.parse().map_err(|_| {
-        let message = format!("For input string: \"{}\"", stem(path));
+        let mut message = format!("For input string: \"{}\"", stem(path));
+        if Disk.exists(path) {
+            message += ". The name of this file must be the first offset of its segment, as in \
+                        00000000000000000000.index. Give the file its former name.";
+        }
         Failure::exception("java.lang.NumberFormatException", message)
     })
 }

@@ -9,6 +9,7 @@ use super::failure::Failure;
 use super::file::{base_offset, file_name};
 use super::findings::{Findings, Kind};
 use super::settings::Settings;
+use barnabas_os::disk::Disk;
 use barnabas_protocol::records::batch::TimestampType;
 use barnabas_protocol::records::compress::Codec;
 use barnabas_protocol::text::decode_lossy;
@@ -20,7 +21,17 @@ pub(super) fn dump_segment(
     out: &mut dyn Write,
     findings: &mut Findings,
 ) -> Result<(), Failure> {
-    writeln!(out, "Log starting offset: {}", base_offset(path)?)?;
+    match base_offset(path) {
+        Ok(offset) => writeln!(out, "Log starting offset: {offset}")?,
+        // Unlike the entries of an index, batches have absolute offsets.
+        Err(_) if Disk.exists(path) => {
+            writeln!(
+                out,
+                "Log starting offset: unknown, since the file was renamed"
+            )?;
+        }
+        Err(failure) => return Err(failure),
+    }
     dump_batches(path, settings, out, findings)
 }
 
