@@ -33,6 +33,7 @@ pub mod load;
 pub mod log_dirs;
 pub mod memory_limit;
 pub mod metrics;
+pub mod minio;
 pub mod network;
 pub mod page;
 mod pauses;

@@ -11,7 +11,8 @@ macro_rules! start_minio {
     }};
 }
 
-mod minio;
+use protocol_tests::minio;
+
 mod proxy;
 mod topic;
 

@@ -4,23 +4,24 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
-use protocol_tests::Broker;
-use protocol_tests::ports::free_port;
-use protocol_tests::process::{Output, RunningProgram, run};
-use protocol_tests::tools::tools_dir;
-use protocol_tests::wait::{LIMIT, wait_until};
 use tempfile::TempDir;
 
-pub(super) const URL: &str = "remote.log.storage.url";
-pub(super) const KEY_OPTION: &str = "remote.log.storage.s3.access.key.id";
-pub(super) const SECRET_OPTION: &str = "remote.log.storage.s3.secret.access.key";
+use crate::Broker;
+use crate::ports::free_port;
+use crate::process::{Output, RunningProgram, run};
+use crate::tools::tools_dir;
+use crate::wait::{LIMIT, wait_until};
 
-pub(super) const KEY: &str = "key-of-the-tests";
-pub(super) const SECRET: &str = "secret/of+the-tests";
+pub const URL: &str = "remote.log.storage.url";
+pub const KEY_OPTION: &str = "remote.log.storage.s3.access.key.id";
+pub const SECRET_OPTION: &str = "remote.log.storage.s3.secret.access.key";
+
+pub const KEY: &str = "key-of-the-tests";
+pub const SECRET: &str = "secret/of+the-tests";
 /// The only object of a cluster without remote segments.
-pub(super) const OWNER: &str = "one/cluster/barnabas/owner";
+pub const OWNER: &str = "one/cluster/barnabas/owner";
 
-pub(super) struct Minio {
+pub struct Minio {
     port: u16,
     /// It is dropped before its directory.
     server: RunningProgram,
@@ -29,7 +30,7 @@ pub(super) struct Minio {
 
 impl Minio {
     /// Returns nothing if MinIO is not installed.
-    pub(super) fn start() -> Option<Self> {
+    pub fn start() -> Option<Self> {
         let binary = Some(tools_dir().join("minio/bin/minio")).filter(|it| it.exists())?;
         let (directory, port) = (tempfile::tempdir().unwrap(), free_port());
         let data = directory.path().join("data");
@@ -56,22 +57,22 @@ impl Minio {
         Some(minio)
     }
 
-    pub(super) fn address(&self) -> String {
+    pub fn address(&self) -> String {
         format!("127.0.0.1:{}", self.port)
     }
 
     /// The keys of the first thousand objects.
-    pub(super) fn objects(&self) -> BTreeSet<String> {
+    pub fn objects(&self) -> BTreeSet<String> {
         self.keys("?list-type=2")
     }
 
     /// The keys of the multipart uploads that are neither completed nor aborted.
-    pub(super) fn unfinished_uploads(&self) -> BTreeSet<String> {
+    pub fn unfinished_uploads(&self) -> BTreeSet<String> {
         self.keys("?uploads=")
     }
 
     /// Writes an object again with one other byte.
-    pub(super) fn damage(&self, key: &str) {
+    pub fn damage(&self, key: &str) {
         let mut bytes = self.get(key).expect_success().stdout;
         *bytes.iter_mut().nth_back(9).unwrap() ^= 1;
         let mut curl = Command::new("curl");
@@ -94,7 +95,7 @@ impl Minio {
 }
 
 /// The arguments of curl for a signed request. `path` is relative to the bucket.
-pub(super) fn curl_arguments(address: &str, path: &str) -> Vec<String> {
+pub fn curl_arguments(address: &str, path: &str) -> Vec<String> {
     let line = format!(
         "--silent --show-error --fail --noproxy * --aws-sigv4 aws:amz:us-east-1:s3 \
          --user {KEY}:{SECRET} --header x-amz-content-sha256:UNSIGNED-PAYLOAD \
@@ -104,7 +105,7 @@ pub(super) fn curl_arguments(address: &str, path: &str) -> Vec<String> {
 }
 
 /// Gives a node the bucket at this address, but no keys.
-pub(super) fn set_bucket(node: &mut Broker, address: &str) {
+pub fn set_bucket(node: &mut Broker, address: &str) {
     assert!(address.starts_with("127.0.0.1:"), "{address}");
     let endpoint = format!("http://{address}");
     node.set_option(URL, "s3://tier/one/cluster");
@@ -113,20 +114,20 @@ pub(super) fn set_bucket(node: &mut Broker, address: &str) {
     node.set_option("rlmm.config.remote.log.metadata.topic.num.partitions", "1");
 }
 
-pub(super) fn set_bucket_and_keys(node: &mut Broker, address: &str) {
+pub fn set_bucket_and_keys(node: &mut Broker, address: &str) {
     set_bucket(node, address);
     node.set_option(KEY_OPTION, KEY);
     node.set_option(SECRET_OPTION, SECRET);
 }
 
 /// Returns a stopped broker with the bucket at this address.
-pub(super) fn prepare_broker(address: &str) -> Broker {
+pub fn prepare_broker(address: &str) -> Broker {
     let mut broker = Broker::prepare(&[]);
     set_bucket_and_keys(&mut broker, address);
     broker
 }
 
-pub(super) fn start_broker(address: &str) -> Broker {
+pub fn start_broker(address: &str) -> Broker {
     let mut broker = prepare_broker(address);
     broker.restart();
     broker
