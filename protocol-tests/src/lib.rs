@@ -31,6 +31,7 @@ pub mod java;
 pub mod link;
 pub mod load;
 pub mod log_dirs;
+pub mod machines;
 pub mod memory_limit;
 pub mod metrics;
 pub mod minio;

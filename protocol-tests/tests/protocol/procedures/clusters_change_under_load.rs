@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use protocol_tests::checked_load::{CheckedLoad, TOPICS, check_replicas};
 use protocol_tests::cluster::{Cluster, Roles};
+use protocol_tests::machines::{Failure, Machines};
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::transactions::{
     TRANSACTION, TransactionVersion, TransactionalProducer, find_coordinator, read_committed,
     stable_offset,
 };
 use protocol_tests::wait::pause;
-
-use super::machines::{Failure, Machines};
 
 const OTHER_TOPICS: [&str; 3] = ["ledger", "__consumer_offsets", "__transaction_state"];
 
@@ -155,8 +154,15 @@ fn one_node_becomes_three_then_five_then_three_others_without_an_error() {
     );
 }
 
-impl Machines {
+trait Kills {
     /// Runs a procedure in which a node is killed.
+    fn with_kill(&mut self, kill: (&'static str, &[i32], i32), procedure: impl FnOnce(&mut Self));
+
+    /// The active controller, and the other voters.
+    fn leader_and_followers(&self) -> (i32, Vec<i32>);
+}
+
+impl Kills for Machines {
     #[track_caller]
     fn with_kill(
         &mut self,
@@ -172,7 +178,6 @@ impl Machines {
         assert!(self.failure.is_none(), "no command contains {during}");
     }
 
-    /// The active controller, and the other voters.
     fn leader_and_followers(&self) -> (i32, Vec<i32>) {
         let leader = self.cluster.active_controller();
         let followers = self.controllers.iter().copied().filter(|it| *it != leader);

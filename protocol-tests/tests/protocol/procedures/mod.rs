@@ -1,7 +1,4 @@
 //! The procedures of `docs/operate/procedures.md`, run from the text of that page.
 
 mod clusters_change_under_load;
-mod machines;
-mod page;
-mod steps;
 mod the_commands_of_the_page_work;

@@ -3,11 +3,9 @@
 use std::fs;
 
 use protocol_tests::cluster::Roles;
+use protocol_tests::machines::{Machines, OF_A_RUNNING_CLUSTER, PRODUCTION};
 use protocol_tests::page::Page;
 use protocol_tests::skip_unless_barnabas;
-
-use super::machines::Machines;
-use super::page::{OF_A_RUNNING_CLUSTER, PRODUCTION};
 
 #[test]
 fn a_production_cluster_is_set_up_and_gets_a_new_disk() {

@@ -2,10 +2,10 @@
 
 use std::sync::LazyLock;
 
-use protocol_tests::page::Page;
+use crate::page::Page;
 
-pub(super) const PRODUCTION: &str = "deploy/production.md";
-pub(super) const OF_A_RUNNING_CLUSTER: [&str; 3] = [
+pub const PRODUCTION: &str = "deploy/production.md";
+pub const OF_A_RUNNING_CLUSTER: [&str; 3] = [
     "operate/procedures.md",
     "operate/upgrades.md",
     "operate/backups.md",

@@ -1,5 +1,8 @@
-//! The machines of the page, as directories and ports on this one. Commands run in a shell, except for
-//! those of systemd and apt, which act on the processes of the test.
+//! The machines of the manual, as directories and ports on this one. Commands run in a shell, except
+//! for those of systemd and apt, which act on the processes of the test.
+
+mod pages;
+mod procedures;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -8,37 +11,38 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::ListPartitionReassignmentsRequest;
-use protocol_tests::BrokerKind;
-use protocol_tests::broker::{binary, free_port, without_kafka_variables};
-use protocol_tests::cluster::{Cluster, Roles};
-use protocol_tests::log_dirs::utf8;
-use protocol_tests::page::Block;
-use protocol_tests::process::RunningProgram;
-use protocol_tests::timeouts::STEADY_QUORUM;
-use protocol_tests::wait::{LIMIT, pause};
 
-use super::page::{self, PAGE};
+use self::pages::PAGE;
+pub use self::pages::{OF_A_RUNNING_CLUSTER, PRODUCTION};
+use crate::BrokerKind;
+use crate::broker::{binary, free_port, without_kafka_variables};
+use crate::cluster::{Cluster, Roles};
+use crate::log_dirs::utf8;
+use crate::page::Block;
+use crate::process::RunningProgram;
+use crate::timeouts::STEADY_QUORUM;
+use crate::wait::{LIMIT, pause};
 
 /// The failure of a node during the next command that contains a text.
-pub(super) struct Failure {
-    pub(super) during: &'static str,
+pub struct Failure {
+    pub during: &'static str,
     /// Nodes that do not respond until the kill, so that the command cannot end before it.
-    pub(super) frozen: Vec<i32>,
-    pub(super) killed: i32,
+    pub frozen: Vec<i32>,
+    pub killed: i32,
 }
 
 /// Node N runs on the machine `hostN`.
-pub(super) struct Machines {
-    pub(super) cluster: Cluster,
-    pub(super) cluster_id: String,
+pub struct Machines {
+    pub cluster: Cluster,
+    pub cluster_id: String,
     /// The nodes that the options name as bootstrap servers.
-    pub(super) controllers: BTreeSet<i32>,
-    pub(super) failure: Option<Failure>,
+    pub controllers: BTreeSet<i32>,
+    pub failure: Option<Failure>,
     /// Whether the pauses of the page are kept, which only spare clients an error.
-    pub(super) has_pauses: bool,
+    pub has_pauses: bool,
     /// Further flags of `barnabas balance`.
-    pub(super) balance_flags: &'static str,
-    pub(super) used_blocks: BTreeSet<Block>,
+    pub balance_flags: &'static str,
+    pub used_blocks: BTreeSet<Block>,
     was_single_node: bool,
     http_ports: BTreeMap<i32, u16>,
     variables: BTreeMap<&'static str, String>,
@@ -46,7 +50,7 @@ pub(super) struct Machines {
 
 impl Machines {
     /// No node runs yet.
-    pub(super) fn new(count: usize) -> Self {
+    pub fn new(count: usize) -> Self {
         let mut cluster = Cluster::prepare(&vec![(BrokerKind::Barnabas, Roles::Both); count], &[]);
         for id in cluster.ids() {
             cluster.node_mut(id).set_env("CLUSTER_ID", "");
@@ -68,7 +72,7 @@ impl Machines {
     }
 
     /// Starts node 1 without any configuration but a free port. The other nodes do not run.
-    pub(super) fn with_single_node(count: usize) -> Self {
+    pub fn with_single_node(count: usize) -> Self {
         let mut machines = Self::new(count);
         machines.was_single_node = true;
         let node = machines.cluster.node_mut(1);
@@ -83,13 +87,13 @@ impl Machines {
     }
 
     /// Writes the file of each node: the options of the page, changed as its text describes.
-    pub(super) fn write_options(&mut self) {
+    pub fn write_options(&mut self) {
         for id in self.cluster.ids() {
             let has_role = |word: &&str| match word.split(':').next() {
                 Some("broker" | "PLAINTEXT") => self.cluster.brokers().contains(&id),
                 _ => self.cluster.controllers().contains(&id),
             };
-            let options = page::options()
+            let options = pages::options()
                 .filter(|(key, _)| !(self.was_single_node && *key == "min.insync.replicas"));
             let lines = options.chain([STEADY_QUORUM]).map(|(key, value)| {
                 let items: Vec<String> = match key {
@@ -134,13 +138,13 @@ impl Machines {
 
     /// Runs a block on the machine of a node, and returns the output of its last command.
     #[track_caller]
-    pub(super) fn run(&mut self, id: i32, block: Block) -> String {
+    pub fn run(&mut self, id: i32, block: Block) -> String {
         self.run_all(id, block).pop().unwrap()
     }
 
     /// The same with the output of each command.
     #[track_caller]
-    pub(super) fn run_all(&mut self, id: i32, block: Block) -> Vec<String> {
+    pub fn run_all(&mut self, id: i32, block: Block) -> Vec<String> {
         self.used_blocks.insert(block);
         let mut output = Vec::new();
         for line in PAGE.commands(block) {
@@ -171,7 +175,7 @@ impl Machines {
         String::new()
     }
 
-    pub(super) fn stop(&mut self, id: i32) {
+    pub fn stop(&mut self, id: i32) {
         if self.cluster.node(id).is_alive() {
             self.cluster.stop(id);
         }
@@ -253,7 +257,7 @@ impl Machines {
 
     /// Runs a command that is not on the page.
     #[track_caller]
-    pub(super) fn ask(&self, line: &str) -> String {
+    pub fn ask(&self, line: &str) -> String {
         expect_success(&self.start(1, line))
     }
 }

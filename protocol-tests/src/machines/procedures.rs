@@ -2,9 +2,8 @@
 
 use std::fs;
 
-use protocol_tests::cluster::Roles;
-
-use super::machines::Machines;
+use super::Machines;
+use crate::cluster::Roles;
 
 const GROW: &str = "Grow from one node";
 const DISK: &str = "Replace a disk";
@@ -16,7 +15,7 @@ impl Machines {
     }
 
     /// Sets up three nodes, and returns the output of each command that checks them.
-    pub(super) fn found_cluster(&mut self) -> Vec<String> {
+    pub fn found_cluster(&mut self) -> Vec<String> {
         for id in 1..=3 {
             self.run(id, ("Install the package", 0));
         }
@@ -30,61 +29,61 @@ impl Machines {
         self.run_all(1, ("Check the cluster", 0))
     }
 
-    pub(super) fn start_node(&mut self, id: i32, roles: Roles) {
+    pub fn start_node(&mut self, id: i32, roles: Roles) {
         self.set_roles(id, roles);
         self.run(id, ("Start a node", 0));
     }
 
-    pub(super) fn restart_node(&mut self, id: i32, roles: Roles) {
+    pub fn restart_node(&mut self, id: i32, roles: Roles) {
         self.set_roles(id, roles);
         self.run(id, ("Restart a node", 0));
     }
 
-    pub(super) fn add_brokers(&mut self, ids: &[i32]) {
+    pub fn add_brokers(&mut self, ids: &[i32]) {
         for id in ids {
             self.start_node(*id, Roles::Broker);
         }
         self.run(ids[0], ("Add a broker", 0));
     }
 
-    pub(super) fn remove_broker(&mut self, id: i32) {
+    pub fn remove_broker(&mut self, id: i32) {
         self.run(id, ("Remove a broker", 0));
     }
 
     /// Makes a voter of a node that runs with the role `controller`.
-    pub(super) fn add_controller(&mut self, id: i32) {
+    pub fn add_controller(&mut self, id: i32) {
         self.run(id, ("Add a controller", 0));
         self.controllers.insert(id);
         self.write_options();
     }
 
-    pub(super) fn remove_controller(&mut self, id: i32) {
+    pub fn remove_controller(&mut self, id: i32) {
         self.run(id, ("Remove a controller", 0));
         self.controllers.remove(&id);
         self.write_options();
     }
 
     /// Replaces the disk of a node up to the point at which its replicas are in sync.
-    pub(super) fn replace_disk(&mut self, id: i32) {
+    pub fn replace_disk(&mut self, id: i32) {
         self.run(id, (DISK, 0));
         fs::remove_dir_all(self.cluster.node(id).log_dir()).unwrap();
         self.run(id, ("Start a node", 0));
         self.run(id, (DISK, 1));
     }
 
-    pub(super) fn open_single_node(&mut self) {
+    pub fn open_single_node(&mut self) {
         let printed = self.run(1, (GROW, 0));
         self.cluster_id = printed.strip_prefix("Cluster ID: ").unwrap().to_owned();
         self.write_options();
         self.run(1, (GROW, 1));
     }
 
-    pub(super) fn replicate_topics(&mut self) {
+    pub fn replicate_topics(&mut self) {
         self.run(1, (GROW, 2));
     }
 
     /// The steps after [`Self::open_single_node`].
-    pub(super) fn grow_to_three(&mut self) {
+    pub fn grow_to_three(&mut self) {
         for id in [2, 3] {
             self.start_node(id, Roles::Both);
             self.add_controller(id);
@@ -93,23 +92,23 @@ impl Machines {
     }
 
     /// Moves the controller of a node with both roles to a new node.
-    pub(super) fn move_controller(&mut self, from: i32, to: i32) {
+    pub fn move_controller(&mut self, from: i32, to: i32) {
         self.start_node(to, Roles::Controller);
         self.add_controller(to);
         self.remove_controller(from);
         self.restart_node(from, Roles::Broker);
     }
 
-    pub(super) fn upgrade(&mut self, id: i32) {
+    pub fn upgrade(&mut self, id: i32) {
         self.run(id, ("Upgrade a node", 0));
         self.run(id, ("Restart a node", 0));
     }
 
-    pub(super) fn back_up(&mut self, id: i32) -> String {
+    pub fn back_up(&mut self, id: i32) -> String {
         self.run(id, ("Back up the metadata", 0))
     }
 
-    pub(super) fn restore(&mut self, id: i32) {
+    pub fn restore(&mut self, id: i32) {
         let voter = |it: &i32| format!("{it}@{}", self.cluster.node(*it).controller_address());
         let voters = Vec::from_iter(self.controllers.iter().map(voter)).join(",");
         for other in self.cluster.ids() {
@@ -122,7 +121,7 @@ impl Machines {
 
     /// Checks the voters and the registered brokers, as the tools print them.
     #[track_caller]
-    pub(super) fn assert_members(&self, voters: &[i32], brokers: &[i32]) {
+    pub fn assert_members(&self, voters: &[i32], brokers: &[i32]) {
         let ids = |command: &str, is_wanted: fn(&str) -> bool| {
             let printed = self.ask(command);
             let rows = printed.lines().skip(1).filter(|row| is_wanted(row));
