@@ -33,7 +33,8 @@ impl Page {
     /// Several pages as one. Their headings must differ.
     pub fn read_all(names: &[&str]) -> Self {
         let texts = names.iter().map(|name| Self::read(name).0);
-        Self(texts.collect::<String>().leak())
+        // The text before the first heading of a page is no part of the previous page.
+        Self(texts.collect::<Vec<_>>().join("\n## Next page\n").leak())
     }
 
     pub fn section(self, heading: &str) -> Self {
@@ -69,6 +70,24 @@ impl Page {
     }
 
     pub fn commands(self, (heading, index): Block) -> impl Iterator<Item = &'static str> {
-        self.section(heading).blocks_in("sh")[index].lines()
+        commands_of(self.section(heading).blocks_in("sh")[index])
     }
+
+    /// The first code in the running text that begins with these words.
+    pub fn inline_code(self, start: &str) -> &'static str {
+        let (at, _) = (self.0.match_indices(start))
+            .find(|(at, _)| self.0[..*at].ends_with('`'))
+            .expect(start);
+        self.0[at..].split('`').next().expect(start)
+    }
+}
+
+/// The commands of a block, without indentation and prompts. A backslash continues a line.
+pub fn commands_of(block: &'static str) -> impl Iterator<Item = &'static str> {
+    let mut previous = ' ';
+    let is_end = move |next: char| std::mem::replace(&mut previous, next) != '\\' && next == '\n';
+    let commands = block
+        .split(is_end)
+        .map(|it| it.trim().trim_start_matches("$ "));
+    commands.filter(|it| !it.is_empty())
 }

@@ -3,16 +3,19 @@
 
 mod pages;
 mod procedures;
+mod security;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::symlink;
+use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::ListPartitionReassignmentsRequest;
+use tempfile::TempDir;
 
-use self::pages::PAGE;
+pub(crate) use self::pages::PAGE;
 pub use self::pages::{OF_A_RUNNING_CLUSTER, PRODUCTION};
 use crate::BrokerKind;
 use crate::broker::{binary, free_port, without_kafka_variables};
@@ -22,6 +25,11 @@ use crate::page::Block;
 use crate::process::RunningProgram;
 use crate::timeouts::STEADY_QUORUM;
 use crate::wait::{LIMIT, pause};
+
+const QUORUM_SERVERS: &str = "controller.quorum.bootstrap.servers";
+
+/// The ports that the manual names.
+const PORTS: [u16; 9] = [8080, 8081, 8181, 9092, 9093, 9192, 9193, 9194, 9404];
 
 /// The failure of a node during the next command that contains a text.
 pub struct Failure {
@@ -44,7 +52,12 @@ pub struct Machines {
     pub balance_flags: &'static str,
     pub used_blocks: BTreeSet<Block>,
     was_single_node: bool,
-    http_ports: BTreeMap<i32, u16>,
+    added_options: String,
+    /// The port of the manual at which tools reach the brokers.
+    client_port: u16,
+    /// The actual port for a node and a port of the manual.
+    ports: BTreeMap<(i32, u16), u16>,
+    home: TempDir,
     variables: BTreeMap<&'static str, String>,
 }
 
@@ -56,9 +69,23 @@ impl Machines {
             cluster.node_mut(id).set_env("CLUSTER_ID", "");
         }
         let backup = format!("{}/backup", utf8(cluster.node(1).directory()));
-        let ports = cluster.ids().into_iter().map(|id| (id, free_port()));
+        let mut ports = BTreeMap::new();
+        for id in cluster.ids() {
+            let actual = |port| match port {
+                9092 => cluster.node(id).port(),
+                9093 => cluster.node(id).controller_port(),
+                _ => free_port(),
+            };
+            ports.extend(PORTS.map(|port| ((id, port), actual(port))));
+        }
+        let home = tempfile::tempdir().unwrap();
+        let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts");
+        symlink(scripts, home.path().join("scripts")).unwrap();
         Self {
-            http_ports: ports.collect(),
+            added_options: String::new(),
+            client_port: 9092,
+            ports,
+            home,
             cluster,
             cluster_id: String::new(),
             controllers: [1].into(),
@@ -86,33 +113,86 @@ impl Machines {
         machines
     }
 
+    /// The directory in which all commands run.
+    pub fn home(&self) -> &Path {
+        self.home.path()
+    }
+
+    /// The nodes whose process runs.
+    pub fn running(&self) -> Vec<i32> {
+        let mut ids = self.cluster.ids();
+        ids.retain(|id| self.cluster.node(*id).is_alive());
+        ids
+    }
+
+    /// The actual address for a port of the manual on the machine of a node.
+    pub fn address(&self, id: i32, port: u16) -> String {
+        format!("127.0.0.1:{}", self.ports[&(id, port)])
+    }
+
+    /// Adds lines, which are written for `host1`, to the end of the file of each node.
+    pub fn add_options(&mut self, lines: &str) {
+        self.added_options += lines;
+        self.write_options();
+    }
+
+    fn options(&self) -> impl Iterator<Item = (&str, &str)> {
+        let is_omitted = |key: &str| self.was_single_node && key == "min.insync.replicas";
+        let mut options: Vec<(&str, &str)> = pages::options().collect();
+        options.retain(|(key, _)| !is_omitted(key));
+        options.push(STEADY_QUORUM);
+        options.extend(pages::options_of(&self.added_options));
+        options.into_iter()
+    }
+
     /// Writes the file of each node: the options of the page, changed as its text describes.
     pub fn write_options(&mut self) {
         for id in self.cluster.ids() {
             let has_role = |word: &&str| match word.split(':').next() {
-                Some("broker" | "PLAINTEXT") => self.cluster.brokers().contains(&id),
-                _ => self.cluster.controllers().contains(&id),
+                Some("controller" | "CONTROLLER" | "QUORUM") => {
+                    self.cluster.controllers().contains(&id)
+                }
+                _ => self.cluster.brokers().contains(&id),
             };
-            let options = pages::options()
-                .filter(|(key, _)| !(self.was_single_node && *key == "min.insync.replicas"));
-            let lines = options.chain([STEADY_QUORUM]).map(|(key, value)| {
-                let items: Vec<String> = match key {
-                    "node.id" => vec![id.to_string()],
-                    "cluster.id" => vec![self.cluster_id.clone()],
-                    "controller.quorum.bootstrap.servers" => (self.controllers.iter())
-                        .map(|it| format!("host{it}:9093"))
-                        .collect(),
-                    "process.roles" | "listeners" => (value.split(',').filter(has_role))
-                        .map(|it| it.replace("host1", &format!("host{id}")))
-                        .collect(),
-                    _ => vec![value.to_owned()],
+            let lines = self.options().map(|(key, value)| {
+                let own = value.replace("host1", &format!("host{id}"));
+                let value = match key {
+                    "node.id" => id.to_string(),
+                    "cluster.id" => self.cluster_id.clone(),
+                    QUORUM_SERVERS => self.list_controllers(port_of(value), |_, address| address),
+                    "process.roles" | "listeners" => {
+                        Vec::from_iter(own.split(',').filter(has_role)).join(",")
+                    }
+                    _ => own,
                 };
-                format!("{key}={}\n", items.join(","))
+                format!("{key}={value}\n")
             });
             let text = self.localize(id, &lines.collect::<String>());
             self.cluster.node_mut(id).set_properties(&text);
             self.cluster.node(id).write_properties();
         }
+    }
+
+    /// Gives all nodes `controller.quorum.voters`, until their options are written again.
+    pub fn list_voters(&mut self) {
+        let entry = |id, address| format!("{id}@{address}");
+        let voters = self.list_controllers(self.port_in(QUORUM_SERVERS), entry);
+        for id in self.cluster.ids() {
+            let node = self.cluster.node_mut(id);
+            node.set_option("controller.quorum.voters", &voters);
+            node.write_properties();
+        }
+    }
+
+    /// The port of the manual that an option has at present.
+    pub fn port_in(&self, option: &str) -> u16 {
+        let last = self.options().filter(|it| it.0 == option).last();
+        port_of(last.expect(option).1)
+    }
+
+    fn list_controllers(&self, port: u16, entry: impl Fn(i32, String) -> String) -> String {
+        let entries = (self.controllers.iter()).map(|id| entry(*id, self.address(*id, port)));
+        entries.collect::<Vec<_>>().join(",")
     }
 
     /// Replaces the addresses and paths in a text for the machine of a node.
@@ -121,18 +201,18 @@ impl Machines {
         let mut text = text
             .replace("/etc/barnabas", utf8(node.directory()))
             .replace("/var/lib/barnabas", utf8(node.directory()))
-            .replace(
-                "localhost:9404",
-                &format!("127.0.0.1:{}", self.http_ports[&id]),
-            )
+            .replace("localhost:", &format!("host{id}:"))
             .replace("runuser -u barnabas -- ", "")
+            .replace("install -o barnabas ", "install ")
             .replace("chown -R barnabas:", "chown -R $(id -u)");
-        for other in self.cluster.ids() {
-            let node = self.cluster.node(other);
-            text = text.replace(&format!("host{other}:9092"), &node.bootstrap());
-            text = text.replace(&format!("host{other}:9093"), &node.controller_address());
+        for (other, port) in self.ports.keys() {
+            text = text.replace(&format!("host{other}:{port}"), &self.address(*other, *port));
         }
-        assert!(!text.contains(":909"), "an address is not replaced: {text}");
+        let has_port = |port: &u16| text.contains(&format!(":{port}"));
+        assert!(
+            !PORTS.iter().any(has_port),
+            "an address is not replaced: {text}"
+        );
         text
     }
 
@@ -146,12 +226,16 @@ impl Machines {
     #[track_caller]
     pub fn run_all(&mut self, id: i32, block: Block) -> Vec<String> {
         self.used_blocks.insert(block);
-        let mut output = Vec::new();
-        for line in PAGE.commands(block) {
-            let start = Instant::now();
-            output.push(self.run_line(id, line));
-            println!("host{id}, {:.1?}: {line}", start.elapsed());
-        }
+        let commands = PAGE.commands(block);
+        commands.map(|line| self.run_command(id, line)).collect()
+    }
+
+    /// Runs one command of the manual on the machine of a node, and returns its output.
+    #[track_caller]
+    pub fn run_command(&mut self, id: i32, line: &'static str) -> String {
+        let start = Instant::now();
+        let output = self.run_line(id, line);
+        println!("host{id}, {:.1?}: {line}", start.elapsed());
         output
     }
 
@@ -168,7 +252,7 @@ impl Machines {
             }
             // The test of the package shows that these start and stop nothing.
             "apt-get install --yes --allow-downgrades $PACKAGE"
-            | "apt-get install --yes ./barnabas_*.deb" => {}
+            | "apt-get install --yes ./barnabas_*.deb" => self.cluster.node_mut(id).binary = None,
             _ if line.starts_with("sleep ") && !self.has_pauses => {}
             _ => return self.run_in_shell(id, line),
         }
@@ -196,18 +280,21 @@ impl Machines {
 
     fn start(&self, id: i32, line: &str) -> RunningProgram {
         let mut brokers = self.cluster.running_brokers();
-        if brokers != [id] {
-            brokers.retain(|it| *it != id);
+        brokers.retain(|it| *it != id);
+        if brokers.is_empty() {
+            brokers.push(id);
         }
-        let brokers = brokers.iter().map(|it| self.cluster.node(*it).bootstrap());
-        let program = binary().display().to_string();
+        let brokers = brokers.iter().map(|it| self.address(*it, self.client_port));
+        let brokers = brokers.collect::<Vec<_>>().join(",");
+        let program = self.cluster.node(id).binary.clone().unwrap_or_else(binary);
         let line = self.localize(id, line);
         let line = line.replace(" balance ", &format!(" balance {} ", self.balance_flags));
         let line = line.replace("barnabas ", "$BARNABAS ");
         let mut shell = Command::new("bash");
         without_kafka_variables(shell.args(["-euo", "pipefail", "-c", &line]));
         shell.envs(&self.variables).env("ID", id.to_string());
-        shell.env("BROKERS", brokers.collect::<Vec<_>>().join(","));
+        shell.env("BROKERS", &brokers).current_dir(self.home());
+        shell.env("BARNABAS_BOOTSTRAP_SERVER", &brokers);
         RunningProgram::start(&line, shell.env("BARNABAS", program))
     }
 
@@ -258,8 +345,18 @@ impl Machines {
     /// Runs a command that is not on the page.
     #[track_caller]
     pub fn ask(&self, line: &str) -> String {
-        expect_success(&self.start(1, line))
+        self.ask_on(1, line)
     }
+
+    /// The same on the machine of another node than the first.
+    #[track_caller]
+    pub fn ask_on(&self, id: i32, line: &str) -> String {
+        expect_success(&self.start(id, line))
+    }
+}
+
+fn port_of(address: &str) -> u16 {
+    address.rsplit_once(':').unwrap().1.parse().unwrap()
 }
 
 #[track_caller]

@@ -11,11 +11,17 @@ pub const OF_A_RUNNING_CLUSTER: [&str; 3] = [
     "operate/backups.md",
 ];
 
-pub(super) static PAGE: LazyLock<Page> =
-    LazyLock::new(|| Page::read_all(&[&[PRODUCTION], &OF_A_RUNNING_CLUSTER[..]].concat()));
+const OTHERS: [&str; 3] = ["operate/recovery.md", "secure/security.md", "secure/tls.md"];
+
+pub(crate) static PAGE: LazyLock<Page> = LazyLock::new(|| {
+    Page::read_all(&[[PRODUCTION].as_slice(), &OF_A_RUNNING_CLUSTER, &OTHERS].concat())
+});
 
 /// The options of node 1.
 pub(super) fn options() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let lines = PAGE.blocks_in("properties")[0].lines();
-    lines.map(|line| line.split_once('=').unwrap())
+    options_of(PAGE.blocks_in("properties")[0])
+}
+
+pub(super) fn options_of(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    text.lines().map(|line| line.split_once('=').unwrap())
 }

@@ -2,8 +2,9 @@
 
 use std::fs;
 
-use super::Machines;
+use super::{Machines, PAGE};
 use crate::cluster::Roles;
+use crate::page::commands_of;
 
 const GROW: &str = "Grow from one node";
 const DISK: &str = "Replace a disk";
@@ -29,6 +30,23 @@ impl Machines {
         self.run_all(1, ("Check the cluster", 0))
     }
 
+    /// Sets up three nodes with the present options, which may secure them.
+    pub fn found_cluster_node_by_node(&mut self) {
+        self.cluster_id = self.run(1, ("Write the configuration", 0));
+        self.write_options();
+        self.run(1, ("Found the cluster", 0));
+        for id in [2, 3] {
+            self.start_node(id, Roles::Both);
+            self.add_controller(id);
+        }
+    }
+
+    pub fn restart_in_turn(&mut self) {
+        for id in self.running() {
+            self.run(id, ("Restart a node", 0));
+        }
+    }
+
     pub fn start_node(&mut self, id: i32, roles: Roles) {
         self.set_roles(id, roles);
         self.run(id, ("Start a node", 0));
@@ -52,7 +70,13 @@ impl Machines {
 
     /// Makes a voter of a node that runs with the role `controller`.
     pub fn add_controller(&mut self, id: i32) {
-        self.run(id, ("Add a controller", 0));
+        if self.is_secured() {
+            for line in commands_of(PAGE.section("Add a controller").blocks_in("console")[0]) {
+                self.run_command(id, line);
+            }
+        } else {
+            self.run(id, ("Add a controller", 0));
+        }
         self.controllers.insert(id);
         self.write_options();
     }
@@ -68,6 +92,10 @@ impl Machines {
         self.run(id, (DISK, 0));
         fs::remove_dir_all(self.cluster.node(id).log_dir()).unwrap();
         self.run(id, ("Start a node", 0));
+        self.wait_until_in_sync(id);
+    }
+
+    pub fn wait_until_in_sync(&mut self, id: i32) {
         self.run(id, (DISK, 1));
     }
 
@@ -109,14 +137,52 @@ impl Machines {
     }
 
     pub fn restore(&mut self, id: i32) {
-        let voter = |it: &i32| format!("{it}@{}", self.cluster.node(*it).controller_address());
-        let voters = Vec::from_iter(self.controllers.iter().map(voter)).join(",");
-        for other in self.cluster.ids() {
-            let node = self.cluster.node_mut(other);
-            node.set_option("controller.quorum.voters", &voters);
-            node.write_properties();
-        }
+        self.list_voters();
         self.run(id, ("Restore the metadata", 0));
+    }
+
+    /// Rebuilds the quorum on a controller from the copies of the running nodes, and starts `nodes`.
+    pub fn rebuild_quorum(&mut self, id: i32, nodes: &[i32]) {
+        let mut survivors = self.running();
+        survivors.sort_by_key(|it| *it != id);
+        for survivor in survivors.iter().rev() {
+            self.stop(*survivor);
+            let files = "/var/lib/barnabas/data/{meta.properties,__cluster_metadata-0}";
+            self.ask_on(
+                *survivor,
+                &format!("mkdir node-$ID && cp -r {files} node-$ID"),
+            );
+        }
+        let copies = Vec::from_iter(survivors.iter().map(|it| format!("node-{it}"))).join(" ");
+        let describe = PAGE.inline_code("barnabas quorum describe node-");
+        self.ask_on(id, &describe.replace("node-1 node-2 node-3", &copies));
+        self.list_voters();
+        let rebuild = PAGE.commands(("Rebuilding a quorum", 0)).next().unwrap();
+        let rebuild = rebuild.replace("node-2 node-1 node-3", &copies);
+        println!("{}", self.ask_on(id, &rebuild));
+        self.ask_on(id, &format!("{rebuild} --execute && rm -r {copies}"));
+        self.run_command(id, PAGE.inline_code("chown -R"));
+        self.start_after_rebuild(id, nodes);
+    }
+
+    /// The last steps of a rebuild on the controller `id`.
+    pub fn start_after_rebuild(&mut self, id: i32, nodes: &[i32]) {
+        self.cluster.launch(&[id]);
+        let others = Vec::from_iter(nodes.iter().copied().filter(|it| *it != id));
+        self.cluster.launch(&others);
+        for node in nodes {
+            self.run_command(*node, PAGE.commands(("Start a node", 0)).last().unwrap());
+        }
+        let leave = PAGE.section("Leave a fixed list of voters");
+        self.run_command(id, leave.inline_code("barnabas features upgrade"));
+        self.write_options();
+    }
+
+    /// The active controller, as the tool prints it.
+    pub fn quorum_leader(&self) -> i32 {
+        let status = self.ask("barnabas metadata-quorum describe --status");
+        let id = status.lines().find_map(|it| it.strip_prefix("LeaderId:"));
+        id.expect(&status).trim().parse().unwrap()
     }
 
     /// Checks the voters and the registered brokers, as the tools print them.
