@@ -53,6 +53,7 @@ mod release;
 pub mod replicas;
 pub mod runner;
 pub mod share;
+pub mod shop;
 mod skip;
 pub mod slow_disk;
 pub mod stock;

@@ -21,6 +21,7 @@ mod remote_operations;
 mod remote_s3;
 mod requests;
 mod security;
+mod shop;
 mod storage;
 mod streams;
 mod tiered;

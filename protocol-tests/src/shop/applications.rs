@@ -1,0 +1,135 @@
+//! Runs the programs in `python/shop` and `java/ShopBilling.java`, and collects their output.
+
+use super::checker;
+use super::journal::{APPLICATIONS, Journal};
+use super::{OPEN_REGISTRY_PORT, REGISTRY};
+use crate::log_dirs::utf8;
+use crate::machines::Machines;
+use crate::process::{RunningProgram, TOOL_LIMIT};
+use crate::tools::{start_java_source_at, start_python_script_at};
+use crate::wait::{LIMIT, poll};
+
+/// Each start of the applications numbers its records from the next multiple of this.
+const NUMBERS_OF_A_START: u64 = 1_000_000;
+
+/// The nodes that the applications have in their configuration.
+const FIRST_NODES: [i32; 3] = [1, 2, 3];
+
+pub(super) struct Applications {
+    /// Each program with the number of its lines that the journal has.
+    programs: [(RunningProgram, usize); 2],
+    starts: u64,
+    journal: Journal,
+}
+
+impl Applications {
+    pub(super) fn start(machines: &Machines) -> Self {
+        Self {
+            programs: start_programs(machines, 0),
+            starts: 1,
+            journal: Journal::default(),
+        }
+    }
+
+    /// Lets the applications finish their work, and starts them with the present settings.
+    pub(super) fn restart(&mut self, machines: &Machines) {
+        for (program, _) in &mut self.programs {
+            program.write_line("stop");
+        }
+        for (program, _) in &self.programs {
+            let status = program.wait_for_exit(LIMIT);
+            assert!(status.success(), "{status}: {}", program.last_output());
+        }
+        self.read();
+        self.programs = start_programs(machines, self.starts);
+        self.starts += 1;
+        self.wait_for_progress();
+    }
+
+    fn read(&mut self) {
+        for (program, read_lines) in &mut self.programs {
+            for line in program.lines_from(*read_lines) {
+                self.journal.add(&line);
+                *read_lines += 1;
+            }
+        }
+    }
+
+    /// Waits until each application has written or got another record. The next check reports
+    /// those that have not.
+    pub(super) fn wait_for_progress(&mut self) {
+        self.read();
+        let before = self.journal.last_progress.clone();
+        let stands_still =
+            |journal: &Journal, name: &str| journal.last_progress.get(name) == before.get(name);
+        self.wait(|journal| !APPLICATIONS.iter().any(|it| stands_still(journal, it)));
+        for name in APPLICATIONS {
+            if stands_still(&self.journal, name) {
+                self.journal.stopped.insert(name);
+            }
+        }
+    }
+
+    /// Gives the readers the time to get what is written now. Returns the journal before and
+    /// after that, and begins a new period.
+    pub(super) fn catch_up(&mut self) -> (Journal, Journal) {
+        self.wait_for_progress();
+        let acknowledged = self.journal.clone();
+        self.wait(|journal| checker::undelivered(&acknowledged, journal).is_empty());
+        let journal = self.journal.clone();
+        self.journal.begin_period();
+        (acknowledged, journal)
+    }
+
+    /// The checker reports what has not happened within the limit.
+    fn wait(&mut self, is_done: impl Fn(&Journal) -> bool) {
+        let done = poll(LIMIT, || {
+            self.read();
+            is_done(&self.journal).then_some(())
+        });
+        for (program, _) in self.programs.iter().filter(|_| done.is_none()) {
+            println!(
+                "the last output of applications:\n{}",
+                program.last_output()
+            );
+        }
+    }
+}
+
+fn start_programs(machines: &Machines, earlier_starts: u64) -> [(RunningProgram, usize); 2] {
+    let [brokers, registries, authority] = &settings(machines, &FIRST_NODES);
+    let first = (earlier_starts * NUMBERS_OF_A_START).to_string();
+    let arguments = [registries, authority, &first].map(String::as_str);
+    let programs = [
+        start_java_source_at("ShopBilling.java", brokers, &arguments),
+        start_python_script_at("shop/applications.py", brokers, &arguments),
+    ];
+    programs.map(|program| (program, 0))
+}
+
+/// Reads all records, and the registered schemas at every broker.
+pub(super) fn audit(machines: &Machines, journal: &Journal) -> String {
+    let [brokers, registries, authority] = &settings(machines, &machines.cluster.running_brokers());
+    let ids: Vec<_> = journal.schemas.iter().map(|it| it.0.to_string()).collect();
+    let arguments = [registries, authority].into_iter().chain(&ids);
+    let arguments: Vec<_> = arguments.map(String::as_str).collect();
+    let audit = start_python_script_at("shop/audit.py", brokers, &arguments);
+    let status = audit.wait_for_exit(TOOL_LIMIT);
+    assert!(status.success(), "{status}: {}", audit.last_output());
+    audit.output()
+}
+
+/// The bootstrap servers, the URLs of the registry, and the file of the trusted certificates.
+fn settings(machines: &Machines, nodes: &[i32]) -> [String; 3] {
+    let authority = machines.home().join("secrets/ca.pem");
+    let (scheme, port, authority) = match machines.is_secured() {
+        true => ("https", machines.port_in(REGISTRY), utf8(&authority)),
+        false => ("http", OPEN_REGISTRY_PORT, ""),
+    };
+    let url = |id: &i32| format!("{scheme}://{}", machines.address(*id, port));
+    [
+        Vec::from_iter(nodes.iter().map(|id| machines.client_address(*id))).join(","),
+        Vec::from_iter(nodes.iter().map(url)).join(","),
+        authority.to_owned(),
+    ]
+}

@@ -1,0 +1,166 @@
+//! The shop: one cluster with every feature on, which goes through the procedures of the manual
+//! while its applications run.
+//!
+//! Three nodes have TLS, SCRAM, ACLs, quotas, metrics, tiered storage on MinIO, the schema registry
+//! and the console. `billing` uses Java's client, the other applications librdkafka and Confluent's
+//! serializers. Their topics and rights are in `fixtures/shop`.
+//!
+//! | application | work |
+//! |---|---|
+//! | `checkout` | writes orders to a tiered topic, with a new schema for every tenth |
+//! | `shipping` | reads the orders in a group with the consumer protocol |
+//! | `billing` | reads them in a classic group, and books each in a transaction with its offset |
+//! | `warehouse` | keeps a compacted table |
+//! | `dispatcher`, `worker` | write jobs, and work them off in a share group |
+//!
+//! A new procedure is a function and a row in `steps.rs`.
+
+mod applications;
+mod checker;
+mod journal;
+mod services;
+mod steps;
+
+use std::path::Path;
+use std::time::Instant;
+
+use self::applications::Applications;
+pub use self::checker::Report;
+use self::services::Services;
+pub use self::steps::{STEPS, Step};
+use crate::machines::Machines;
+use crate::minio::{self, Minio};
+use crate::skip;
+
+/// The machines beyond the first three are for the nodes that steps add.
+const MACHINES: usize = 5;
+
+const CONSOLE_PORT: u16 = 8080;
+const OPEN_REGISTRY_PORT: u16 = 8081;
+
+/// The option with the address of the registry, whose port changes when the cluster is secured.
+pub const REGISTRY: &str = "schema.registry.address";
+
+/// Apart from the features, these keep the cluster small, and let its periodic work happen often.
+const OPTIONS: &str = "\
+console.address=host1:8080
+schema.registry.address=host1:8081
+remote.log.storage.url=s3://tier/shop
+remote.log.manager.task.interval.ms=500
+log.initial.task.delay.ms=1000
+log.retention.check.interval.ms=1000
+log.cleaner.backoff.ms=1000
+auto.create.topics.enable=false
+offsets.topic.num.partitions=3
+transaction.state.log.num.partitions=3
+share.coordinator.state.topic.num.partitions=3
+rlmm.config.remote.log.metadata.topic.num.partitions=3
+";
+
+/// The state in which a shop opens.
+#[derive(Clone, Copy, Default)]
+pub struct Opening<'a> {
+    pub is_unsecured: bool,
+    /// Another binary than the tested one.
+    pub binary: Option<&'a Path>,
+}
+
+/// A running shop. Its fields are dropped in this order, so nothing outlives what it uses.
+pub struct Shop {
+    applications: Applications,
+    services: Services,
+    pub machines: Machines,
+    _store: Minio,
+}
+
+impl Shop {
+    /// Starts the cluster and the applications, and checks them. Skips the test without MinIO.
+    pub fn open(opening: Opening<'_>) -> Option<Self> {
+        let Some(store) = Minio::start() else {
+            skip("MinIO is not installed");
+            return None;
+        };
+        let mut machines = Machines::new(MACHINES);
+        machines.has_pauses = true;
+        machines.add_options(OPTIONS);
+        machines.add_options(&format!(
+            "remote.log.storage.s3.endpoint=http://{}\n{}={}\n{}={}\n",
+            store.address(),
+            minio::KEY_OPTION,
+            minio::KEY,
+            minio::SECRET_OPTION,
+            minio::SECRET
+        ));
+        for id in 1..=3 {
+            machines.cluster.node_mut(id).binary = opening.binary.map(Path::to_owned);
+        }
+        if !opening.is_unsecured {
+            machines.secure_before_start();
+        }
+        machines.found_cluster_node_by_node();
+        declare(&machines, "topics.yaml");
+        if machines.is_secured() {
+            declare(&machines, "users.yaml");
+        }
+        let mut shop = Self {
+            applications: Applications::start(&machines),
+            services: Services::default(),
+            machines,
+            _store: store,
+        };
+        shop.take(&Step::service("opening", |_| {}));
+        Some(shop)
+    }
+
+    /// Opens a shop in the state that the steps with these names need, and takes them.
+    pub fn go_through(names: &[&str]) {
+        let previous = std::env::var_os("BARNABAS_PREVIOUS_BIN");
+        let is_upgraded = names.contains(&steps::UPGRADE);
+        if is_upgraded && previous.is_none() {
+            return skip("BARNABAS_PREVIOUS_BIN names no binary of the previous release");
+        }
+        let find = |name: &&str| STEPS.iter().find(|step| step.name == *name).expect(name);
+        let steps: Vec<_> = names.iter().map(find).collect();
+        let opening = Opening {
+            is_unsecured: names.contains(&steps::SECURE),
+            binary: previous.as_deref().filter(|_| is_upgraded).map(Path::new),
+        };
+        if let Some(mut shop) = Self::open(opening) {
+            steps.into_iter().for_each(|step| shop.take(step));
+        }
+    }
+
+    /// Runs a step, and fails unless the shop is intact afterwards.
+    pub fn take(&mut self, step: &Step) {
+        println!("== {}", step.name);
+        let start = Instant::now();
+        (step.run)(self);
+        let duration = start.elapsed();
+        let report = self.check();
+        println!("{report}");
+        assert!(report.faults.is_empty(), "after {}: {report}", step.name);
+        let is_served = report.errors.is_empty() || !step.promises_service;
+        assert!(is_served, "during {}: {report}", step.name);
+        self.services.check(&self.machines);
+        let checks = start.elapsed() - duration;
+        println!(
+            "== {} took {duration:.1?}, its checks {checks:.1?}",
+            step.name
+        );
+    }
+
+    /// Compares all that was acknowledged so far with what the applications have got, and with
+    /// what a new client reads. The errors and pauses are those since the last check.
+    pub fn check(&mut self) -> Report {
+        let (acknowledged, journal) = self.applications.catch_up();
+        let audit = applications::audit(&self.machines, &acknowledged);
+        checker::check(&acknowledged, &journal, &audit)
+    }
+}
+
+fn declare(machines: &Machines, file: &str) {
+    let directory = env!("CARGO_MANIFEST_DIR");
+    machines.ask(&format!(
+        "barnabas apply '{directory}/fixtures/shop/{file}'"
+    ));
+}

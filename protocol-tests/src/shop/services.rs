@@ -1,0 +1,86 @@
+//! Checks the features whose end the applications would not notice.
+
+use serde_json::{Value, json};
+
+use super::CONSOLE_PORT;
+use crate::http;
+use crate::machines::Machines;
+use crate::wait::{LIMIT, poll, wait_until};
+
+#[derive(Default)]
+pub(super) struct Services {
+    /// The number of orders that were only in the store at the last check.
+    remote_orders: u64,
+    /// The ACLs, users and quotas at the first check of the secured cluster.
+    rights: Option<Vec<String>>,
+}
+
+impl Services {
+    pub(super) fn check(&mut self, machines: &Machines) {
+        for id in machines.running() {
+            let metrics = http::get(&machines.address(id, 9404), "/metrics").expect("metrics");
+            assert!(metrics.body.contains("\nkafka_"), "{}", metrics.body);
+        }
+        for id in machines.cluster.running_brokers() {
+            check_console(machines, id);
+        }
+        self.check_tiering(machines);
+        if machines.is_secured() {
+            self.check_rights(machines);
+        }
+    }
+
+    fn check_tiering(&mut self, machines: &Machines) {
+        let before = self.remote_orders;
+        wait_until("further orders move to the store", || {
+            let offsets = machines.ask("barnabas get-offsets --topic orders --time earliest-local");
+            let offset = |line: &str| line.rsplit(':').next()?.parse::<u64>().ok();
+            self.remote_orders = offsets.lines().filter_map(offset).sum();
+            self.remote_orders > before
+        });
+        let broker = machines.cluster.running_brokers()[0];
+        let compare = "barnabas tiered compare --config /etc/barnabas/server.properties";
+        machines.ask_on(broker, &format!("{compare} --bootstrap-server $BROKERS"));
+    }
+
+    fn check_rights(&mut self, machines: &Machines) {
+        let listed =
+            machines.ask("barnabas acls --list; barnabas configs --describe --entity-type users");
+        let mut rights: Vec<_> = listed.lines().map(str::to_owned).collect();
+        rights.sort();
+        assert!(listed.contains("producer_byte_rate"), "{listed}");
+        assert_eq!(self.rights.get_or_insert_with(|| rights.clone()), &rights);
+    }
+}
+
+/// A user of the console sees the topics that the ACLs allow.
+fn check_console(machines: &Machines, id: i32) {
+    let is_secured = machines.is_secured();
+    let call = |name: &str, session: &str, arguments: Value| -> Value {
+        let scheme = if is_secured {
+            "--cacert secrets/ca.pem https"
+        } else {
+            "http"
+        };
+        let answer = machines.ask(&format!(
+            "curl --disable --silent --show-error --noproxy '*' --json '{arguments}' \
+             --header 'Authorization: Bearer {session}' {scheme}://host{id}:{CONSOLE_PORT}/api/{name}"
+        ));
+        serde_json::from_str(&answer).expect(&answer)
+    };
+    let mut session = String::new();
+    if is_secured {
+        let user = json!({"user": "shipping", "password": "password-of-shipping"});
+        let answer = call("login", "", user);
+        session += answer["session"]
+            .as_str()
+            .unwrap_or_else(|| panic!("{answer}"));
+    }
+    let mut topics = String::new();
+    let has_orders = poll(LIMIT, || {
+        topics = call("topics", &session, json!({})).to_string();
+        topics.contains("\"orders\"").then_some(())
+    });
+    assert!(has_orders.is_some(), "{topics}");
+    assert_eq!(topics.contains("\"ledger\""), !is_secured, "{topics}");
+}

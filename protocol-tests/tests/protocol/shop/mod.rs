@@ -1,0 +1,4 @@
+//! One cluster with every feature on; `protocol_tests::shop` describes it.
+
+mod procedures_keep_the_shop_open;
+mod the_checker_finds_damage;

@@ -1,0 +1,25 @@
+//! The shop goes through the procedures of the manual.
+
+use protocol_tests::shop::{STEPS, Shop};
+use protocol_tests::skip_unless_barnabas;
+
+/// Takes the steps in `PROTOCOL_TESTS_STEPS` instead, if that is set.
+#[test]
+fn in_short() {
+    skip_unless_barnabas!();
+    let chosen = std::env::var("PROTOCOL_TESTS_STEPS");
+    let names = chosen.as_deref().unwrap_or("rolling-restart,replace-disk");
+    Shop::go_through(&names.split(',').collect::<Vec<_>>());
+}
+
+#[test]
+fn through_every_step_from_an_open_cluster_of_the_previous_release() {
+    skip_unless_barnabas!();
+    Shop::go_through(&STEPS.iter().map(|step| step.name).collect::<Vec<_>>());
+}
+
+#[test]
+fn through_the_upgrade_of_a_secured_cluster_of_the_previous_release() {
+    skip_unless_barnabas!();
+    Shop::go_through(&["upgrade"]);
+}
