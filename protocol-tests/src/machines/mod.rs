@@ -1,6 +1,7 @@
 //! The machines of the manual, as directories and ports on this one. Commands run in a shell, except
 //! for those of systemd and apt, which act on the processes of the test.
 
+mod backups;
 mod pages;
 mod procedures;
 mod security;
@@ -16,7 +17,7 @@ use kafka_protocol::messages::ListPartitionReassignmentsRequest;
 use tempfile::TempDir;
 
 pub(crate) use self::pages::PAGE;
-pub use self::pages::{OF_A_RUNNING_CLUSTER, PRODUCTION};
+pub use self::pages::{BACKUPS, OF_A_RUNNING_CLUSTER, PRODUCTION};
 use crate::BrokerKind;
 use crate::broker::{binary, free_port, without_kafka_variables};
 use crate::cluster::{Cluster, Roles};
@@ -68,7 +69,6 @@ impl Machines {
         for id in cluster.ids() {
             cluster.node_mut(id).set_env("CLUSTER_ID", "");
         }
-        let backup = format!("{}/backup", utf8(cluster.node(1).directory()));
         let mut ports = BTreeMap::new();
         for id in cluster.ids() {
             let actual = |port| match port {
@@ -94,7 +94,7 @@ impl Machines {
             balance_flags: "",
             used_blocks: BTreeSet::new(),
             was_single_node: false,
-            variables: [("BACKUP", backup)].into(),
+            variables: BTreeMap::new(),
         }
     }
 

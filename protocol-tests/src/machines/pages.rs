@@ -5,13 +5,15 @@ use std::sync::LazyLock;
 use crate::page::Page;
 
 pub const PRODUCTION: &str = "deploy/production.md";
-pub const OF_A_RUNNING_CLUSTER: [&str; 3] = [
-    "operate/procedures.md",
-    "operate/upgrades.md",
-    "operate/backups.md",
-];
+pub const OF_A_RUNNING_CLUSTER: [&str; 2] = ["operate/procedures.md", "operate/upgrades.md"];
+pub const BACKUPS: &str = "operate/backups.md";
 
-const OTHERS: [&str; 3] = ["operate/recovery.md", "secure/security.md", "secure/tls.md"];
+const OTHERS: [&str; 4] = [
+    BACKUPS,
+    "operate/recovery.md",
+    "secure/security.md",
+    "secure/tls.md",
+];
 
 pub(crate) static PAGE: LazyLock<Page> = LazyLock::new(|| {
     Page::read_all(&[[PRODUCTION].as_slice(), &OF_A_RUNNING_CLUSTER, &OTHERS].concat())

@@ -132,15 +132,6 @@ impl Machines {
         self.run(id, ("Restart a node", 0));
     }
 
-    pub fn back_up(&mut self, id: i32) -> String {
-        self.run(id, ("Back up the metadata", 0))
-    }
-
-    pub fn restore(&mut self, id: i32) {
-        self.list_voters();
-        self.run(id, ("Restore the metadata", 0));
-    }
-
     /// Rebuilds the quorum on a controller from the copies of the running nodes, and starts `nodes`.
     pub fn rebuild_quorum(&mut self, id: i32, nodes: &[i32]) {
         let mut survivors = self.running();
@@ -165,14 +156,19 @@ impl Machines {
         self.start_after_rebuild(id, nodes);
     }
 
-    /// The last steps of a rebuild on the controller `id`.
-    pub fn start_after_rebuild(&mut self, id: i32, nodes: &[i32]) {
+    /// Starts the node `id`, and then the other nodes, and waits until all are ready.
+    pub(super) fn start_first(&mut self, id: i32, nodes: &[i32]) {
         self.cluster.launch(&[id]);
         let others = Vec::from_iter(nodes.iter().copied().filter(|it| *it != id));
         self.cluster.launch(&others);
         for node in nodes {
             self.run_command(*node, PAGE.commands(("Start a node", 0)).last().unwrap());
         }
+    }
+
+    /// The last steps of a rebuild on the controller `id`.
+    pub fn start_after_rebuild(&mut self, id: i32, nodes: &[i32]) {
+        self.start_first(id, nodes);
         let leave = PAGE.section("Leave a fixed list of voters");
         self.run_command(id, leave.inline_code("barnabas features upgrade"));
         self.write_options();

@@ -31,8 +31,13 @@ impl Applications {
         }
     }
 
-    /// Lets the applications finish their work, and starts them with the present settings.
     pub(super) fn restart(&mut self, machines: &Machines) {
+        self.stop();
+        self.resume(machines);
+    }
+
+    /// Lets the applications finish their work, and returns the journal.
+    pub(super) fn stop(&mut self) -> Journal {
         for (program, _) in &mut self.programs {
             program.write_line("stop");
         }
@@ -41,6 +46,16 @@ impl Applications {
             assert!(status.success(), "{status}: {}", program.last_output());
         }
         self.read();
+        self.journal.clone()
+    }
+
+    /// Undoes what the stopped applications have done since this journal, as a restore does.
+    pub(super) fn return_to(&mut self, journal: Journal) {
+        self.journal.return_to(journal);
+    }
+
+    /// Starts the stopped applications with the present settings.
+    pub(super) fn resume(&mut self, machines: &Machines) {
         self.programs = start_programs(machines, self.starts);
         self.starts += 1;
         self.wait_for_progress();

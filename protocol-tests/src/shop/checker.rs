@@ -137,7 +137,9 @@ impl fmt::Display for Report {
         for (name, pause) in &self.pauses {
             write!(out, " {name} {:.1} s", pause.as_secs_f64())?;
         }
-        let lines = [&self.faults, &self.errors].map(|it| it.iter().take(PRINTED));
+        let mut errors = self.errors.clone();
+        errors.dedup();
+        let lines = [&self.faults, &errors].map(|it| it.iter().take(PRINTED));
         (lines.into_iter().flatten()).try_for_each(|line| write!(out, "\n  {line}"))
     }
 }

@@ -47,7 +47,9 @@ impl Journal {
     pub(super) fn add(&mut self, line: &str) {
         let words: Vec<_> = line.splitn(4, ' ').collect();
         let (&[_, name, event, text], Ok(time)) = (&words[..], words[0].parse::<u64>()) else {
-            // A line of the log of a library.
+            // Only the log of librdkafka has the cause of a fatal error.
+            self.errors
+                .extend(line.split_once("|FATAL|").map(|it| it.1.to_owned()));
             return;
         };
         let numbers: Vec<u64> = text.split(' ').map_while(|it| it.parse().ok()).collect();
@@ -94,6 +96,14 @@ impl Journal {
     pub(super) fn numbers(&self, name: &str) -> &BTreeSet<u64> {
         static NONE: BTreeSet<u64> = BTreeSet::new();
         self.numbers.get(name).unwrap_or(&NONE)
+    }
+
+    /// Forgets the records and commits since an earlier state. The schemas stay, because the
+    /// store has newer orders that need them.
+    pub(super) fn return_to(&mut self, earlier: Self) {
+        self.numbers = earlier.numbers;
+        self.committed = earlier.committed;
+        self.accepted = earlier.accepted;
     }
 
     pub(super) fn begin_period(&mut self) {

@@ -112,12 +112,14 @@ impl Shop {
         Some(shop)
     }
 
-    /// Opens a shop in the state that the steps with these names need, and takes them.
-    pub fn go_through(names: &[&str]) {
+    /// Opens a shop in the state that the steps with these names need, and takes them. Returns
+    /// nothing if the test is skipped.
+    pub fn go_through(names: &[&str]) -> Option<Self> {
         let previous = std::env::var_os("BARNABAS_PREVIOUS_BIN");
         let is_upgraded = names.contains(&steps::UPGRADE);
         if is_upgraded && previous.is_none() {
-            return skip("BARNABAS_PREVIOUS_BIN names no binary of the previous release");
+            skip("BARNABAS_PREVIOUS_BIN names no binary of the previous release");
+            return None;
         }
         let find = |name: &&str| STEPS.iter().find(|step| step.name == *name).expect(name);
         let steps: Vec<_> = names.iter().map(find).collect();
@@ -125,9 +127,9 @@ impl Shop {
             is_unsecured: names.contains(&steps::SECURE),
             binary: previous.as_deref().filter(|_| is_upgraded).map(Path::new),
         };
-        if let Some(mut shop) = Self::open(opening) {
-            steps.into_iter().for_each(|step| shop.take(step));
-        }
+        let mut shop = Self::open(opening)?;
+        steps.into_iter().for_each(|step| shop.take(step));
+        Some(shop)
     }
 
     /// Runs a step, and fails unless the shop is intact afterwards.
@@ -136,12 +138,14 @@ impl Shop {
         let start = Instant::now();
         (step.run)(self);
         let duration = start.elapsed();
+        self.applications.wait_for_progress();
+        let remote_orders = services::remote_orders(&self.machines);
         let report = self.check();
         println!("{report}");
         assert!(report.faults.is_empty(), "after {}: {report}", step.name);
         let is_served = report.errors.is_empty() || !step.promises_service;
         assert!(is_served, "during {}: {report}", step.name);
-        self.services.check(&self.machines);
+        self.services.check(&self.machines, remote_orders);
         let checks = start.elapsed() - duration;
         println!(
             "== {} took {duration:.1?}, its checks {checks:.1?}",

@@ -9,14 +9,13 @@ use crate::wait::{LIMIT, poll, wait_until};
 
 #[derive(Default)]
 pub(super) struct Services {
-    /// The number of orders that were only in the store at the last check.
-    remote_orders: u64,
     /// The ACLs, users and quotas at the first check of the secured cluster.
     rights: Option<Vec<String>>,
 }
 
 impl Services {
-    pub(super) fn check(&mut self, machines: &Machines) {
+    /// `remote_before` is the result of [`remote_orders`] after the step.
+    pub(super) fn check(&mut self, machines: &Machines, remote_before: u64) {
         for id in machines.running() {
             let metrics = http::get(&machines.address(id, 9404), "/metrics").expect("metrics");
             assert!(metrics.body.contains("\nkafka_"), "{}", metrics.body);
@@ -24,23 +23,10 @@ impl Services {
         for id in machines.cluster.running_brokers() {
             check_console(machines, id);
         }
-        self.check_tiering(machines);
+        check_tiering(machines, remote_before);
         if machines.is_secured() {
             self.check_rights(machines);
         }
-    }
-
-    fn check_tiering(&mut self, machines: &Machines) {
-        let before = self.remote_orders;
-        wait_until("further orders move to the store", || {
-            let offsets = machines.ask("barnabas get-offsets --topic orders --time earliest-local");
-            let offset = |line: &str| line.rsplit(':').next()?.parse::<u64>().ok();
-            self.remote_orders = offsets.lines().filter_map(offset).sum();
-            self.remote_orders > before
-        });
-        let broker = machines.cluster.running_brokers()[0];
-        let compare = "barnabas tiered compare --config /etc/barnabas/server.properties";
-        machines.ask_on(broker, &format!("{compare} --bootstrap-server $BROKERS"));
     }
 
     fn check_rights(&mut self, machines: &Machines) {
@@ -51,6 +37,27 @@ impl Services {
         assert!(listed.contains("producer_byte_rate"), "{listed}");
         assert_eq!(self.rights.get_or_insert_with(|| rights.clone()), &rights);
     }
+}
+
+/// The number of orders that are only in the store.
+pub(super) fn remote_orders(machines: &Machines) -> u64 {
+    sum_of_offsets(&machines.ask("barnabas get-offsets --topic orders --time earliest-local"))
+}
+
+/// Adds up the output of `get-offsets`.
+pub(super) fn sum_of_offsets(offsets: &str) -> u64 {
+    let offset = |line: &str| line.rsplit(':').next()?.parse::<u64>().ok();
+    offsets.lines().filter_map(offset).sum()
+}
+
+/// Waits until more than so many orders are only in the store, and compares it with its list.
+pub(super) fn check_tiering(machines: &Machines, remote_before: u64) {
+    wait_until("further orders move to the store", || {
+        remote_orders(machines) > remote_before
+    });
+    let broker = machines.cluster.running_brokers()[0];
+    let compare = "barnabas tiered compare --config /etc/barnabas/server.properties";
+    machines.ask_on(broker, &format!("{compare} --bootstrap-server $BROKERS"));
 }
 
 /// A user of the console sees the topics that the ACLs allow.

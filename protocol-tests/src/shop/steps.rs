@@ -3,6 +3,7 @@
 
 use std::fs;
 
+use super::services::{check_tiering, remote_orders, sum_of_offsets};
 use super::{CONSOLE_PORT, REGISTRY, Shop, declare};
 use crate::machines::Machines;
 
@@ -21,6 +22,7 @@ pub const STEPS: &[Step] = &[
     Step::service("replace-controller", replace_controller),
     Step::service("back-up-metadata", back_up_metadata),
     Step::outage("restore-metadata", restore_metadata),
+    Step::service("restore-disks", restore_disks),
     Step::outage("rebuild-quorum", rebuild_quorum),
 ];
 
@@ -113,7 +115,6 @@ fn replace_controller(shop: &mut Shop) {
 
 fn back_up_metadata(shop: &mut Shop) {
     let id = combined_nodes(shop)[0];
-    shop.machines.ask("rm -rf $BACKUP");
     shop.machines.back_up(id);
 }
 
@@ -129,6 +130,30 @@ fn restore_metadata(shop: &mut Shop) {
     }
     shop.machines.restore(id);
     shop.machines.start_after_rebuild(id, &nodes);
+    shop.machines.take_store_over(id);
+    assert_members(shop);
+}
+
+/// The shop returns to a backup of its disks, but keeps the newer orders that are in the store. The
+/// applications are stopped whenever the nodes are, so they get no error.
+fn restore_disks(shop: &mut Shop) {
+    let id = combined_nodes(shop)[0];
+    let at_backup = shop.applications.stop();
+    let ends = shop.machines.ask("barnabas get-offsets --topic orders");
+    shop.machines.back_up_disks();
+    shop.applications.resume(&shop.machines);
+    check_tiering(&shop.machines, sum_of_offsets(&ends));
+
+    shop.applications.stop();
+    let in_store = remote_orders(&shop.machines);
+    shop.machines.back_up_schemas();
+    shop.machines.restore_disks(id);
+    shop.machines.take_store_over(id);
+    shop.machines.restore_newer_schemas();
+    let ends = shop.machines.ask("barnabas get-offsets --topic orders");
+    assert!(sum_of_offsets(&ends) >= in_store, "{ends}");
+    shop.applications.return_to(at_backup);
+    shop.applications.resume(&shop.machines);
     assert_members(shop);
 }
 

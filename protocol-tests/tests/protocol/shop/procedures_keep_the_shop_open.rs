@@ -1,5 +1,7 @@
 //! The shop goes through the procedures of the manual.
 
+use protocol_tests::machines::BACKUPS;
+use protocol_tests::page::Page;
 use protocol_tests::shop::{STEPS, Shop};
 use protocol_tests::skip_unless_barnabas;
 
@@ -15,7 +17,12 @@ fn in_short() {
 #[test]
 fn through_every_step_from_an_open_cluster_of_the_previous_release() {
     skip_unless_barnabas!();
-    Shop::go_through(&STEPS.iter().map(|step| step.name).collect::<Vec<_>>());
+    let names: Vec<_> = STEPS.iter().map(|step| step.name).collect();
+    if let Some(shop) = Shop::go_through(&names) {
+        let mut unused = Page::read_all(&[BACKUPS, "secure/tls.md"]).all_blocks();
+        unused.retain(|block| !shop.machines.used_blocks.contains(block));
+        assert_eq!(unused, []);
+    }
 }
 
 #[test]
