@@ -7,9 +7,11 @@ do, and src/shop/journal.rs their output.
 import functools
 import itertools
 import json
+import os
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from clients import ORDERS, options, order, order_number, registry, say
 from confluent_kafka import AcknowledgeType, Consumer, KafkaError, Producer, ShareConsumer
@@ -17,6 +19,7 @@ from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerialize
 
 INTERVAL_SECONDS = 0.2
 ORDERS_OF_A_SCHEMA = 10
+DEADLOCK_SECONDS = 20
 # src/shop/checker.rs has the same number.
 ARTICLES = 10
 
@@ -100,6 +103,23 @@ def dispatcher(app):
 
 
 def shipping(app):
+    """Replaces a consumer whose library has deadlocked, as librdkafka 2.16 can when it loses a broker.
+
+    The library emits statistics whatever the brokers do, so their end shows its own failure.
+    """
+    is_alive, executor = threading.Event(), ThreadPoolExecutor()
+    work = executor.submit(ship, app, {"statistics.interval.ms": 1000, "stats_cb": lambda _: is_alive.set()})
+    work.add_done_callback(lambda _: is_alive.set())
+    while not work.done():
+        if not is_alive.wait(DEADLOCK_SECONDS):
+            # No broker has sent an error. The report shows the pause, and the checker any lost record.
+            app.report("notice", "the consumer has deadlocked")
+            return
+        is_alive.clear()
+    work.result()
+
+
+def ship(app, statistics):
     def on_commit(error, partitions):
         # The library repeats a failed automatic commit at its next interval.
         for partition in () if error else partitions:
@@ -109,7 +129,7 @@ def shipping(app):
     deserializer = AvroDeserializer(registry(app.name))
     group = {"group.id": app.name, "group.protocol": "consumer", "auto.offset.reset": "earliest"}
     commits = {"auto.commit.interval.ms": 1000, "enable.auto.offset.store": False, "on_commit": on_commit}
-    consumer = Consumer(app.options | group | commits)
+    consumer = Consumer(app.options | group | commits | statistics)
     try:
         consumer.subscribe(["orders"])
         while not stopping.is_set():
@@ -141,7 +161,13 @@ def worker(app):
         consumer.close()
 
 
-for work in checkout, shipping, warehouse, dispatcher, worker:
-    threading.Thread(target=Application(work.__name__).run, args=(work,)).start()
+works = checkout, shipping, warehouse, dispatcher, worker
+threads = [threading.Thread(target=Application(work.__name__).run, args=(work,)) for work in works]
+for thread in threads:
+    thread.start()
 sys.stdin.readline()
 stopping.set()
+for thread in threads:
+    thread.join()
+# A normal exit would wait for a deadlocked consumer.
+os._exit(0)
