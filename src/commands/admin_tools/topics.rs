@@ -20,7 +20,9 @@ use barnabas_admin::topics::{NewPartitions, NewTopic, OverQuota, PartitionState,
 use barnabas_admin::{Admin, Mode};
 use barnabas_base::logging::error;
 use barnabas_config::describe::ConfigSource;
+use barnabas_metadata::own_topics::is_internal_for_tools;
 use barnabas_protocol::error::ErrorCode;
+use barnabas_tool_support::defaults::Invocation;
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::options::{OptionSpec, Options, Syntax};
 use barnabas_tool_support::output::{print_error, print_line, print_single_line};
@@ -352,10 +354,12 @@ fn parse_assignment(text: &str) -> Result<Vec<Vec<i32>>, Exception> {
 async fn matching_topics(admin: &mut Admin, options: &Options) -> Result<Vec<String>, Exception> {
     let filter = options.value("topic").map(topic_filter).transpose()?;
     let response = admin.metadata(None).await?;
+    let is_ours =
+        |name: &str| options.invocation() == Invocation::Command && is_internal_for_tools(name);
     let mut names: Vec<String> = response
         .topics
         .iter()
-        .filter(|topic| !(topic.is_internal && options.has("exclude-internal")))
+        .filter(|it| !(options.has("exclude-internal") && (it.is_internal || is_ours(&it.name))))
         .map(|topic| topic.name.clone())
         .filter(|name| filter.as_ref().is_none_or(|filter| filter.is_match(name)))
         .collect();

@@ -1,7 +1,7 @@
 //! Which topics belong to the nodes, and not to their clients.
 //!
-//! Such a topic is listed as internal, gets its owner's settings when a request for metadata creates it,
-//! and refuses DeleteRecords. In the rest they differ, and `controller/own_topics.rs` has those checks:
+//! Such a topic gets its owner's settings when a request for metadata creates it, refuses DeleteRecords,
+//! and counts as internal in our tools. In the rest they differ, and `controller/own_topics.rs` has those checks:
 //!
 //! | owner | records from clients | further partitions | deletion |
 //! |---|---|---|---|
@@ -53,7 +53,13 @@ impl MetadataImage {
     }
 }
 
-/// Whether Kafka keeps clients from writing to the topic (Topic.isInternal).
+/// Whether our tools and the console count the topic as internal. They cannot see who serves a registry.
+pub fn is_internal_for_tools(topic: &str) -> bool {
+    Owner::by_name(topic).is_some() || topic == SCHEMAS_TOPIC
+}
+
+/// Whether Kafka keeps clients from writing to the topic (Topic.isInternal). Responses mark no other topic
+/// as internal, because MirrorMaker could then not copy the schemas.
 pub fn is_coordinator_topic(topic: &str) -> bool {
     Owner::by_name(topic) == Some(Owner::Coordinator)
 }

@@ -38,6 +38,8 @@ fn no_change_loses_schemas_until_the_last_registry_is_off() {
     cluster.stop(2);
 
     let (node, mut client) = (cluster.node(1), cluster.connect(1));
+    // MirrorMaker copies no topic that is marked as internal.
+    assert!(!client.call(12, &metadata(TOPIC)).topics[0].is_internal);
     assert_eq!(topics_tool(node, "--list --exclude-internal"), "orders\n");
     let printed = topics_tool(node, "--delete --topic .*");
     assert!(printed.contains("schema.registry.address"), "{printed}");
@@ -68,8 +70,6 @@ fn no_change_loses_schemas_until_the_last_registry_is_off() {
         .node_mut(2)
         .set_option("schema.registry.address", "");
     cluster.start_all();
-    let listed = topics_tool(cluster.node(1), "--list --exclude-internal");
-    assert_eq!(listed, "_schemas\n");
     delete_topic(&mut client, TOPIC);
 }
 

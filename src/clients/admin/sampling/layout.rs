@@ -13,7 +13,7 @@ use crate::reassignments::Reassignments;
 use crate::topics::PartitionState;
 use crate::{Node, Outcome, separate};
 use barnabas_client::ClientError;
-use barnabas_metadata::own_topics::Owner;
+use barnabas_metadata::own_topics::is_internal_for_tools;
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 
@@ -63,8 +63,7 @@ impl LayoutReader {
             let partitions = topic.partitions.into_iter();
             let topic = Topic {
                 id: topic.id,
-                // Apache Kafka does not mark its list of remote segments.
-                is_internal: topic.is_internal || Owner::by_name(&name).is_some(),
+                is_internal: topic.is_internal || is_internal_for_tools(&name),
                 config: None,
                 partitions: partitions.map(|it| (it.index, partition(it))).collect(),
             };

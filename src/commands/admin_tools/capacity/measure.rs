@@ -15,7 +15,7 @@ use barnabas_admin::sampling::sample::{BrokerState, LocalRetention, Sample, Topi
 use barnabas_admin::sampling::sampler::{Omissions, Sampler};
 use barnabas_admin::sampling::traffic::{self, TopicTraffic, Traffic};
 use barnabas_base::units;
-use barnabas_metadata::own_topics::Owner;
+use barnabas_metadata::own_topics::is_internal_for_tools;
 use barnabas_os::clock;
 use barnabas_tool_support::output::print_error;
 
@@ -103,7 +103,7 @@ impl Observation {
         let mut needs = Needs::total(&topics.iter().map(|it| it.needs).collect::<Vec<_>>());
         let mut rate: Figure = topics.iter().map(|it| it.load.records_per_second).sum();
         let mut hidden = self.later.hidden_topics.keys();
-        if hidden.any(|name| is_selected(args, name, Owner::by_name(name).is_some())) {
+        if hidden.any(|name| is_selected(args, name, is_internal_for_tools(name))) {
             (needs, rate) = (Needs::total(&[needs, Needs::UNKNOWN]), rate.or_more());
         }
         let (group, behind, arriving) = match (args.backlog, args.group_capacity) {

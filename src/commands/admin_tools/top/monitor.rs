@@ -6,7 +6,7 @@ use super::trend::{LagHistory, Trend};
 use barnabas_admin::sampling::figure::Figure;
 use barnabas_admin::sampling::sample::{Group, Sample};
 use barnabas_admin::sampling::traffic::{self, Traffic};
-use barnabas_metadata::own_topics::Owner;
+use barnabas_metadata::own_topics::is_internal_for_tools;
 
 #[derive(Default)]
 pub(super) struct Monitor {
@@ -49,7 +49,7 @@ impl Monitor {
             traffic.map(|it| it.bytes_per_second()).sum(),
         ];
         let mut hidden = sample.hidden_topics.keys();
-        let is_partial = hidden.any(|name| has_internal_topics || Owner::by_name(name).is_none());
+        let is_partial = hidden.any(|name| has_internal_topics || !is_internal_for_tools(name));
         match is_partial || sample.is_restricted {
             true => sums.map(Figure::or_more),
             false => sums,

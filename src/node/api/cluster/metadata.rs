@@ -30,6 +30,7 @@ use crate::text::{to_str_bytes, topic_name};
 use barnabas_base::{NodeId, TopicId};
 use barnabas_metadata::image::topics::{Partition, Topic};
 use barnabas_metadata::names;
+use barnabas_metadata::own_topics::is_coordinator_topic;
 use barnabas_metadata::view::NoLeader;
 use barnabas_os::per_worker::WorkerRef;
 use barnabas_os::{clock, random};
@@ -107,7 +108,7 @@ pub(crate) async fn metadata(
                 refused = create_missing_topics(&ctx, &names).await;
             }
             let topics = names.into_iter().map(|name| match refused.contains(name) {
-                true => refused_name(name).with_is_internal(ctx.image().is_own_topic(name)),
+                true => refused_name(name).with_is_internal(is_coordinator_topic(name)),
                 false => by_name(&ctx, name),
             });
             topics.collect()
@@ -228,7 +229,7 @@ fn by_name(ctx: &RequestContext, name: &str) -> MetadataResponseTopic {
     MetadataResponseTopic::default()
         .with_error_code(unknown_topic_error(name).code())
         .with_name(Some(topic_name(name)))
-        .with_is_internal(ctx.image().is_own_topic(name))
+        .with_is_internal(is_coordinator_topic(name))
 }
 
 fn unknown_topic_error(name: &str) -> ErrorCode {
@@ -256,7 +257,7 @@ fn topic_response(ctx: &RequestContext, topic: &Topic) -> MetadataResponseTopic 
     let partitions = partitions.map(|(index, it)| partition_response(ctx, *index, it));
     let mut response = MetadataResponseTopic::default()
         .with_name(Some(topic_name(&topic.name)))
-        .with_is_internal(ctx.image().is_own_topic(&topic.name))
+        .with_is_internal(is_coordinator_topic(&topic.name))
         .with_partitions(partitions.collect());
     if ctx.version >= 10 {
         response.topic_id = topic.id.0.into();
@@ -383,7 +384,7 @@ pub(crate) async fn describe_topic_partitions(
             DescribeTopicPartitionsResponseTopic::default()
                 .with_name(Some(topic_name(&name)))
                 .with_topic_id(topic.id.0.into())
-                .with_is_internal(ctx.image().is_own_topic(&name))
+                .with_is_internal(is_coordinator_topic(&name))
                 .with_topic_authorized_operations(operations)
                 .with_partitions(partitions.collect()),
         );
@@ -440,7 +441,7 @@ fn unknown_topic_description(
     DescribeTopicPartitionsResponseTopic::default()
         .with_error_code(unknown_topic_error(name).code())
         .with_name(Some(topic_name(name)))
-        .with_is_internal(ctx.image().is_own_topic(name))
+        .with_is_internal(is_coordinator_topic(name))
         .with_topic_authorized_operations(ctx.authorized_operations(Resource::Topic(name)))
 }
 
