@@ -49,6 +49,10 @@ impl Permissions for Acls<'_> {
         authorizer.decide_for_subject(&self.image.acls, self.action(operation, &name), inherited)
     }
 
+    fn has_topic(&self, topic: &str) -> bool {
+        self.image.topics.topic_by_name(topic).is_some()
+    }
+
     fn log(&self, operation: Operation, topic: &str, decision: Result<(), Denial>) {
         if let Some(authorizer) = self
             .authorizer

@@ -7,6 +7,7 @@ use protocol_tests::broker::Broker;
 use protocol_tests::registry::Registry;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::tools::run_tool;
+use protocol_tests::topics::create_topic;
 use protocol_tests::wire::{Connection, str_bytes};
 
 use super::logins_and_acls_apply::broker_with_further_listener;
@@ -99,6 +100,8 @@ fn a_team_gets_its_prefix_and_a_reader_what_its_records_need() {
     );
     assert_eq!(register(&eve, "orders-shop.Order", "Order", &[]), FORBIDDEN);
     broker.wait_for_log("Topic:LITERAL:_schemas:shop.Order");
+    assert_eq!(bob.code("GET /schemas/ids/3", NONE), FORBIDDEN);
+    create_topic(&mut Connection::open(&broker), "orders", &[]);
 
     for (user, request, code) in [
         (&bob, "GET /schemas/ids/3", 0),

@@ -67,6 +67,8 @@ pub(crate) trait Permissions {
 
     fn on_subject(&self, operation: Operation, subject: &str) -> Decision;
 
+    fn has_topic(&self, topic: &str) -> bool;
+
     /// Logs a decision that decides a request.
     fn log(&self, _operation: Operation, _topic: &str, _decision: Decision) {}
 }

@@ -10,7 +10,6 @@ use std::collections::HashSet;
 use super::call::Call;
 use super::stored;
 use crate::subjects::state::Version;
-use barnabas_metadata::names::validate_topic_name;
 use barnabas_security::acl::Operation;
 use barnabas_security::authorizer::Denial;
 
@@ -53,11 +52,12 @@ fn first_readable<'a>(
     None
 }
 
-/// The schema must have that record, or `orders-archive` would belong to the readers of `orders`.
+/// The schema must have that record, or `orders-archive` would belong to the readers of `orders`. And the
+/// topic must exist, since `allow.everyone.if.no.acl.found` lets anyone read one that does not.
 fn is_of_readable_topic(call: &Call<'_>, (subject, version): Named<'_>) -> bool {
     subject.rsplit_once('-').is_some_and(|(topic, record)| {
         !matches!(record, "key" | "value")
-            && validate_topic_name(topic).is_ok()
+            && call.permissions.has_topic(topic)
             && call.permissions.on_topic(Operation::Read, topic).is_ok()
             && stored::parse(call.state, &version.content, &call.budget)
                 .is_ok_and(|it| it.has_record(record))

@@ -26,6 +26,10 @@ impl Permissions for Story {
     fn on_subject(&self, operation: Operation, subject: &str) -> Result<(), Denial> {
         self.on_topic(operation, topic_of(subject).unwrap_or_default())
     }
+
+    fn has_topic(&self, topic: &str) -> bool {
+        self.only_topic == Some(topic)
+    }
 }
 
 impl Story {
