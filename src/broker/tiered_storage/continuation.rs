@@ -20,6 +20,8 @@ use barnabas_base::{LeaderEpoch, ProducerId};
 use barnabas_coordinator::entry::Producer;
 use barnabas_coordinator::marker_batch;
 use barnabas_log::leader_epochs::LeaderEpochs;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::topics::LeaderRecovery;
 use barnabas_os::clock;
 use barnabas_replica::TransactionVerification;
 use barnabas_replica::partition::Partition;
@@ -39,10 +41,13 @@ struct LogEnd {
     /// those with which a restored cluster aborts the transactions that were open at its backup.
     of_records: i64,
     last_epoch: Option<LeaderEpoch>,
+    /// Whether its records were all deleted, and its election was clean. Such a log has lost nothing,
+    /// and no longer shows whether it has replaced the segments beyond it.
+    is_emptied: bool,
 }
 
 impl LogEnd {
-    async fn of(partition: &Arc<Partition>) -> Result<Self, Fault> {
+    async fn of(partition: &Arc<Partition>, image: &MetadataImage) -> Result<Self, Fault> {
         let (log, offset) = (partition.reader(), partition.reader().log_end_offset());
         let mut of_records = offset;
         for (_, start) in log.epochs().entries().into_iter().rev() {
@@ -55,7 +60,11 @@ impl LogEnd {
         }
         let last_epoch =
             (log.epoch_at(of_records - 1)).filter(|_| of_records > log.log_start_offset());
+        let (topic, index) = partition.key();
+        let is_unclean = (image.partition_by_id(topic, index))
+            .is_some_and(|it| it.recovery == LeaderRecovery::Recovering);
         Ok(Self {
+            is_emptied: last_epoch.is_none() && of_records > 0 && !is_unclean,
             offset,
             of_records,
             last_epoch,
@@ -77,6 +86,8 @@ fn candidates(
     let epochs = end.last_epoch.map_or(-1, |it| it.0)..epoch.0;
     let fitting = listed.finished.values().filter(|it| {
         it.is_in(None) && it.offsets.end > end.offset && epochs.contains(&it.last_epoch())
+ // A restore empties a log that ends before the first record in the store.
+ && (!end.is_emptied || epoch.is_rebuilt_since(LeaderEpoch(it.last_epoch())))
     });
     let mut fitting = Vec::from_iter(fitting.cloned());
     fitting.sort_by_key(|it| std::cmp::Reverse((it.last_epoch(), it.offsets.end)));
@@ -115,7 +126,7 @@ impl TieredStorage {
         {
             return Ok(());
         }
-        let end = LogEnd::of(partition).await?;
+        let end = LogEnd::of(partition, &self.metadata().image).await?;
         let is_behind = listed.with_partition(key, |it| !candidates(it, end, epoch).is_empty())?;
         // A producer that still waits must not take the records of the store for its own.
         if is_behind && partition.high_watermark() < end.offset {
@@ -182,7 +193,7 @@ impl TieredStorage {
         if !reaches_beyond(&listed, partition) || partition.reader().config().tiering.is_none() {
             return Ok(());
         }
-        let end = LogEnd::of(partition).await?;
+        let end = LogEnd::of(partition, &self.metadata().image).await?;
         let candidates = candidates(&listed, end, epoch);
         if candidates.is_empty() {
             return Ok(());
@@ -286,6 +297,7 @@ mod tests {
                     offset,
                     of_records: offset,
                     last_epoch,
+                    is_emptied: false,
                 },
                 LeaderEpoch(epoch),
             );
@@ -297,6 +309,14 @@ mod tests {
         assert_eq!(ends(12, Some(4), 5), [0; 0]);
         // The epochs of a log must rise.
         assert_eq!(ends(12, Some(1), 3), [30]);
+        let emptied = LogEnd {
+            offset: 12,
+            of_records: 12,
+            last_epoch: None,
+            is_emptied: true,
+        };
+        let count = |epoch| candidates(&listed, emptied, LeaderEpoch(epoch)).len();
+        assert_eq!([count(5), count(LeaderEpoch::REBUILD_GAP)], [0, 2]);
     }
 
     #[test]
@@ -312,6 +332,7 @@ mod tests {
                     offset: 500,
                     of_records: 500,
                     last_epoch,
+                    is_emptied: false,
                 },
                 of_history,
             )

@@ -2,7 +2,7 @@
 //!
 //! A restored cluster uses the leader epochs of its original again, so equal epochs do not prove equal
 //! records here. Where the log can be read, a batch of the segment is compared with it. A segment that
-//! reaches beyond the log needs a leader with a later epoch, which can never write the same one.
+//! reaches beyond the log needs a rebuilt quorum, whose leaders can never write its epochs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -12,6 +12,7 @@ use futures_util::{StreamExt, stream};
 use super::cluster::Key;
 use super::report::Presence;
 use super::survey::Survey;
+use barnabas_base::LeaderEpoch;
 use barnabas_protocol::records::any_batch::AnyBatches;
 use barnabas_tiered_storage::comparison::{DamageKind, Unlisted};
 use barnabas_tiered_storage::list::record::TopicIdPartitionEntry;
@@ -53,6 +54,11 @@ struct Found {
     first_incomplete: Option<i64>,
 }
 
+/// The lowest leader epoch that shows a rebuild of the quorum since this one.
+fn after_rebuild(epoch: i32) -> i32 {
+    epoch.saturating_add(LeaderEpoch::REBUILD_GAP / 2 + 1)
+}
+
 /// The partitions in which something changes or stays unlisted.
 pub(super) async fn plan(survey: &mut Survey) -> Result<Vec<Adoption>, String> {
     let mut found = BTreeMap::new();
@@ -79,9 +85,7 @@ pub(super) async fn plan(survey: &mut Survey) -> Result<Vec<Adoption>, String> {
     }
     let epochs_of = |(key, found): (&Key, &Found)| {
         let epochs = found.segments.iter().flat_map(|it| &it.epochs);
-        let asked: BTreeSet<_> = epochs
-            .flat_map(|it| [it.0, it.0.saturating_add(1)])
-            .collect();
+        let asked: BTreeSet<_> = epochs.flat_map(|it| [it.0, after_rebuild(it.0)]).collect();
         (*key, asked)
     };
     let epochs = found.iter().map(epochs_of).collect();
@@ -189,10 +193,8 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
     segments.sort_by_key(|it| (it.offsets.start, it.offsets.end));
 
     let newer = Vec::from_iter(segments.iter().filter(|it| it.offsets.end > log.end));
-    let is_outdone = |it: &&RemoteSegment| {
-        log.epoch_ends
-            .contains_key(&it.last_epoch().saturating_add(1))
-    };
+    let is_outdone =
+        |it: &&RemoteSegment| log.epoch_ends.contains_key(&after_rebuild(it.last_epoch()));
     // A log that continues behind the store gives its local records up too.
     let kept_from = if newer.is_empty() {
         log.local_start

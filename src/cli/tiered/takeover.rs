@@ -185,7 +185,7 @@ async fn find_problems(
     }
     if let Some(adoption) = plan.iter().find(|it| it.needs_later_epoch) {
         problems.push(format!(
-            "the leader epoch of {}-{} is not above that of its newer records in the store. Stop all \
+            "the leader epoch of {}-{} is too close to that of its newer records in the store. Stop all \
              nodes, raise the epochs with `barnabas quorum rebuild`, and start them again; see \
              docs/operate/backups.md#restore-the-disks",
             adoption.partition.name, adoption.partition.partition
