@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::Places;
 use super::report::{Presence, TopicReport};
-use barnabas_admin::configs::{Keys, Resource};
+use barnabas_admin::configs::{Keys, Resource, ResourceType};
 use barnabas_admin::records::FetchLimits;
 use barnabas_admin::topics::Topic;
 use barnabas_admin::{Admin, Partition, Results};
@@ -37,6 +37,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The timestamp with which ListOffsets finds the first local record.
 const EARLIEST_LOCAL: i64 = -4;
+
+pub(super) const READ_ONLY_OPTION: &str = "remote.log.storage.read.only";
 
 pub(super) type Key = (TopicId, i32);
 pub(super) type Logs = BTreeMap<Key, Log>;
@@ -337,6 +339,35 @@ impl ClusterClient {
             }
         }
         Ok(untiered)
+    }
+
+    /// Whether a broker must not change the store. It may have that option from elsewhere than its file.
+    pub(super) async fn has_read_only_broker(&mut self) -> Result<bool, String> {
+        let broker = |id: i32| Resource::new(ResourceType::Broker, id.to_string());
+        let brokers = Vec::from_iter(self.admin.node_ids().into_iter().map(broker));
+        let described = self
+            .admin
+            .describe_configs(&brokers, Keys::Only(&[READ_ONLY_OPTION]))
+            .await;
+        let described =
+            described.map_err(|why| format!("the brokers cannot be described: {why}"))?;
+        let mut is_read_only = false;
+        for entries in described {
+            match entries {
+                Ok(entries) => {
+                    is_read_only |= entries.iter().any(|it| it.value.as_deref() == Some("true"))
+                }
+                // A comparison never needed this permission.
+                Err(why) if why.code == ErrorCode::ClusterAuthorizationFailed => {}
+                Err(why) => {
+                    return Err(format!(
+                        "the brokers cannot be described: {}",
+                        why.message_or_default()
+                    ));
+                }
+            }
+        }
+        Ok(is_read_only)
     }
 
     /// An offset that the metadata has reached.

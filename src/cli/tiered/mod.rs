@@ -20,6 +20,7 @@ use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
 
+use self::cluster::READ_ONLY_OPTION;
 use self::report::Report;
 use self::survey::Survey;
 use self::takeover::Goal;
@@ -122,8 +123,8 @@ async fn compare(args: &CompareArgs) -> Result<bool, String> {
     if survey.is_behind {
         problems.push(format!("{store} is only read, because {BEHIND}"));
     }
-    if args.execute && survey.config.remote_log_storage_read_only {
-        problems.push("remote.log.storage.read.only is true".to_owned());
+    if args.execute && survey.is_read_only().await? {
+        problems.push(format!("{READ_ONLY_OPTION} is true"));
     }
     let mut report = Report {
         store,

@@ -35,6 +35,10 @@ pub(super) struct Survey {
 }
 
 impl Survey {
+    pub(super) async fn is_read_only(&mut self) -> Result<bool, String> {
+        Ok(self.config.remote_log_storage_read_only || self.cluster.has_read_only_broker().await?)
+    }
+
     pub(super) async fn take(places: &Places) -> Result<Self, String> {
         let config = settings::load_config(&StartArgs {
             config: places.config.clone(),

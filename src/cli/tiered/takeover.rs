@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::adoption::{self, Adoption};
+use super::cluster::READ_ONLY_OPTION;
 use super::report::Presence;
 use super::survey::Survey;
 use super::{AdoptArgs, print};
@@ -165,8 +166,10 @@ async fn find_problems(
     goal: Goal,
 ) -> Result<Vec<String>, String> {
     let mut problems = Vec::new();
-    if goal == Goal::TakeOver && survey.config.remote_log_storage_read_only {
-        problems.push("remote.log.storage.read.only is true; `barnabas tiered adopt` leaves the store as it is".to_owned());
+    if goal == Goal::TakeOver && survey.is_read_only().await? {
+        problems.push(format!(
+            "{READ_ONLY_OPTION} is true; `barnabas tiered adopt` leaves the store as it is"
+        ));
     }
     // All its segments would seem to be deleted.
     let mut listed = survey.list.partitions().flat_map(|it| it.finished.values());

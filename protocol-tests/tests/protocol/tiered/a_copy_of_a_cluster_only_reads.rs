@@ -15,26 +15,26 @@ use super::numbered::{
 use super::reads::{EARLIEST, EARLIEST_LOCAL, offset_of, wait_for_offset};
 use super::store::{Store, copy_dir, expect_of, let_rounds_pass};
 
-const READ_ONLY: (&str, &str) = ("remote.log.storage.read.only", "true");
+const READ_ONLY: &str = "remote.log.storage.read.only";
 const NO_DELETION: &str = "objects cannot be deleted from remote storage: ";
 const READY: &str = "tiered storage is ready";
 
-fn prepare(store: &Store, options: &[(&str, &str)]) -> Broker {
-    let mut node = Broker::prepare(&store.options(options));
+fn prepare(store: &Store) -> Broker {
+    let mut node = Broker::prepare(&store.options(&[]));
     node.set_env("CLUSTER_ID", CLUSTER_ID);
     node
 }
 
 /// A running node with the offsets 0 to 9.
 fn start_original(store: &Store) -> Broker {
-    let mut original = prepare(store, &[]);
+    let mut original = prepare(store);
     original.restart();
     create_with_remote_part(&mut Connection::open(&original));
     original
 }
 
-fn copy_of(original: &Broker, store: &Store, options: &[(&str, &str)]) -> Broker {
-    let copy = prepare(store, options);
+fn copy_of(original: &Broker, store: &Store) -> Broker {
+    let copy = prepare(store);
     copy_dir(&original.log_dir(), &copy.log_dir());
     copy
 }
@@ -98,10 +98,7 @@ fn a_copy_is_behind_once_the_original_has_started_again() {
     let store = Store::new();
     let mut original = start_original(&store);
     original.stop();
-    let (mut copy, mark) = (
-        copy_of(&original, &store, &[]),
-        owner_of(&store)["mark"].clone(),
-    );
+    let (mut copy, mark) = (copy_of(&original, &store), owner_of(&store)["mark"].clone());
     original.restart();
     wait_until("the mark is renewed", || {
         mark.is_null() || owner_of(&store)["mark"] != mark
@@ -123,7 +120,7 @@ fn a_snapshot_of_an_idle_original_finds_it_running() {
         (0..4).for_each(|_| let_rounds_pass());
         owner_of(&store) == before
     });
-    let mut copy = copy_of(&original, &store, &[]);
+    let mut copy = copy_of(&original, &store);
     let (owner, objects) = (owner_of(&store), store.objects());
     copy.restart();
     delete_topic(&mut Connection::open(&copy), "t");
@@ -144,9 +141,11 @@ fn a_read_only_copy_changes_nothing_while_the_original_is_stopped() {
     let store = Store::new();
     let mut original = start_original(&store);
     original.stop();
-    let mut copy = copy_of(&original, &store, &[READ_ONLY]);
+    let mut copy = copy_of(&original, &store);
+    // The tools do not find this option in the file.
+    copy.add_argument(&format!("--override={READ_ONLY}=true"));
     assert_harmless(&mut copy, &store);
-    expect_of(&copy, "tiered take-over --execute", 1, &[READ_ONLY.0]);
+    expect_of(&copy, "tiered take-over --execute", 1, &[READ_ONLY]);
     original.restart();
     assert_owns(&original, 10);
 }
@@ -157,7 +156,7 @@ fn a_store_without_a_mark_goes_to_the_cluster_that_lists_its_segments() {
     let store = Store::new();
     let mut original = start_original(&store);
     original.stop();
-    let mut copy = copy_of(&original, &store, &[]);
+    let mut copy = copy_of(&original, &store);
     original.restart();
     assert_owns(&original, 10);
     original.stop();
@@ -174,7 +173,7 @@ fn a_node_that_has_moved_after_a_crash_goes_on() {
     let store = Store::new();
     let mut original = start_original(&store);
     original.kill();
-    let mut moved = copy_of(&original, &store, &[]);
+    let mut moved = copy_of(&original, &store);
     moved.restart();
     assert_owns(&moved, 10);
 }
@@ -185,7 +184,7 @@ fn a_second_cluster_with_the_same_id_waits_for_an_operator() {
     let store = Store::new();
     let mut first = start_original(&store);
     first.stop();
-    let (mut second, objects) = (prepare(&store, &[]), store.objects());
+    let (mut second, objects) = (prepare(&store), store.objects());
     second.restart();
     let mut client = Connection::open(&second);
     create(&mut client, &[LITTLE_LOCAL]);
