@@ -49,7 +49,8 @@ def read_records():
         if error and error.code() != KafkaError._PARTITION_EOF:
             say("unreadable", partition, error)
             del ends[partition]
-        elif offset >= ends[partition]:
+        elif error and offset >= ends[partition]:
+            # Only the present end will do, since compaction may have replaced a record by a newer one.
             del ends[partition]
         elif not error:
             last_progress = time.monotonic()
