@@ -30,6 +30,8 @@ LOST_SESSION = {
     KafkaError.SHARE_SESSION_NOT_FOUND,
     KafkaError.INVALID_SHARE_SESSION_EPOCH,
     KafkaError.INVALID_RECORD_STATE,
+    # The answer of a former leader that has dropped the state of the partition, as in Apache Kafka.
+    KafkaError.UNKNOWN_TOPIC_OR_PART,
     KafkaError._TRANSPORT,
 }
 
