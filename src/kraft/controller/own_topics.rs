@@ -59,11 +59,11 @@ impl ControllerState {
             Some(Owner::TieredStorage)
                 if self.image.topics.iter().any(|it| is_tiered(&it.name)) =>
             {
-                "This topic lists the remote segments of tiered topics. Delete those topics first."
+                "__remote_log_metadata lists the remote segments of tiered topics. Delete those topics first."
             }
             // With more partitions the registry writes nothing, and only a deletion mends that.
             Some(Owner::SchemaRegistry) if topic.partitions.len() == 1 => {
-                "This topic has the schemas of the registry, whose ids would be given out again. To \
+                "_schemas has the schemas of the registry, whose ids would be given out again. To \
                  delete it, first restart all brokers without schema.registry.address."
             }
             _ => return Ok(()),
