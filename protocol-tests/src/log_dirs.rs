@@ -97,6 +97,16 @@ pub fn files_below(directory: &Path) -> Vec<PathBuf> {
     files.collect()
 }
 
+/// Replaces a directory by a copy of another one.
+pub fn copy_dir(from: &Path, to: &Path) {
+    let _ = fs::remove_dir_all(to);
+    for file in files_below(from) {
+        let copy = to.join(file.strip_prefix(from).unwrap());
+        fs::create_dir_all(copy.parent().unwrap()).unwrap();
+        fs::copy(file, copy).unwrap();
+    }
+}
+
 pub fn with_suffix(mut paths: Vec<PathBuf>, suffix: &str) -> Vec<PathBuf> {
     paths.retain(|path| utf8(path).ends_with(suffix));
     paths

@@ -72,6 +72,7 @@ impl Registry {
                 state: this.refresh(&mut fallback, topic),
                 permissions: &acls,
                 cluster_id: &this.links.cluster_id,
+                lost_ids_max: 0,
             };
             let done = routes::execute(environment, &request).ok()?;
             done.shown.is_some().then(|| done.into())

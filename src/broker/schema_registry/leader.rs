@@ -15,11 +15,13 @@ use barnabas_metadata::image::topics::Topic;
 use barnabas_metadata::names::SCHEMAS_TOPIC;
 use barnabas_os::tasks;
 use barnabas_protocol::error::ErrorCode;
+use barnabas_quorum::rebuilds_before;
 use barnabas_security::audit::{self, Change};
 use barnabas_security::session::{Caller, ListenerKind, Session};
 
 /// What a batch adds to its record, and a soft deletion to that.
 const RECORD_OVERHEAD: usize = 128;
+const IDS_OF_A_REBUILD: i64 = 1_000_000;
 
 pub(crate) struct Executed {
     pub(crate) response: Response,
@@ -150,6 +152,13 @@ impl Registry {
         Ok(snapshot)
     }
 
+    /// A restore rebuilds the quorum, and may have undone registrations. Tiered records and running
+    /// producers still name their ids.
+    fn lost_ids_max(&self) -> i32 {
+        let rebuilds = rebuilds_before(self.links.metadata.borrow().end_offset);
+        i32::try_from(rebuilds * IDS_OF_A_REBUILD).unwrap_or(0)
+    }
+
     fn renew(&self, topic: &Topic, outdated: &Outdated) -> Setback {
         if matches!(outdated, Outdated::Machine) {
             self.shards.remove_topic(topic.id);
@@ -182,6 +191,7 @@ impl Registry {
                 state: &state,
                 permissions: &acls,
                 cluster_id: &this.links.cluster_id,
+                lost_ids_max: this.lost_ids_max(),
             };
             (snapshot.clone(), routes::execute(environment, &request))
         });

@@ -6,6 +6,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use protocol_tests::broker::{Broker, binary, without_kafka_variables};
+use protocol_tests::log_dirs::copy_dir;
 use protocol_tests::process::run;
 use protocol_tests::registry::Registry;
 use protocol_tests::skip_unless_barnabas;
@@ -77,4 +78,36 @@ fn another_cluster_gets_the_same_schemas_and_gives_no_id_again() {
     }
     assert_eq!(restored.register("new", r#""bytes""#), 5);
     assert!(!run_block(1, &second, directory.path()));
+}
+
+#[test]
+fn a_restored_node_gives_no_id_of_a_lost_schema_again() {
+    skip_unless_barnabas!();
+    let (mut node, registry) = Registry::start(&[]);
+    assert_eq!(registry.register("kept", r#""int""#), 1);
+    node.stop();
+    let (data, backup) = (node.log_dir(), node.directory().join("backup"));
+    copy_dir(&data, &backup);
+    node.restart();
+    registry.wait_until_open();
+    assert_eq!(registry.register("lost", r#""long""#), 2);
+    node.stop();
+
+    copy_dir(&backup, &data);
+    let mut rebuild = Command::new(binary());
+    rebuild
+        .args(["quorum", "rebuild", "--execute", "--config"])
+        .arg(node.write_properties());
+    run(
+        "quorum rebuild",
+        without_kafka_variables(&mut rebuild),
+        b"",
+        LIMIT,
+    )
+    .expect_success();
+    node.restart();
+    registry.wait_until_open();
+    assert_eq!(registry.register("kept", r#""int""#), 1);
+    assert_eq!(registry.register("new", r#""bytes""#), 1_000_001);
+    assert_eq!(registry.register("next", r#""float""#), 1_000_002);
 }

@@ -3,6 +3,7 @@
 use std::fs;
 
 use protocol_tests::broker::CLUSTER_ID;
+use protocol_tests::log_dirs::copy_dir;
 use protocol_tests::topics::delete_topic;
 use protocol_tests::wait::wait_until;
 use protocol_tests::wire::Connection;
@@ -13,7 +14,7 @@ use super::numbered::{
     LITTLE_LOCAL, assert_log, create, create_with_remote_part, set_options, write,
 };
 use super::reads::{EARLIEST, EARLIEST_LOCAL, offset_of, wait_for_offset};
-use super::store::{Store, copy_dir, expect_of, let_rounds_pass};
+use super::store::{Store, expect_of, let_rounds_pass};
 
 const READ_ONLY: &str = "remote.log.storage.read.only";
 const NO_DELETION: &str = "objects cannot be deleted from remote storage: ";

@@ -103,16 +103,6 @@ pub(super) fn expect_of(node: &Broker, line: &str, code: i32, texts: &[&str]) {
     );
 }
 
-/// Replaces a directory by a copy of another one.
-pub(super) fn copy_dir(from: &Path, to: &Path) {
-    let _ = fs::remove_dir_all(to);
-    for file in files_below(from) {
-        let copy = to.join(file.strip_prefix(from).unwrap());
-        fs::create_dir_all(copy.parent().unwrap()).unwrap();
-        fs::copy(file, copy).unwrap();
-    }
-}
-
 /// The base offset of the first segment file of `t-0` in a log directory.
 pub(super) fn first_local_segment(log_dir: &Path) -> Option<i64> {
     let segments = with_suffix(paths_in(&log_dir.join("t-0")), ".log");

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use protocol_tests::cluster::Cluster;
-use protocol_tests::log_dirs::utf8;
+use protocol_tests::log_dirs::{copy_dir, utf8};
 use protocol_tests::replicas::UNCLEAN;
 use protocol_tests::topics::delete_records;
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
@@ -17,7 +17,7 @@ use super::numbered::{
     write,
 };
 use super::reads::{EARLIEST_LOCAL, LATEST_TIERED, fetch_some, wait_for_offset};
-use super::store::{Store, copy_dir, expect_of};
+use super::store::{Store, expect_of};
 
 const GOOD: &[&str] = &["No finished segment is missing"];
 const REBUILD: &str = "quorum rebuild --execute";

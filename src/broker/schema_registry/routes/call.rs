@@ -78,6 +78,8 @@ pub(crate) struct Environment<'a> {
     pub(crate) state: &'a State,
     pub(crate) permissions: &'a dyn Permissions,
     pub(crate) cluster_id: &'a str,
+    /// The ids up to this one may have been given out before a restore.
+    pub(crate) lost_ids_max: i32,
 }
 
 #[derive(Debug, Default)]
@@ -122,6 +124,7 @@ impl Done {
 
 pub(super) struct Call<'a> {
     pub(super) state: &'a State,
+    pub(super) lost_ids_max: i32,
     pub(super) budget: Budget,
     pub(super) permissions: &'a dyn Permissions,
     /// A list reads parameters for each of its items, so that must not cost more in a long query.
@@ -137,6 +140,7 @@ impl<'a> Call<'a> {
         }
         Self {
             state: environment.state,
+            lost_ids_max: environment.lost_ids_max,
             budget: Budget::new(),
             permissions: environment.permissions,
             query: values,

@@ -176,7 +176,7 @@ fn add(
     let state = call.state;
     let id = id
         .or_else(|| stored::ids_of(state, &content).next())
-        .or_else(|| state.highest_id.checked_add(1));
+        .or_else(|| state.highest_id.max(call.lost_ids_max).checked_add(1));
     let id = id.ok_or_else(|| Error::not_permitted("The highest possible id is taken"))?;
     let content = match state.ids.get(&id) {
         None => Arc::new(content),

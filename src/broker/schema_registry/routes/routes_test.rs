@@ -44,6 +44,7 @@ impl Story {
         };
         let environment = Environment {
             state: &self.state,
+            lost_ids_max: 0,
             permissions: self,
             cluster_id: "",
         };

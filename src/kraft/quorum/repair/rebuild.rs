@@ -29,6 +29,11 @@ pub fn spans_rebuild(earlier_offset: i64, later_offset: i64) -> bool {
     later_offset - earlier_offset > OFFSET_GAP / 2
 }
 
+/// The number of rebuilds before a metadata image with this end offset.
+pub fn rebuilds_before(end_offset: i64) -> i64 {
+    end_offset / OFFSET_GAP
+}
+
 /// The copy with which a quorum continues.
 pub struct Rebuild<'a> {
     pub chosen: &'a MetadataCopy,
