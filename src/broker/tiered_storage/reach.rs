@@ -1,4 +1,4 @@
-//! Finds the records of a tiered partition that no consumer can reach, from what its leader tells a
+//! Finds the records of a tiered partition that no consumer can reach, from what its leader reports to a
 //! client. It is the view of `cover` for tools, which cannot see the log.
 
 use std::collections::BTreeMap;

@@ -47,7 +47,7 @@ pub(super) type Logs = BTreeMap<Key, Log>;
 pub(super) struct Log {
     pub(super) topic: String,
     leader: Target,
-    /// Why its leader does not tell them, if it does not.
+    /// The error says why its leader has not reported them.
     pub(super) bounds: Result<LogBounds, String>,
 }
 
@@ -267,7 +267,7 @@ impl ClusterClient {
         }
     }
 
-    /// The ends of those partitions whose leaders tell them now.
+    /// The ends of those partitions whose leaders are available.
     pub(super) async fn ends(
         &mut self,
         partitions: &[Partition],
