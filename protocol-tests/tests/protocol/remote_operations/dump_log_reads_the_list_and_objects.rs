@@ -70,9 +70,11 @@ fn each_record_of_the_list_is_decoded() {
 #[test]
 fn the_list_is_printed_as_by_kafkas_tool() {
     skip_unless_barnabas!();
-    let broker = start_with_store(&[]);
+    let mut broker = start_with_store(&[]);
     create_copied_topic(&broker, "t", 2);
     delete_in_steps(&broker, "t");
+    // A running broker could add a mark to the list after only one of the tools has read it.
+    broker.stop();
     let steps = [step(&format!(
         "kafka-dump-log --files {} {DECODER}",
         files_of_list(&broker)
