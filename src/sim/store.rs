@@ -235,6 +235,11 @@ impl Store for SimStore {
         })
     }
 
+    fn replace<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, ()> {
+        let written = self.put(key, content);
+        Box::pin(async move { written.await.map(drop) })
+    }
+
     fn begin<'a>(&'a self, key: &'a str) -> StoreResult<'a, Box<dyn PartialObject>> {
         panic!("{key} is written in parts, although simulated segments are tiny");
     }

@@ -176,6 +176,10 @@ impl Objects {
         in_time(key, self.0.create(key, content)).await
     }
 
+    pub(crate) async fn replace(&self, key: &str, content: Bytes) -> Result<(), Fault> {
+        in_time(key, self.0.replace(key, content)).await
+    }
+
     /// Writes an object whose parts are read only when they can be sent.
     pub(crate) async fn put_parts(
         &self,

@@ -104,16 +104,15 @@ impl Owner {
             return Ok(owner);
         }
         // Some stores refuse conditional writes.
-        self.write(objects).await?;
+        objects.put(OWNER_KEY, self.to_json().into()).await?;
         let owner = Self::read(objects).await?;
         owner.ok_or_else(|| damaged(OWNER_KEY, "it vanishes after its write"))
     }
 
+    /// Replaces the owner of a claimed store. With this object, an empty mount point would pass for
+    /// the store, and records that are copied there would leave the disks.
     pub async fn write(&self, objects: &Objects) -> Result<(), Fault> {
-        objects
-            .put(OWNER_KEY, self.to_json().into())
-            .await
-            .map(drop)
+        objects.replace(OWNER_KEY, self.to_json().into()).await
     }
 
     pub(crate) fn to_json(&self) -> String {
@@ -198,8 +197,16 @@ pub(crate) fn is_ahead_of<'a>(
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+    use std::path::Path;
+
     use super::*;
+    use crate::store;
     use crate::testkit::segment;
+    use barnabas_config::BrokerConfig;
+    use barnabas_config::remote_store::StoreLocation;
+    use barnabas_os::disk::{Disk, OpenMode};
+    use barnabas_os::testkit::TempDir;
 
     #[test]
     fn each_usage_is_read_back() {
@@ -217,6 +224,53 @@ mod tests {
             };
             assert_eq!(Owner::parse(owner.to_json().as_bytes()), Some(owner));
         }
+    }
+
+    /// A claimed store in `parent`, and its owner.
+    async fn claimed_directory(parent: &Path) -> (Objects, Owner) {
+        let location = StoreLocation::Directory(parent.join("store").display().to_string());
+        let (config, _) = BrokerConfig::from_properties(&[]).unwrap();
+        let objects = Objects(store::open(&location, &config).unwrap());
+        let owner = Owner {
+            cluster_id: "c".to_owned(),
+            store_id: Uuid::ONE,
+            usage: Usage::Unknown,
+        };
+        let owner = owner.claim(&objects).await.unwrap();
+        (objects, owner)
+    }
+
+    #[tokio::test]
+    async fn a_mark_makes_no_store_of_an_empty_mount_point() {
+        let parent = TempDir::new();
+        let (objects, owner) = claimed_directory(parent.path()).await;
+        let mount_point = parent.path().join("store");
+        fs::rename(&mount_point, parent.path().join("away")).unwrap();
+        fs::create_dir(&mount_point).unwrap();
+        assert!(owner.write(&objects).await.is_err());
+        assert_eq!(Disk.list(&mount_point).unwrap(), []);
+    }
+
+    #[tokio::test]
+    async fn a_mark_removes_what_killed_writes_have_left_long_ago() {
+        let parent = TempDir::new();
+        let (objects, mut owner) = claimed_directory(parent.path()).await;
+        let folder = parent.path().join("store/barnabas");
+        let now_ms = clock::wall_ms();
+        for (name, modified_ms) in [
+            ("other#1", 0),
+            ("owner#1", 0),
+            ("owner#2", now_ms),
+            ("owner#copy", 0),
+        ] {
+            let file = Disk.open(&folder.join(name), OpenMode::New).unwrap();
+            file.set_modified_ms(modified_ms).unwrap();
+        }
+        owner.usage = Usage::Unused;
+        owner.write(&objects).await.unwrap();
+        assert_eq!(Owner::read(&objects).await.unwrap(), Some(owner));
+        let names = Vec::from_iter(Disk.list(&folder).unwrap().into_iter().map(|it| it.name));
+        assert_eq!(names, ["other#1", "owner", "owner#2", "owner#copy"]);
     }
 
     #[test]

@@ -10,11 +10,8 @@ use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, PutMode};
 
 use super::errors::reduce;
 use super::interface::{PartialObject, Store, StoreError, StoreResult, Tag};
-use barnabas_os::disk::Disk;
+use super::staging;
 use barnabas_os::tasks;
-
-/// The end of the name under which a store in a directory first writes an object.
-const STAGING_SUFFIX: &str = "#1";
 
 pub(super) struct Adapter {
     pub(super) inner: Box<dyn ObjectStore>,
@@ -38,27 +35,6 @@ impl Adapter {
             Ok(self.tag(written.await.map_err(reduce)?.e_tag))
         })
     }
-
-    /// A process that was killed during a write has left a file that no list shows.
-    async fn remove_staging_files(&self, keys: &[String]) {
-        let Some(directory) = &self.directory else {
-            return;
-        };
-        let staged = keys
-            .iter()
-            .map(|it| directory.join(format!("{it}{STAGING_SUFFIX}")));
-        let staged: Vec<_> = staged.collect();
-        let directory = directory.clone();
-        let remove = move || {
-            for file in staged.iter().filter(|it| Disk.exists(it)) {
-                let _ = Disk.remove_file(file);
-                // The removal of a folder fails unless the folder is empty.
-                let folders = file.ancestors().skip(1).take_while(|it| *it != directory);
-                let _ = folders.into_iter().try_for_each(std::fs::remove_dir);
-            }
-        };
-        let _ = tasks::spawn_blocking(remove).await;
-    }
 }
 
 impl Store for Adapter {
@@ -70,6 +46,17 @@ impl Store for Adapter {
         self.write(key, content, PutMode::Create)
             .map_ok(drop)
             .boxed()
+    }
+
+    fn replace<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, ()> {
+        let Some(file) = self.directory.as_ref().map(|it| it.join(key)) else {
+            return self.put(key, content).map_ok(drop).boxed();
+        };
+        Box::pin(async move {
+            let replaced = tasks::spawn_blocking(move || staging::replace(&file, &content)).await;
+            let replaced = replaced.unwrap_or_else(|crash| Err(crash.into()));
+            replaced.map_err(|why| StoreError::Failed(why.to_string()))
+        })
     }
 
     fn begin<'a>(&'a self, key: &'a str) -> StoreResult<'a, Box<dyn PartialObject>> {
@@ -92,8 +79,11 @@ impl Store for Adapter {
 
     fn delete(&self, keys: Vec<String>) -> StoreResult<'_, ()> {
         Box::pin(async move {
-            self.remove_staging_files(&keys).await;
             let paths: Vec<_> = keys.iter().map(|it| path(it)).collect::<Result<_, _>>()?;
+            if let Some(directory) = self.directory.clone() {
+                let remove = move || staging::remove_leftovers(&directory, &keys);
+                let _ = tasks::spawn_blocking(remove).await;
+            }
             let mut results = (self.inner).delete_stream(stream::iter(paths).map(Ok).boxed());
             while let Some(result) = results.next().await {
                 match result.map_err(reduce) {

@@ -3,6 +3,7 @@
 //! - `interface`: the requests and their errors.
 //! - `adapter`: passes them to the crate `object_store`.
 //! - `errors`: reduces the errors of that crate to a cause without secrets.
+//! - `staging`: the unfinished files of a store in a directory.
 //! - `s3`: the address of a bucket.
 //! - `credentials`: its keys.
 //! - `http`: the connections to it.
@@ -14,6 +15,7 @@ mod errors;
 mod http;
 mod interface;
 mod s3;
+mod staging;
 #[cfg(any(test, feature = "sim"))]
 pub mod stand_in;
 
