@@ -97,6 +97,14 @@ pub fn files_below(directory: &Path) -> Vec<PathBuf> {
     files.collect()
 }
 
+/// The files of a store in a directory without those in its folder `barnabas`. A running broker may
+/// be replacing the owner object there, and a killed one may have left an unfinished copy of it.
+pub fn segment_objects_below(store: &Path) -> Vec<PathBuf> {
+    let mut files = files_below(store);
+    files.retain(|it| !it.parent().is_some_and(|it| it.ends_with("barnabas")));
+    files
+}
+
 /// Replaces a directory by a copy of another one.
 pub fn copy_dir(from: &Path, to: &Path) {
     let _ = fs::remove_dir_all(to);

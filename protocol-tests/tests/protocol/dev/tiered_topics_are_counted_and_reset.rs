@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use nix::sys::signal::Signal;
 use protocol_tests::dev::DevCluster;
-use protocol_tests::log_dirs::{files_below, utf8};
+use protocol_tests::log_dirs::{segment_objects_below, utf8};
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::topics::set_option;
 use protocol_tests::transactions::TransactionVersion::V2;
@@ -27,6 +27,10 @@ impl Place {
 
     fn store(&self) -> PathBuf {
         self.0.path().join("store")
+    }
+
+    fn has_owner(&self) -> bool {
+        self.store().join("barnabas/owner").exists()
     }
 
     fn start(&self, variables: &[(&str, &str)]) -> DevCluster {
@@ -99,13 +103,15 @@ fn a_reset_and_the_exit_delete_only_the_own_objects() {
     }
     let dev = place.start(&[]);
     write_remote_records(&dev);
-    assert_eq!(files_below(&place.store()).len(), 2 + 1 + 3);
+    assert_eq!(segment_objects_below(&place.store()).len(), 2 + 3);
     dev.post("/reset", "{}");
-    assert_eq!(files_below(&place.store()).len(), 2 + 1);
+    assert_eq!(segment_objects_below(&place.store()).len(), 2);
+    assert!(place.has_owner());
 
     write_remote_records(&dev);
     assert!(dev.end_with(Signal::SIGTERM).success());
-    assert!(files_below(&place.store()).len() == 2 && foreign.iter().all(|it| it.exists()));
+    assert_eq!(segment_objects_below(&place.store()), foreign);
+    assert!(!place.has_owner());
 }
 
 #[test]
@@ -116,5 +122,6 @@ fn the_objects_of_a_given_cluster_id_stay() {
     write_remote_records(&dev);
     dev.post("/reset", "{}");
     assert!(dev.end_with(Signal::SIGTERM).success());
-    assert_eq!(files_below(&place.store()).len(), 1 + 3);
+    assert_eq!(segment_objects_below(&place.store()).len(), 3);
+    assert!(place.has_owner());
 }

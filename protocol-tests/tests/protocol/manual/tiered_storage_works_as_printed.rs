@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use protocol_tests::broker::{binary, free_port, without_kafka_variables};
-use protocol_tests::log_dirs::{files_below, names_in, utf8};
+use protocol_tests::log_dirs::{names_in, segment_objects_below, utf8};
 use protocol_tests::page::Page;
 use protocol_tests::process::{RunningProgram, run};
 use protocol_tests::skip_unless_barnabas;
@@ -39,16 +39,9 @@ fn a_record_moves_to_the_store_is_read_and_is_deleted() {
     };
     let follow = |commands: &str| String::from_iter(commands.lines().map(output_of));
     let suffixes = || {
-        let mut files = files_below(&directory.path().join("store"));
-        files.sort();
-        let name = |it: &PathBuf| {
-            it.extension()
-                .or_else(|| it.file_name())
-                .unwrap()
-                .display()
-                .to_string()
-        };
-        Vec::from_iter(files.iter().map(name))
+        let files = segment_objects_below(&directory.path().join("store"));
+        let suffix = |it: &PathBuf| it.extension().unwrap().display().to_string();
+        Vec::from_iter(files.iter().map(suffix))
     };
 
     let line = format!("{} --port {port}", start.commands);
@@ -62,7 +55,8 @@ fn a_record_moves_to_the_store_is_read_and_is_deleted() {
         client.local_start_offset("events") == 1
     });
     assert_eq!(follow(read.commands), read.output);
-    assert_eq!(suffixes(), ["owner", "indexes", "log", "manifest"]);
+    assert_eq!(suffixes(), ["indexes", "log", "manifest"]);
+    assert!(directory.path().join("store/barnabas/owner").exists());
 
     follow(switch_off.commands);
     wait_until("the log begins at its local part", || {

@@ -8,7 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 use protocol_tests::broker::{binary, without_kafka_variables};
-use protocol_tests::log_dirs::{files_below, utf8};
+use protocol_tests::log_dirs::{segment_objects_below, utf8};
 use protocol_tests::process::{Output, run};
 use protocol_tests::topics::{delete_records, delete_topic};
 use protocol_tests::wait::{LIMIT, pause};
@@ -148,7 +148,7 @@ fn only_objects_that_no_topic_needs_are_deleted() {
         put(kept);
     }
     let garbage = [put(logs[0].clone()), orphan, put_orphan(&broker, "t")];
-    let mut files = files_below(&store(&broker));
+    let mut files = segment_objects_below(&store(&broker));
 
     let output = compare(&broker, "--delete-unlisted");
     for object in &garbage {
@@ -160,10 +160,10 @@ fn only_objects_that_no_topic_needs_are_deleted() {
         );
     }
     expect(&compare(&broker, "--execute"), 2, &["--delete-unlisted"]);
-    assert_eq!(files_below(&store(&broker)), files);
+    assert_eq!(segment_objects_below(&store(&broker)), files);
     expect(&compare(&broker, DELETE), 0, &["Deleted 3 objects"]);
     files.retain(|it| !garbage.contains(it));
-    assert_eq!(files_below(&store(&broker)), files);
+    assert_eq!(segment_objects_below(&store(&broker)), files);
 }
 
 #[test]
@@ -276,7 +276,7 @@ fn listed_segments_of_a_topic_that_is_gone_are_named_and_kept() {
             "There is nothing to delete.",
         ],
     );
-    assert_eq!(files_below(&store(&broker)).len(), 7);
+    assert_eq!(segment_objects_below(&store(&broker)).len(), 2 * 3);
 }
 
 #[test]

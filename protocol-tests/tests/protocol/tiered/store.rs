@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use protocol_tests::Broker;
 use protocol_tests::broker::{binary, without_kafka_variables};
-use protocol_tests::log_dirs::{files_below, paths_in, utf8, with_suffix};
+use protocol_tests::failure::wait_ran_out;
+use protocol_tests::log_dirs::{paths_in, segment_objects_below, utf8, with_suffix};
 use protocol_tests::process::run;
-use protocol_tests::wait::{LIMIT, pause, wait_until};
+use protocol_tests::wait::{LIMIT, pause, poll};
 use tempfile::TempDir;
 
 pub(super) const URL: &str = "remote.log.storage.url";
@@ -50,11 +51,9 @@ impl Store {
         Broker::start_with(&self.options(others))
     }
 
-    /// All files but the one that names the owner, also while the store is away.
+    /// The objects of all segments, also while the store is away.
     pub(super) fn objects(&self) -> Vec<PathBuf> {
-        let mut files = files_below(self.parent.path());
-        files.retain(|it| !it.ends_with("barnabas/owner"));
-        files
+        segment_objects_below(self.parent.path())
     }
 
     /// The first offsets of the complete copies, in ascending order.
@@ -73,9 +72,13 @@ impl Store {
     #[track_caller]
     pub(super) fn wait_for_segments(&self, offsets: Range<i64>) {
         let wanted = Vec::from_iter(offsets);
-        wait_until(&format!("the store has the segments {wanted:?}"), || {
-            self.segments() == wanted && self.objects().len() == 3 * wanted.len()
-        });
+        let is_reached = || self.segments() == wanted && self.objects().len() == 3 * wanted.len();
+        if poll(LIMIT, || is_reached().then_some(())).is_none() {
+            let found = self.objects();
+            wait_ran_out(format!(
+                "not within {LIMIT:?}: the store has the segments {wanted:?}; it has {found:#?}"
+            ));
+        }
     }
 
     /// Renames the directory, which then looks like a disk that is not mounted.
