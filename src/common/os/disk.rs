@@ -544,6 +544,11 @@ impl File {
             sync_error(error)
         })
     }
+
+    /// Unlike a drop, reports the failure of a file system that stores a file only when it is closed.
+    pub fn close(self) -> io::Result<()> {
+        Ok(nix::unistd::close(self.0)?)
+    }
 }
 
 /// Whether an operation has failed for lack of space.

@@ -117,10 +117,12 @@ fn open_directory(path: &Path, config: &BrokerConfig) -> Result<Adapter, String>
         }
     }
     Disk.list(path).map_err(|why| why.to_string())?;
-    let files = LocalFileSystem::new_with_prefix(path).map_err(|why| why.to_string())?;
+    // The crate stays with the present target of a symbolic link, and so must our own writes.
+    let path = Disk.canonical(path).map_err(|why| why.to_string())?;
+    let files = LocalFileSystem::new_with_prefix(&path).map_err(|why| why.to_string())?;
     Ok(Adapter {
         // Without a sync, a power loss would cost the records that have left the log directories.
         inner: Box::new(files.with_fsync(true).with_automatic_cleanup(true)),
-        directory: Some(path.to_owned()),
+        directory: Some(path),
     })
 }

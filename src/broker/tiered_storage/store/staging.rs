@@ -33,10 +33,13 @@ pub(super) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     let folder = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
     let staged = disk::with_suffix(path, &format!("#{}", random::random_below(u64::MAX)));
     let file = Disk.open(&staged, OpenMode::New)?;
-    let written = (file.write_all_at(content, 0)).and_then(|()| file.sync_data());
-    // Some network file systems store a file only when it is closed.
-    drop(file);
-    if let Err(error) = written.and_then(|()| Disk.rename(&staged, path)) {
+    let finish = || {
+        file.write_all_at(content, 0)?;
+        file.sync_data()?;
+        file.close()?;
+        Disk.rename(&staged, path)
+    };
+    if let Err(error) = finish() {
         let _ = Disk.remove_file(&staged);
         return Err(error);
     }
