@@ -95,6 +95,10 @@ impl TieredStorage {
             .map_err(|violation| partition.stop(violation))?;
         self.check_objects(partition, cover.within(&(start..end)))
             .await?;
+        // If the disk was unmounted during an upload, those objects may be below its mount point.
+        if self.is_directory() {
+            self.read_owner().await?;
+        }
         if self.options_unchanged_since(partition) != since {
             return Err(Fault::Obsolete);
         }

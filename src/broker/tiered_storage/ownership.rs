@@ -71,6 +71,12 @@ impl TieredStorage {
             Some(owner) => owner,
             None => {
                 self.check_nothing_is_copied().await?;
+                if self.is_directory() && self.store_id.lock().is_some() {
+                    return Err(Fault::Owner(format!(
+                        "it has lost the object {OWNER_KEY}; mount the directory, or restart this \
+                         broker if you have emptied it"
+                    )));
+                }
                 self.claim().await?
             }
         };
@@ -142,6 +148,11 @@ impl TieredStorage {
             }
         }
         Ok(all)
+    }
+
+    /// Unlike a bucket, a directory can be unmounted. An empty one then takes its place.
+    pub(crate) fn is_directory(&self) -> bool {
+        matches!(self.location, StoreLocation::Directory(_))
     }
 
     pub(crate) fn is_read_only(&self) -> bool {

@@ -97,6 +97,27 @@ fn an_outage_delays_remote_reads_and_uploads_and_nothing_else() {
 }
 
 #[test]
+fn a_directory_that_is_unmounted_before_the_first_upload_is_not_claimed_again() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let node = store.start_node(&[]);
+    store.take_away();
+    fs::create_dir(store.path()).unwrap();
+    let mut client = Connection::open(&node);
+    create(&mut client, &[LITTLE_LOCAL]);
+    write(&mut client, 0..4);
+    wait_until("the node tries to upload", || {
+        node.output().contains("mount the directory") || !paths_in(&store.path()).is_empty()
+    });
+    let_rounds_pass();
+    assert_eq!(paths_in(&store.path()), [] as [PathBuf; 0]);
+
+    store.bring_back();
+    wait_for_offset(&mut client, EARLIEST_LOCAL, 3);
+    assert_log(&mut client, 0..4);
+}
+
+#[test]
 fn the_total_retention_applies_during_an_outage() {
     skip_unless_barnabas!();
     let store = Store::new();
