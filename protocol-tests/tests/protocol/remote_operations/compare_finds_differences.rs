@@ -5,13 +5,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
-use std::time::Duration;
 
 use protocol_tests::broker::{binary, without_kafka_variables};
 use protocol_tests::log_dirs::{segment_objects_below, utf8};
 use protocol_tests::process::{Output, run};
 use protocol_tests::topics::{delete_records, delete_topic};
-use protocol_tests::wait::{LIMIT, pause};
+use protocol_tests::wait::LIMIT;
 use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, acls, skip_unless_barnabas};
 use serde_json::{Value, json};
@@ -20,6 +19,7 @@ use super::{
     LIST, create_copied_topic, create_tiered_topic, size_of, start_with_store, store,
     write_segments,
 };
+use crate::tiered::settle_mark;
 
 /// The id of no topic and of no segment. Like any id, it may contain hyphens.
 const STRANGE_ID: &str = "AAAAAAAAAA-AAAAAAAAA-Q";
@@ -169,7 +169,7 @@ fn only_objects_that_no_topic_needs_are_deleted() {
 #[test]
 fn nothing_is_deleted_without_the_owner_and_the_whole_list() {
     skip_unless_barnabas!();
-    let broker = start_with_store(&[]);
+    let mut broker = start_with_store(&[]);
     let orphan = put_orphan(&broker, "gone");
     expect(
         &compare(&broker, DELETE),
@@ -178,13 +178,10 @@ fn nothing_is_deleted_without_the_owner_and_the_whole_list() {
     );
     create_copied_topic(&broker, "t", 1);
 
-    let owner = store(&broker).join("barnabas/owner");
-    // The broker renews its mark in the round after the copy.
-    let mut content = String::new();
-    broker.wait_until("the owner object stays", || {
-        pause(Duration::from_millis(600));
-        std::mem::replace(&mut content, fs::read_to_string(&owner).unwrap()) == content
-    });
+    let directory = store(&broker);
+    settle_mark(&mut broker, &directory);
+    let owner = directory.join("barnabas/owner");
+    let content = fs::read_to_string(&owner).unwrap();
     let write_owner_with = |field: &str, value: &str| {
         let mut fields: Value = serde_json::from_str(&content).unwrap();
         fields[field] = value.into();

@@ -270,7 +270,8 @@ impl<'a> Node<'a> {
     #[track_caller]
     fn expect_log(&self, consequence: &str, cause: &str) {
         let is_wanted = |line: &str| line.contains(consequence) && line.contains(cause);
-        self.broker.process().wait_for_line(0, is_wanted, LIMIT);
+        // An upload may have to wait until the renewal of the mark has timed out.
+        self.broker.process().wait_for_line(0, is_wanted, 2 * LIMIT);
     }
 
     #[track_caller]

@@ -177,7 +177,8 @@ fn a_start_with_100_000_remote_segments_asks_for_none_of_them() {
     wait_until("all closed segments have left the disk", || {
         SMALL.look_up(&mut client, EARLIEST_LOCAL).offset > SEGMENTS - 1000
     });
-    let pattern = client.fetch(LIST, 0);
+    let mut pattern = client.fetch(LIST, 0);
+    pattern.retain(|it| !String::from_utf8_lossy(&it.1).contains("barnabas: mark of"));
     for first in (0..SEGMENTS).step_by(1000) {
         let offsets = first..first + 1000;
         let records = offsets.flat_map(|it| invent_segment(&pattern[0].1, &pattern[1].1, it));

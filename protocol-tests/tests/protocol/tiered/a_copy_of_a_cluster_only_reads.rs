@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use nix::sys::signal::Signal;
 use protocol_tests::broker::CLUSTER_ID;
 use protocol_tests::log_dirs::copy_dir;
 use protocol_tests::topics::delete_topic;
@@ -14,7 +15,7 @@ use super::numbered::{
     LITTLE_LOCAL, assert_log, create, create_with_remote_part, set_options, write,
 };
 use super::reads::{EARLIEST, EARLIEST_LOCAL, offset_of, wait_for_offset};
-use super::store::{Store, expect_of, let_rounds_pass};
+use super::store::{SHORT_INTERVAL, Store, expect_of, let_rounds_pass, settle_mark};
 
 const READ_ONLY: &str = "remote.log.storage.read.only";
 const NO_DELETION: &str = "objects cannot be deleted from remote storage: ";
@@ -114,14 +115,12 @@ fn a_copy_is_behind_once_the_original_has_started_again() {
 fn a_snapshot_of_an_idle_original_finds_it_running() {
     skip_unless_barnabas!();
     let store = Store::new();
-    let original = start_original(&store);
-    // Only an idle cluster leaves its mark as it is.
-    wait_until("the mark stays", || {
-        let before = owner_of(&store);
-        (0..4).for_each(|_| let_rounds_pass());
-        owner_of(&store) == before
-    });
+    let mut original = start_original(&store);
+    settle_mark(&mut original, &store.path());
+    // No file may vanish during the copy.
+    original.process().signal(Signal::SIGSTOP);
     let mut copy = copy_of(&original, &store);
+    original.process().signal(Signal::SIGCONT);
     let (owner, objects) = (owner_of(&store), store.objects());
     copy.restart();
     delete_topic(&mut Connection::open(&copy), "t");
@@ -133,6 +132,9 @@ fn a_snapshot_of_an_idle_original_finds_it_running() {
         copy.wait_for_log(NO_DELETION)
             .contains(&original.bootstrap())
     );
+    original.stop();
+    original.set_option(SHORT_INTERVAL.0, SHORT_INTERVAL.1);
+    original.restart();
     assert_owns(&original, 10);
 }
 

@@ -11,3 +11,5 @@ mod stored_objects_stay_readable;
 mod the_store_outlasts_disks_and_lists;
 mod trouble_with_the_store_loses_nothing;
 mod uploads_empty_a_full_disk;
+
+pub(crate) use self::store::settle_mark;

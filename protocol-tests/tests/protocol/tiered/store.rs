@@ -11,13 +11,15 @@ use protocol_tests::broker::{binary, without_kafka_variables};
 use protocol_tests::failure::wait_ran_out;
 use protocol_tests::log_dirs::{paths_in, segment_objects_below, utf8, with_suffix};
 use protocol_tests::process::run;
-use protocol_tests::wait::{LIMIT, pause, poll};
+use protocol_tests::wait::{LIMIT, pause, poll, wait_until};
 use tempfile::TempDir;
 
 pub(super) const URL: &str = "remote.log.storage.url";
 
+pub(super) const SHORT_INTERVAL: (&str, &str) = ("remote.log.manager.task.interval.ms", "50");
+
 const QUICK_ROUNDS: &[(&str, &str)] = &[
-    ("remote.log.manager.task.interval.ms", "50"),
+    SHORT_INTERVAL,
     ("rlmm.config.remote.log.metadata.topic.num.partitions", "2"),
     ("transaction.state.log.num.partitions", "1"),
     ("log.retention.check.interval.ms", "50"),
@@ -89,6 +91,18 @@ impl Store {
     pub(super) fn bring_back(&self) {
         fs::rename(self.parent.path().join("away"), self.path()).unwrap();
     }
+}
+
+/// Restarts an idle node without further rounds, and waits for the mark of its start. The node then
+/// leaves the owner object alone, which no pause could show.
+#[track_caller]
+pub(crate) fn settle_mark(node: &mut Broker, store: &Path) {
+    let read_owner = || fs::read(store.join("barnabas/owner")).unwrap();
+    node.stop();
+    let former = read_owner();
+    node.set_option(SHORT_INTERVAL.0, "3600000");
+    node.restart();
+    wait_until("the mark is renewed", || read_owner() != former);
 }
 
 /// Runs a command of the binary with the file of a node, and checks its exit code and output.
