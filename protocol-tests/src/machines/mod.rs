@@ -21,6 +21,7 @@ pub use self::pages::{BACKUPS, OF_A_RUNNING_CLUSTER, PRODUCTION};
 use crate::BrokerKind;
 use crate::broker::{binary, free_port, without_kafka_variables};
 use crate::cluster::{Cluster, Roles};
+use crate::failure::time_limit;
 use crate::log_dirs::utf8;
 use crate::page::Block;
 use crate::process::RunningProgram;
@@ -362,6 +363,11 @@ fn port_of(address: &str) -> u16 {
 #[track_caller]
 fn expect_success(command: &RunningProgram) -> String {
     let status = command.wait_for_exit(2 * LIMIT);
-    assert!(status.success(), "{status}: {}", command.output());
-    command.output()
+    let output = command.output();
+    // The voters do not change while one of them stalls for two seconds.
+    if !status.success() && output.contains("did not respond in time") {
+        time_limit(format!("{status}: {output}"));
+    }
+    assert!(status.success(), "{status}: {output}");
+    output
 }
