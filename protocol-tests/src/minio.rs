@@ -71,6 +71,10 @@ impl Minio {
         self.keys("?uploads=")
     }
 
+    pub fn text_of(&self, key: &str) -> String {
+        self.get(key).expect_success().text()
+    }
+
     /// Writes an object again with one other byte.
     pub fn damage(&self, key: &str) {
         let mut bytes = self.get(key).expect_success().stdout;

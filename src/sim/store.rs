@@ -235,9 +235,18 @@ impl Store for SimStore {
         })
     }
 
-    fn replace<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, ()> {
-        let written = self.put(key, content);
-        Box::pin(async move { written.await.map(drop) })
+    fn replace<'a>(&'a self, key: &'a str, former: Bytes, content: Bytes) -> StoreResult<'a, ()> {
+        let key = key.to_owned();
+        self.request(format!("replace {key}"), move |store| {
+            if store.health == Health::Full {
+                return Err(StoreError::Failed("the store is full".to_owned()));
+            }
+            if *store.read(&key)? != former {
+                return Err(StoreError::Changed);
+            }
+            store.write(&key, content);
+            Ok(())
+        })
     }
 
     fn begin<'a>(&'a self, key: &'a str) -> StoreResult<'a, Box<dyn PartialObject>> {

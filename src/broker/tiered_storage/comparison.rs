@@ -11,7 +11,7 @@ use std::ops::Range;
 use crate::list::record::{self, ListRecord, TopicIdPartitionEntry};
 use crate::list::state::{ListState, PartitionSegments, RemoteSegment};
 use crate::objects::{self, LOG, MANIFEST, NAME_BYTES_MAX, SUFFIXES, SegmentName};
-use crate::owner::{self, OWNER_KEY, Usage};
+use crate::owner::{self, Mark, OWNER_KEY, Usage};
 use crate::reach::{Cause, LogBounds};
 use crate::stats::Amount;
 use barnabas_base::{TopicId, Uuid};
@@ -131,12 +131,16 @@ impl WholeList {
     ) -> bool {
         match usage {
             Usage::Unused => false,
-            Usage::Marked(mark) => !self.marks.contains(&mark.id),
+            Usage::Marked(mark) => !self.has_mark(mark),
             Usage::Unknown => {
                 let states = Vec::from_iter(self.states.values());
                 owner::is_ahead_of(sizes.keys(), &states, has_topic)
             }
         }
+    }
+
+    pub fn has_mark(&self, mark: Mark) -> bool {
+        self.marks.contains(&mark.id)
     }
 
     pub fn partition(&self, key: (TopicId, i32)) -> Option<&PartitionSegments> {

@@ -176,8 +176,8 @@ impl Objects {
         in_time(key, self.0.create(key, content)).await
     }
 
-    pub(crate) async fn replace(&self, key: &str, content: Bytes) -> Result<(), Fault> {
-        in_time(key, self.0.replace(key, content)).await
+    pub(crate) async fn replace(&self, key: &str, former: Bytes, new: Bytes) -> Result<(), Fault> {
+        in_time(key, self.0.replace(key, former, new)).await
     }
 
     /// Writes an object whose parts are read only when they can be sent.

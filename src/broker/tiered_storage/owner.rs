@@ -40,6 +40,8 @@ pub struct Owner {
     pub cluster_id: String,
     pub store_id: Uuid,
     pub usage: Usage,
+    /// The object as it was read, which is the condition of its replacement.
+    stored: Bytes,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +62,25 @@ pub struct Mark {
     pub written_ms: i64,
 }
 
+impl Usage {
+    pub fn mark(self) -> Option<Mark> {
+        match self {
+            Self::Marked(mark) => Some(mark),
+            Self::Unknown | Self::Unused => None,
+        }
+    }
+}
+
 impl Owner {
+    pub(crate) fn new(cluster_id: &str, store_id: Uuid, usage: Usage) -> Self {
+        Self {
+            cluster_id: cluster_id.to_owned(),
+            store_id,
+            usage,
+            stored: Bytes::new(),
+        }
+    }
+
     /// Returns `None` for a store that no cluster has claimed.
     pub async fn read(objects: &Objects) -> Result<Option<Self>, Fault> {
         let bytes = match objects.get(OWNER_KEY, 0..OWNER_BYTES_MAX).await {
@@ -93,6 +113,7 @@ impl Owner {
             cluster_id: fields["cluster_id"].as_str()?.to_owned(),
             store_id: id(&fields["store_id"])?,
             usage,
+            stored: Bytes::copy_from_slice(bytes),
         })
     }
 
@@ -109,10 +130,19 @@ impl Owner {
         owner.ok_or_else(|| damaged(OWNER_KEY, "it vanishes after its write"))
     }
 
-    /// Replaces the owner of a claimed store. With this object, an empty mount point would pass for
-    /// the store, and records that are copied there would leave the disks.
-    pub async fn write(&self, objects: &Objects) -> Result<(), Fault> {
-        objects.replace(OWNER_KEY, self.to_json().into()).await
+    /// Changes the owner that was read. Returns `false` if another writer has changed it since, or is
+    /// doing so. It never creates the object: an empty mount point would then pass for the store, and
+    /// records that are copied there would leave the disks.
+    pub async fn replace(&self, objects: &Objects, usage: Usage) -> Result<bool, Fault> {
+        let next = Self::new(&self.cluster_id, self.store_id, usage);
+        let replaced = objects.replace(OWNER_KEY, self.stored.clone(), next.to_json().into());
+        match replaced.await {
+            Err(Fault::Store {
+                source: StoreError::Changed,
+                ..
+            }) => Ok(false),
+            result => result.map(|()| true),
+        }
     }
 
     pub(crate) fn to_json(&self) -> String {
@@ -205,7 +235,7 @@ mod tests {
     use crate::testkit::segment;
     use barnabas_config::BrokerConfig;
     use barnabas_config::remote_store::StoreLocation;
-    use barnabas_os::disk::{Disk, OpenMode};
+    use barnabas_os::disk::Disk;
     use barnabas_os::testkit::TempDir;
 
     #[test]
@@ -217,12 +247,9 @@ mod tests {
             written_ms: 9,
         };
         for usage in [Usage::Unknown, Usage::Unused, Usage::Marked(mark)] {
-            let owner = Owner {
-                cluster_id: "c".to_owned(),
-                store_id: Uuid::ONE,
-                usage,
-            };
-            assert_eq!(Owner::parse(owner.to_json().as_bytes()), Some(owner));
+            let json = Owner::new("c", Uuid::ONE, usage).to_json();
+            let read = Owner::parse(json.as_bytes()).unwrap();
+            assert_eq!((read.usage, read.to_json()), (usage, json));
         }
     }
 
@@ -231,11 +258,7 @@ mod tests {
         let location = StoreLocation::Directory(parent.join("store").display().to_string());
         let (config, _) = BrokerConfig::from_properties(&[]).unwrap();
         let objects = Objects(store::open(&location, &config).unwrap());
-        let owner = Owner {
-            cluster_id: "c".to_owned(),
-            store_id: Uuid::ONE,
-            usage: Usage::Unknown,
-        };
+        let owner = Owner::new("c", Uuid::ONE, Usage::Unknown);
         let owner = owner.claim(&objects).await.unwrap();
         (objects, owner)
     }
@@ -247,30 +270,8 @@ mod tests {
         let mount_point = parent.path().join("store");
         fs::rename(&mount_point, parent.path().join("away")).unwrap();
         fs::create_dir(&mount_point).unwrap();
-        assert!(owner.write(&objects).await.is_err());
+        assert!(owner.replace(&objects, Usage::Unused).await.is_err());
         assert_eq!(Disk.list(&mount_point).unwrap(), []);
-    }
-
-    #[tokio::test]
-    async fn a_mark_removes_what_killed_writes_have_left_long_ago() {
-        let parent = TempDir::new();
-        let (objects, mut owner) = claimed_directory(parent.path()).await;
-        let folder = parent.path().join("store/barnabas");
-        let now_ms = clock::wall_ms();
-        for (name, modified_ms) in [
-            ("other#1", 0),
-            ("owner#1", 0),
-            ("owner#2", now_ms),
-            ("owner#copy", 0),
-        ] {
-            let file = Disk.open(&folder.join(name), OpenMode::New).unwrap();
-            file.set_modified_ms(modified_ms).unwrap();
-        }
-        owner.usage = Usage::Unused;
-        owner.write(&objects).await.unwrap();
-        assert_eq!(Owner::read(&objects).await.unwrap(), Some(owner));
-        let names = Vec::from_iter(Disk.list(&folder).unwrap().into_iter().map(|it| it.name));
-        assert_eq!(names, ["other#1", "owner", "owner#2", "owner#copy"]);
     }
 
     #[test]

@@ -94,11 +94,7 @@ impl TieredStorage {
                 owner::id_of_bucket(cluster_id, endpoint, &bucket.to_string())
             }
         };
-        let claimed = Owner {
-            cluster_id: cluster_id.clone(),
-            store_id,
-            usage: Usage::Unused,
-        };
+        let claimed = Owner::new(cluster_id, store_id, Usage::Unused);
         claimed.claim(&self.objects).await
     }
 
@@ -124,11 +120,7 @@ impl TieredStorage {
                 all.find_map(|it| it.origin)
             })?;
             if let Some(origin) = origin {
-                let owner = Owner {
-                    cluster_id: self.links.cluster_id.clone(),
-                    store_id: origin.store,
-                    usage: Usage::Unknown,
-                };
+                let owner = Owner::new(&self.links.cluster_id, origin.store, Usage::Unknown);
                 return Err(Fault::Owner(format!(
                     "it lacks the object {OWNER_KEY}, although this cluster has copied segments; \
                      correct the URL or mount the directory, or, if the objects are lost, create \
@@ -317,23 +309,22 @@ impl TieredStorage {
 
     /// Replaces the mark of an owner that was just checked. A cluster without a list removes it.
     async fn renew_mark(&self, owner: &Owner, verdicts: &mut Verdicts) -> Result<(), Fault> {
+        let is_newest = |mark: &Mark, list| {
+            let is_overtaken = |it: Mark| it.list == list && it.offset > mark.offset;
+            mark.list == list && !owner.usage.mark().is_some_and(is_overtaken)
+        };
         let usage = match self.list_id() {
             None => Usage::Unused,
-            Some(list) => Usage::Marked(match verdicts.unwritten.filter(|it| it.list == list) {
-                Some(mark) => mark,
-                None => *verdicts.unwritten.insert(self.append_mark(list).await?),
-            }),
-        };
-        if usage != owner.usage {
-            // The append may have taken long, and an operator have given the store to another cluster.
-            if Owner::read(&self.objects).await?.as_ref() != Some(owner) {
-                return Err(Fault::Obsolete);
+            Some(list) => {
+                Usage::Marked(match verdicts.unwritten.filter(|it| is_newest(it, list)) {
+                    Some(mark) => mark,
+                    None => *verdicts.unwritten.insert(self.append_mark(list).await?),
+                })
             }
-            let renewed = Owner {
-                usage,
-                ..owner.clone()
-            };
-            renewed.write(&self.objects).await?;
+        };
+        // Since the check, an operator may have given the store to another cluster.
+        if usage != owner.usage && !owner.replace(&self.objects, usage).await? {
+            return Err(Fault::Obsolete);
         }
         (verdicts.accepted, verdicts.unwritten, verdicts.has_renewed) = (Some(usage), None, true);
         Ok(())
@@ -385,7 +376,8 @@ impl TieredStorage {
         }
     }
 
-    /// Waits for the list, which has no leader just after a start or after its creation.
+    /// Waits for the list, which has no leader just after a start or after its creation, and for other
+    /// brokers that renew the mark at the same time.
     async fn check_and_renew_mark(&self) -> Result<(), Fault> {
         let attempt = || async {
             let mut verdicts = self.ownership.verdicts.lock().await;
@@ -394,9 +386,12 @@ impl TieredStorage {
         };
         for delay_ms in [10, 30, 100, 300, 1000, 3000, 10_000] {
             match attempt().await {
-                Err(fault @ Fault::List(_)) => debug!("the mark waits: {fault}"),
+                Err(fault @ (Fault::List(_) | Fault::Obsolete)) => {
+                    debug!("the mark waits: {fault}");
+                }
                 result => return result,
             }
+            let delay_ms = delay_ms / 2 + random::random_below(delay_ms);
             clock::sleep(Duration::from_millis(delay_ms)).await;
         }
         attempt().await

@@ -18,6 +18,7 @@ use barnabas_tiered_storage::owner::{MARK_PARTITION, Mark, Owner, Usage, mark_re
 use barnabas_tool_support::output::print_error;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const REPLACE_ATTEMPTS: usize = 20;
 /// The time that brokers get for their work, besides the wait for their next round.
 const WORK_TIME: Duration = Duration::from_secs(60);
 
@@ -67,7 +68,7 @@ pub(super) async fn run(args: &AdoptArgs, goal: Goal) -> Result<bool, String> {
             print(&format!("Adopted {}.\n", counted(count, "segment")));
         }
         if takes_over {
-            take_over(&mut survey, owner).await?;
+            take_over(&mut survey, &owner).await?;
             print(&format!("This cluster owns {} now.\n", survey.store));
         }
     }
@@ -253,7 +254,7 @@ async fn adopt(survey: &mut Survey, owner: &Owner, plan: &[Adoption]) -> Result<
     Ok(())
 }
 
-async fn take_over(survey: &mut Survey, former: Owner) -> Result<(), String> {
+async fn take_over(survey: &mut Survey, former: &Owner) -> Result<(), String> {
     let usage = match survey.cluster.find_list().await? {
         None => Usage::Unused,
         Some((list, _)) => {
@@ -267,13 +268,34 @@ async fn take_over(survey: &mut Survey, former: Owner) -> Result<(), String> {
             })
         }
     };
-    let failed = |why| format!("{} cannot be taken over: {why}", survey.store);
-    let current = Owner::read(&survey.objects).await.map_err(failed)?;
-    if survey.is_behind && current.as_ref() != Some(&former) {
+    // The brokers of this cluster may renew their mark meanwhile.
+    for _ in 0..REPLACE_ATTEMPTS {
+        let current = read_owner_again(survey, former).await?;
+        let replaced = current.replace(&survey.objects, usage).await;
+        if replaced.map_err(|why| format!("{} cannot be taken over: {why}", survey.store))? {
+            return Ok(());
+        }
+        clock::sleep(POLL_INTERVAL).await;
+    }
+    Err(format!(
+        "{} cannot be taken over, because its owner object keeps changing; repeat the command",
+        survey.store
+    ))
+}
+
+/// Fails if another cluster has written to the store since the survey.
+async fn read_owner_again(survey: &mut Survey, former: &Owner) -> Result<Owner, String> {
+    let store = &survey.store;
+    let current = Owner::read(&survey.objects).await;
+    let current = current.map_err(|why| format!("{store} cannot be read: {why}"))?;
+    let current = (current.filter(|it| it.store_id == former.store_id))
+        .ok_or_else(|| format!("{store} is no longer the store of the plan; check its mount"))?;
+    survey.cluster.read_list(&mut survey.list).await?;
+    let is_known = |it: Mark| survey.list.has_mark(it) || former.usage.mark() == Some(it);
+    if !current.usage.mark().is_none_or(is_known) {
         return Err(format!(
-            "the other cluster still writes to {}: stop it first",
-            survey.store
+            "the other cluster still writes to {store}: stop it first"
         ));
     }
-    (Owner { usage, ..former }.write(&survey.objects).await).map_err(failed)
+    Ok(current)
 }

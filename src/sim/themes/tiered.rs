@@ -330,22 +330,17 @@ async fn change_owner(topic: &TieredTopic) {
     let store = &topic.world.store;
     let other = r#"{"cluster_id":"another","store_id":"YW5vdGhlci1jbHVzdGVyIQ"}"#;
     let set_owner = |owner| store.content().objects.insert(OWNER_KEY.to_owned(), owner);
-    let mut own = set_owner(other.into()).unwrap();
-    // The jobs that have begun may end. One that renews the mark puts the owner back.
-    loop {
-        sleep_ms(1000..=1000).await;
-        match set_owner(other.into()).filter(|it| it != other) {
-            Some(renewed) => own = renewed,
-            None => break,
-        }
-    }
+    let own = set_owner(other.into()).unwrap();
+    // The jobs that have begun may end.
+    sleep_ms(1000..=1000).await;
     let before = store.content().objects.clone();
     topic.write(6).await;
     topic.delete_some_records().await;
     sleep_ms(1000..=1500).await;
     let is_unchanged = store.content().objects == before;
     assert!(is_unchanged, "foreign store: its objects have changed");
-    set_owner(own);
+    let is_kept = set_owner(own).is_some_and(|it| it == other);
+    assert!(is_kept, "foreign store: a late mark has replaced its owner");
 }
 
 /// A follower with an empty disk skips the remote records, and then leads.

@@ -1,11 +1,58 @@
-//! Brokers that start together claim a bucket whose server has no conditional writes.
+//! The writes of the owner object have conditions, which some servers lack.
 
+use protocol_tests::broker::CLUSTER_ID;
 use protocol_tests::cluster::Cluster;
 use protocol_tests::log_dirs::{paths_in, with_suffix};
+use protocol_tests::topics::create_topic;
+use protocol_tests::wait::wait_until;
+use protocol_tests::wire::Connection;
 
-use super::minio::{Minio, OWNER, set_bucket_and_keys};
+use super::minio::{Minio, OWNER, prepare_broker, set_bucket_and_keys, start_broker};
 use super::proxy::{Proxy, Trouble};
 use super::topic::{SMALL, TIERED};
+use crate::tiered::expect_of;
+
+#[test]
+fn a_late_mark_does_not_undo_a_take_over() {
+    let minio = start_minio!();
+    let proxy = Proxy::to(&minio);
+    let [mut former, mut next] = [&proxy.address, &minio.address()].map(|address| {
+        let mut node = prepare_broker(address);
+        node.set_env("CLUSTER_ID", CLUSTER_ID);
+        node
+    });
+    former.restart();
+    SMALL.create_and_fill(&mut Connection::open(&former));
+    former.stop();
+    proxy.begin(|it| it.starts_with("PUT "), Trouble::Postpone);
+    former.restart();
+    proxy.wait_for_hit();
+
+    next.restart();
+    create_topic(&mut Connection::open(&next), "t", &TIERED);
+    next.wait_for_log("is only read");
+    expect_of(&next, "tiered take-over --execute", 0, &["cluster owns"]);
+    proxy.mend();
+    former.wait_for_log("is only read");
+    expect_of(&next, "tiered compare", 0, &[]);
+}
+
+#[test]
+fn marks_are_renewed_however_a_server_refuses_their_condition() {
+    let minio = start_minio!();
+    let proxy = Proxy::to(&minio);
+    let mut node = start_broker(&proxy.address);
+    SMALL.create_and_fill(&mut Connection::open(&node));
+    for status in [400, 412, 501] {
+        node.stop();
+        proxy.begin(|it| it.contains(OWNER), Trouble::RefuseConditions(status));
+        let owner = minio.text_of(OWNER);
+        node.restart();
+        wait_until(&format!("the mark is renewed after {status}"), || {
+            minio.text_of(OWNER) != owner
+        });
+    }
+}
 
 #[test]
 fn a_server_that_ignores_conditions() {
@@ -14,7 +61,7 @@ fn a_server_that_ignores_conditions() {
 
 #[test]
 fn a_server_that_refuses_conditions() {
-    assert_all_replicas_use_the_bucket(&start_minio!(), Trouble::RefuseConditions);
+    assert_all_replicas_use_the_bucket(&start_minio!(), Trouble::RefuseConditions(501));
 }
 
 fn assert_all_replicas_use_the_bucket(minio: &Minio, trouble: Trouble) {

@@ -24,8 +24,10 @@ pub(super) enum Trouble {
     LoseResponse,
     /// Holds the request for as long as the trouble lasts, and then closes the connection.
     Hang,
-    /// Refuses a write with `If-None-Match`, as Backblaze B2 is reported to.
-    RefuseConditions,
+    /// Holds the request for as long as the trouble lasts, and then lets it take effect.
+    Postpone,
+    /// Responds to a write that has a condition with this status. Backblaze B2 is reported to send 501.
+    RefuseConditions(u16),
     /// Keeps one object itself, and lets each write replace it. The first writes are slow, so that all
     /// starting brokers find no object, and each reads its own back.
     IgnoreConditions,
@@ -149,13 +151,15 @@ impl Proxy {
                 let head = format!("HTTP/1.1 {status} No\r\nContent-Length: {}", xml.len());
                 return write!(client, "{head}\r\nConnection: close\r\n\r\n{xml}");
             }
-            Some(Trouble::Hang) => {
+            Some(held @ (Trouble::Hang | Trouble::Postpone)) => {
                 let (state, mended) = &*self.shared;
                 drop(mended.wait_while(state.lock().unwrap(), |it| it.trouble.is_some()));
-                return Ok(());
+                if matches!(held, Trouble::Hang) {
+                    return Ok(());
+                }
             }
-            Some(Trouble::RefuseConditions) if head.to_lowercase().contains("if-none-match") => {
-                let head = "HTTP/1.1 501 Not Implemented\r\nContent-Length: 0";
+            Some(Trouble::RefuseConditions(status)) if head.to_lowercase().contains("\nif-") => {
+                let head = format!("HTTP/1.1 {status} No\r\nContent-Length: 0");
                 return write!(client, "{head}\r\nConnection: close\r\n\r\n");
             }
             Some(Trouble::IgnoreConditions) => {

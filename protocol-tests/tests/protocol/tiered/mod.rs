@@ -12,4 +12,4 @@ mod the_store_outlasts_disks_and_lists;
 mod trouble_with_the_store_loses_nothing;
 mod uploads_empty_a_full_disk;
 
-pub(crate) use self::store::settle_mark;
+pub(crate) use self::store::{expect_of, settle_mark};

@@ -107,7 +107,7 @@ pub(crate) fn settle_mark(node: &mut Broker, store: &Path) {
 
 /// Runs a command of the binary with the file of a node, and checks its exit code and output.
 #[track_caller]
-pub(super) fn expect_of(node: &Broker, line: &str, code: i32, texts: &[&str]) {
+pub(crate) fn expect_of(node: &Broker, line: &str, code: i32, texts: &[&str]) {
     let mut command = Command::new(binary());
     command.args(line.split(' ')).arg("--config");
     let command = without_kafka_variables(command.arg(node.write_properties()));

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, TryFutureExt, TryStreamExt, stream};
 use object_store::path::Path;
-use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, PutMode};
+use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, UpdateVersion};
 
-use super::errors::reduce;
+use super::errors::{may_refuse_condition, reduce};
 use super::interface::{PartialObject, Store, StoreError, StoreResult, Tag};
 use super::staging;
 use barnabas_os::tasks;
@@ -35,6 +35,40 @@ impl Adapter {
             Ok(self.tag(written.await.map_err(reduce)?.e_tag))
         })
     }
+
+    /// The version of an object that has this content.
+    async fn version_with(&self, path: &Path, content: &[u8]) -> Result<UpdateVersion, StoreError> {
+        let found = self.inner.get(path).await.map_err(reduce)?;
+        let (e_tag, version) = (found.meta.e_tag.clone(), found.meta.version.clone());
+        let is_same = found.meta.size == content.len() as u64
+            && found.bytes().await.map_err(reduce)? == content;
+        (is_same.then_some(UpdateVersion { e_tag, version })).ok_or(StoreError::Changed)
+    }
+
+    /// A server that ignores or refuses `If-Match` gets only the comparison before the write.
+    async fn replace_in_bucket(
+        &self,
+        key: &str,
+        former: Bytes,
+        content: Bytes,
+    ) -> Result<(), StoreError> {
+        let path = path(key)?;
+        let version = self.version_with(&path, &former).await?;
+        if version.e_tag.is_some() {
+            let (payload, mode) = (content.clone().into(), PutMode::Update(version));
+            match self.inner.put_opts(&path, payload, mode.into()).await {
+                Ok(_) => return Ok(()),
+                // Some servers answer every condition as if it had failed.
+                Err(error) if may_refuse_condition(&error) => {
+                    self.version_with(&path, &former).await?;
+                }
+                // The crate reports a conflict with concurrent writes in this way.
+                Err(object_store::Error::AlreadyExists { .. }) => return Err(StoreError::Changed),
+                Err(error) => return Err(reduce(error)),
+            }
+        }
+        self.put(key, content).await.map(drop)
+    }
 }
 
 impl Store for Adapter {
@@ -48,14 +82,18 @@ impl Store for Adapter {
             .boxed()
     }
 
-    fn replace<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, ()> {
+    fn replace<'a>(&'a self, key: &'a str, former: Bytes, content: Bytes) -> StoreResult<'a, ()> {
         let Some(file) = self.directory.as_ref().map(|it| it.join(key)) else {
-            return self.put(key, content).map_ok(drop).boxed();
+            return Box::pin(self.replace_in_bucket(key, former, content));
         };
         Box::pin(async move {
-            let replaced = tasks::spawn_blocking(move || staging::replace(&file, &content)).await;
-            let replaced = replaced.unwrap_or_else(|crash| Err(crash.into()));
-            replaced.map_err(|why| StoreError::Failed(why.to_string()))
+            let replace = move || staging::replace(&file, &former, &content);
+            let replaced = tasks::spawn_blocking(replace).await;
+            match replaced.unwrap_or_else(|crash| Err(crash.into())) {
+                Ok(true) => Ok(()),
+                Ok(false) => Err(StoreError::Changed),
+                Err(why) => Err(StoreError::Failed(why.to_string())),
+            }
         })
     }
 

@@ -40,6 +40,19 @@ pub(super) fn reduce(error: object_store::Error) -> StoreError {
     StoreError::Failed(describe(&text, &innermost))
 }
 
+/// Whether the condition of a write has failed, or the server may not support it.
+pub(super) fn may_refuse_condition(error: &object_store::Error) -> bool {
+    let text = error.to_string();
+    let has_other_cause = matches!(code_in(&text), Some("RequestTimeout" | "ExpiredToken"));
+    matches!(error, object_store::Error::Precondition { .. })
+        || (matches!(status_in(&text), Some("400" | "501")) && !has_other_cause)
+}
+
+fn status_in(text: &str) -> Option<&str> {
+    let status = text.split_once("status code: ")?.1.get(..3)?;
+    status.bytes().all(|b| b.is_ascii_digit()).then_some(status)
+}
+
 fn code_in(text: &str) -> Option<&str> {
     let (code, _) = text.split_once("<Code>")?.1.split_once("</Code>")?;
     let is_plain = code.len() <= 64 && code.chars().all(|c| c.is_ascii_alphanumeric());
@@ -47,11 +60,7 @@ fn code_in(text: &str) -> Option<&str> {
 }
 
 fn describe(text: &str, innermost: &str) -> String {
-    let status = text
-        .split_once("status code: ")
-        .and_then(|it| it.1.get(..3));
-    let status = status.filter(|it| it.bytes().all(|b| b.is_ascii_digit()));
-    let code = code_in(text);
+    let (status, code) = (status_in(text), code_in(text));
     if status.is_none() && code.is_none() && !text.contains("error response: ") {
         if innermost.contains("InvalidContentType") {
             return "the server does not speak TLS: its endpoint may need http://".to_owned();

@@ -12,6 +12,8 @@ pub enum StoreError {
     Missing,
     #[error("the object exists already")]
     Exists,
+    #[error("another writer has changed the object")]
+    Changed,
     /// The request may have had its effect nevertheless.
     #[error("{0}")]
     Failed(String),
@@ -29,9 +31,10 @@ pub trait Store: Send + Sync {
     /// Writes an object unless it exists.
     fn create<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, ()>;
 
-    /// Writes an object that exists. In a directory that has been unmounted, this fails, whereas
-    /// the other writes would create their folders below the mount point.
-    fn replace<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, ()>;
+    /// Writes an object if it still has the content `former`, however late the write arrives. In a
+    /// directory that has been unmounted, this fails, whereas the other writes would create their
+    /// folders below the mount point.
+    fn replace<'a>(&'a self, key: &'a str, former: Bytes, content: Bytes) -> StoreResult<'a, ()>;
 
     /// Begins an object that is written in parts, and appears only when it is complete.
     fn begin<'a>(&'a self, key: &'a str) -> StoreResult<'a, Box<dyn PartialObject>>;
