@@ -269,13 +269,13 @@ impl Machines {
     #[track_caller]
     fn run_in_shell(&mut self, id: i32, line: &'static str) -> String {
         if let Some((name, _)) = line.split_once("=$(") {
-            let value = expect_success(&self.start(id, &format!("{line}; echo ${name}")));
+            let value = self.ask_on(id, &format!("{line}; echo ${name}"));
             self.variables.insert(name, value);
             return String::new();
         }
         match self.failure.take_if(|it| line.contains(it.during)) {
             Some(failure) => self.run_with_failure(id, line, &failure),
-            None => expect_success(&self.start(id, line)),
+            None => self.ask_on(id, line),
         }
     }
 
@@ -352,22 +352,18 @@ impl Machines {
     /// The same on the machine of another node than the first.
     #[track_caller]
     pub fn ask_on(&self, id: i32, line: &str) -> String {
-        expect_success(&self.start(id, line))
+        let command = self.start(id, line);
+        let (status, output) = (command.wait_for_exit(2 * LIMIT), command.output());
+        // The voters do not change while one of them stalls for two seconds.
+        let changes_voters = line.contains("add-controller") || line.contains("remove-controller");
+        if changes_voters && !status.success() && output.contains("did not respond in time") {
+            time_limit(format!("{status}: {output}"));
+        }
+        assert!(status.success(), "{status}: {output}");
+        output
     }
 }
 
 fn port_of(address: &str) -> u16 {
     address.rsplit_once(':').unwrap().1.parse().unwrap()
-}
-
-#[track_caller]
-fn expect_success(command: &RunningProgram) -> String {
-    let status = command.wait_for_exit(2 * LIMIT);
-    let output = command.output();
-    // The voters do not change while one of them stalls for two seconds.
-    if !status.success() && output.contains("did not respond in time") {
-        time_limit(format!("{status}: {output}"));
-    }
-    assert!(status.success(), "{status}: {output}");
-    output
 }

@@ -164,6 +164,7 @@ fn only_objects_that_no_topic_needs_are_deleted() {
     expect(&compare(&broker, DELETE), 0, &["Deleted 3 objects"]);
     files.retain(|it| !garbage.contains(it));
     assert_eq!(segment_objects_below(&store(&broker)), files);
+    assert!(store(&broker).join("barnabas/owner").exists());
 }
 
 #[test]
@@ -274,6 +275,7 @@ fn listed_segments_of_a_topic_that_is_gone_are_named_and_kept() {
         ],
     );
     assert_eq!(segment_objects_below(&store(&broker)).len(), 2 * 3);
+    assert!(store(&broker).join("barnabas/owner").exists());
 }
 
 #[test]

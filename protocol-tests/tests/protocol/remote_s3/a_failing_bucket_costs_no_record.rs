@@ -186,7 +186,8 @@ fn requests_that_hang_are_given_up() {
     proxy.begin(ALL, Trouble::Hang);
     node.write_a_segment();
     node.expect_no_remote_record();
-    node.expect_log(NOT_COPIED, "timed out");
+    // An upload may have to wait until the renewal of the mark has timed out.
+    node.expect_log_within(2 * LIMIT, NOT_COPIED, "timed out");
     node.expect_log(NOT_READ, "timed out");
     node.expect_nothing_deleted();
     // The held connections stay open, so only the time limits of the broker can end them.
@@ -269,9 +270,13 @@ impl<'a> Node<'a> {
 
     #[track_caller]
     fn expect_log(&self, consequence: &str, cause: &str) {
+        self.expect_log_within(LIMIT, consequence, cause);
+    }
+
+    #[track_caller]
+    fn expect_log_within(&self, limit: Duration, consequence: &str, cause: &str) {
         let is_wanted = |line: &str| line.contains(consequence) && line.contains(cause);
-        // An upload may have to wait until the renewal of the mark has timed out.
-        self.broker.process().wait_for_line(0, is_wanted, 2 * LIMIT);
+        self.broker.process().wait_for_line(0, is_wanted, limit);
     }
 
     #[track_caller]

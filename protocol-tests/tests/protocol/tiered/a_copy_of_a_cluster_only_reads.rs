@@ -15,7 +15,7 @@ use super::numbered::{
     LITTLE_LOCAL, assert_log, create, create_with_remote_part, set_options, write,
 };
 use super::reads::{EARLIEST, EARLIEST_LOCAL, offset_of, wait_for_offset};
-use super::store::{SHORT_INTERVAL, Store, expect_of, let_rounds_pass, settle_mark};
+use super::store::{Store, expect_of, let_rounds_pass};
 
 const READ_ONLY: &str = "remote.log.storage.read.only";
 const NO_DELETION: &str = "objects cannot be deleted from remote storage: ";
@@ -115,26 +115,23 @@ fn a_copy_is_behind_once_the_original_has_started_again() {
 fn a_snapshot_of_an_idle_original_finds_it_running() {
     skip_unless_barnabas!();
     let store = Store::new();
-    let mut original = start_original(&store);
-    settle_mark(&mut original, &store.path());
-    // No file may vanish during the copy.
-    original.process().signal(Signal::SIGSTOP);
-    let mut copy = copy_of(&original, &store);
-    original.process().signal(Signal::SIGCONT);
-    let (owner, objects) = (owner_of(&store), store.objects());
-    copy.restart();
-    delete_topic(&mut Connection::open(&copy), "t");
-    wait_until("the copy tries to delete", || {
-        copy.output().contains(NO_DELETION) || store.objects() != objects
+    let original = start_original(&store);
+    let objects = store.objects();
+    // A copy that was taken before the last mark of the original is simply behind.
+    wait_until("a copy finds the original", || {
+        // No file may vanish during the copy.
+        original.process().signal(Signal::SIGSTOP);
+        let mut copy = copy_of(&original, &store);
+        original.process().signal(Signal::SIGCONT);
+        copy.restart();
+        delete_topic(&mut Connection::open(&copy), "t");
+        wait_until("the copy tries to delete", || {
+            copy.output().contains(NO_DELETION) || store.objects() != objects
+        });
+        assert_eq!(store.objects(), objects);
+        let refusal = copy.wait_for_log(NO_DELETION);
+        refusal.contains(&original.bootstrap())
     });
-    assert_eq!((owner_of(&store), store.objects()), (owner, objects));
-    assert!(
-        copy.wait_for_log(NO_DELETION)
-            .contains(&original.bootstrap())
-    );
-    original.stop();
-    original.set_option(SHORT_INTERVAL.0, SHORT_INTERVAL.1);
-    original.restart();
     assert_owns(&original, 10);
 }
 

@@ -16,7 +16,7 @@ use tempfile::TempDir;
 
 pub(super) const URL: &str = "remote.log.storage.url";
 
-pub(super) const SHORT_INTERVAL: (&str, &str) = ("remote.log.manager.task.interval.ms", "50");
+const SHORT_INTERVAL: (&str, &str) = ("remote.log.manager.task.interval.ms", "50");
 
 const QUICK_ROUNDS: &[(&str, &str)] = &[
     SHORT_INTERVAL,
