@@ -30,6 +30,7 @@
 //! The work of a broker:
 //! - `storage`: the state that all of it shares.
 //! - `ownership`: checks the owner, and renews its mark.
+//! - `twin`: finds the running original of a copied cluster.
 //! - `rounds`: starts the next four at intervals.
 //! - `upload`: the leader copies segments.
 //! - `local_retention`: each replica deletes the copied ones.
@@ -68,6 +69,7 @@ mod rounds;
 pub mod stats;
 mod storage;
 pub mod store;
+mod twin;
 mod upload;
 mod verification;
 

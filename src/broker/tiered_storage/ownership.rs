@@ -3,14 +3,12 @@
 //!
 //! A broker renews the mark after its start, after it has changed the list, and now and then while its
 //! tiered partitions grow. So a copy of the cluster is soon behind, and an idle cluster makes no
-//! request. If a copy starts while the original is idle, it finds the original by asking the broker
-//! that has written the mark.
+//! request.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use kafka_protocol::messages::MetadataRequest;
 use tokio::sync::Notify;
 
 use crate::fault::Fault;
@@ -19,7 +17,7 @@ use crate::list::state::ListState;
 use crate::owner::{self, BEHIND, MARK_PARTITION, Mark, OWNER_KEY, Owner, Usage};
 use crate::storage::{TieredStorage, is_tiered_in};
 use barnabas_base::logging::{debug, info};
-use barnabas_base::{NodeId, TopicId, Uuid};
+use barnabas_base::{TopicId, Uuid};
 use barnabas_config::remote_store::StoreLocation;
 use barnabas_os::{clock, random};
 
@@ -27,8 +25,6 @@ const LOGGER: &str = "barnabas::tiered::ownership";
 
 /// Each mark stays in the list, so appends to partitions renew it only after this many rounds.
 const ROUNDS_BETWEEN_MARKS: u64 = 10;
-const RETRY_DELAY: Duration = Duration::from_secs(1);
-const QUESTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 const READ_ONLY: &str = "remote.log.storage.read.only is true";
 
@@ -261,46 +257,6 @@ impl TieredStorage {
         self.current_metadata().await?;
         let found = find().await?;
         found.ok_or_else(|| Fault::ReadOnly(BEHIND.to_owned()))
-    }
-
-    /// Whether the broker at an address belongs to a cluster with the id of this one, in which a node
-    /// has another address than here.
-    async fn has_twin(&self, address: &str) -> bool {
-        let is_at =
-            |node: NodeId, host: &str, port: i32| {
-                let registration = self.metadata().image.brokers.registration(node).cloned();
-                let endpoints = match node == self.links.node {
-                    true => &self.links.advertised,
-                    false => &registration.as_ref()?.endpoints,
-                };
-                let mut endpoints = endpoints.iter();
-                Some(endpoints.any(|it| {
-                    i32::from(it.port) == port && (it.host.is_empty() || it.host == host)
-                }))
-            };
-        let ask = || async {
-            let (host, port) = address.rsplit_once(':')?;
-            let port: u16 = port.parse().ok()?;
-            if is_at(self.links.node, host, port.into())? {
-                return None;
-            }
-            let host = if host.is_empty() { "localhost" } else { host };
-            let client_id = format!("broker-{}-tiered", self.links.node);
-            let connecting = (self.links.brokers).connect(host, port, &client_id, QUESTION_TIMEOUT);
-            let request = MetadataRequest::default().with_topics(Some(Vec::new()));
-            let response = connecting.await.ok()?.call(&request).await.ok()?;
-            let mut brokers = response.brokers.iter();
-            let has_twin =
-                brokers.any(|it| is_at(NodeId(it.node_id.0), &it.host, it.port) == Some(false));
-            let is_same_id = response.cluster_id.as_deref() == Some(&*self.links.cluster_id);
-            (is_same_id && has_twin).then_some(())
-        };
-        // A broker of this cluster may not know yet that a node has a new address.
-        if ask().await.is_none() {
-            return false;
-        }
-        clock::sleep(RETRY_DELAY).await;
-        ask().await.is_some()
     }
 
     fn list_id(&self) -> Option<TopicId> {
