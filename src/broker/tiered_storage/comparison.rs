@@ -11,7 +11,7 @@ use std::ops::Range;
 use crate::list::record::{self, ListRecord, TopicIdPartitionEntry};
 use crate::list::state::{ListState, PartitionSegments, RemoteSegment};
 use crate::objects::{self, LOG, MANIFEST, NAME_BYTES_MAX, SUFFIXES, SegmentName};
-use crate::owner::{self, Mark, OWNER_KEY, Usage};
+use crate::owner::{self, Mark, OWNER_KEY, Owner, Usage};
 use crate::reach::{Cause, LogBounds};
 use crate::stats::Amount;
 use barnabas_base::{TopicId, Uuid};
@@ -121,15 +121,17 @@ impl WholeList {
         Ok(())
     }
 
-    /// Whether another cluster has used the store last. The list must be read after the owner and the
-    /// objects.
+    /// Whether another cluster has used the store last, and does not share it with this one. The list
+    /// must be read after the owner and the objects.
     pub fn is_behind(
         &self,
-        usage: Usage,
+        owner: &Owner,
         sizes: &Sizes,
         has_topic: &dyn Fn(TopicId) -> bool,
     ) -> bool {
-        match usage {
+        let other = owner.places.other.as_ref();
+        match owner.usage {
+            _ if other.is_some_and(|it| it.has_returned && self.has_mark(it.mark)) => false,
             Usage::Unused => false,
             Usage::Marked(mark) => !self.has_mark(mark),
             Usage::Unknown => {

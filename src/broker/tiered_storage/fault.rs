@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use crate::places::Sharing;
 use crate::store::StoreError;
 use barnabas_replica::fault::PartitionFault;
 
@@ -16,6 +17,9 @@ pub enum Fault {
     /// The store names this cluster, but this broker must not change it.
     #[error("{0}")]
     ReadOnly(String),
+    /// This broker may upload, but must not delete.
+    #[error(transparent)]
+    Sharing(Sharing),
     #[error("the topic __remote_log_metadata is not available: {0}")]
     List(String),
     #[error("no remote segment in this store has the offsets {} to {}", .0.start, .0.end - 1)]
@@ -66,9 +70,10 @@ impl Fault {
         match self {
             Self::Store { .. } if !self.is_loss() => 0,
             Self::Store { .. } | Self::Damaged { .. } | Self::Hole(_) => 1,
-            Self::Owner(_) | Self::ReadOnly(_) => 2,
+            Self::Owner(_) | Self::ReadOnly(_) | Self::Sharing(Sharing::Shared) => 2,
             Self::List(_) | Self::Unconfirmed | Self::NoLeader => 3,
             Self::Cache(_) | Self::OtherBytes | Self::Obsolete | Self::Partition(_) => 4,
+            Self::Sharing(Sharing::Moved { .. }) => 5,
         }
     }
 

@@ -2,7 +2,7 @@
 //! and reads them back. A node without `remote.log.storage.url` creates nothing of this.
 //!
 //! The topic `__remote_log_metadata` lists the remote segments, so neither a start nor an election
-//! asks the store. Six rules keep every offset of a log readable, whichever node stops or freezes:
+//! asks the store. Seven rules keep every offset of a log readable, whichever node stops or freezes:
 //!
 //! 1. An upload needs no fence. It has a new id, and only synced records below the last stable offset.
 //! 2. A local segment goes only when finished copies that agree with its leader epochs cover it.
@@ -13,12 +13,14 @@
 //! 5. The objects of a topic go only if the metadata has passed an offset at which the topic existed.
 //! 6. A store has one owner, which is checked before uploads and deletions. A cluster whose list lacks
 //!    the last mark of the store only reads.
+//! 7. A cluster that may be a copy deletes nothing while its original may return.
 //!
 //! The store:
 //! - `store`: a directory or an S3 bucket.
 //! - `objects`: the objects of a segment, with a deadline for each request.
 //! - `indexes`: the object that a reader of a segment needs first.
 //! - `owner`: the object that names the cluster.
+//! - `places`: where the brokers of that cluster run, and what follows from a move.
 //!
 //! What is in it:
 //! - `list`: the topic with the remote segments.
@@ -59,6 +61,7 @@ mod local_retention;
 pub mod objects;
 pub mod owner;
 mod ownership;
+pub mod places;
 mod plan;
 mod proof;
 pub mod reach;

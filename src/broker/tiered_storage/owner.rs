@@ -17,6 +17,7 @@ use crate::list::record::{
 };
 use crate::list::state::ListState;
 use crate::objects::{self, MANIFEST, Objects, damaged};
+use crate::places::Places;
 use crate::store::StoreError;
 use barnabas_base::murmur2::murmur2;
 use barnabas_base::{NodeId, TopicId, Uuid};
@@ -24,7 +25,7 @@ use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 use barnabas_os::clock;
 
 pub const OWNER_KEY: &str = "barnabas/owner";
-const OWNER_BYTES_MAX: u64 = 4096;
+pub(crate) const OWNER_BYTES_MAX: u64 = 4096;
 /// The partition of the list with the records of marks.
 pub const MARK_PARTITION: i32 = 0;
 /// The custom metadata of such a record, before the address of its broker.
@@ -40,6 +41,7 @@ pub struct Owner {
     pub cluster_id: String,
     pub store_id: Uuid,
     pub usage: Usage,
+    pub places: Places,
     /// The object as it was read, which is the condition of its replacement.
     stored: Bytes,
 }
@@ -71,12 +73,33 @@ impl Usage {
     }
 }
 
+impl Mark {
+    pub(crate) fn parse(fields: &Value) -> Option<Self> {
+        Some(Self {
+            list: TopicId(parse_id(&fields["list_id"])?),
+            offset: (fields["offset"].as_i64()).filter(|it| (0..i64::MAX).contains(it))?,
+            id: parse_id(&fields["id"])?,
+            written_ms: fields["written_at_ms"].as_i64()?,
+        })
+    }
+
+    pub(crate) fn to_json(self) -> Value {
+        json!({
+            "list_id": self.list.to_string(),
+            "offset": self.offset,
+            "id": self.id.to_string(),
+            "written_at_ms": self.written_ms,
+        })
+    }
+}
+
 impl Owner {
     pub(crate) fn new(cluster_id: &str, store_id: Uuid, usage: Usage) -> Self {
         Self {
             cluster_id: cluster_id.to_owned(),
             store_id,
             usage,
+            places: Places::default(),
             stored: Bytes::new(),
         }
     }
@@ -96,23 +119,16 @@ impl Owner {
 
     fn parse(bytes: &[u8]) -> Option<Self> {
         let fields: Value = serde_json::from_slice(bytes).ok()?;
-        let id = |value: &Value| value.as_str()?.parse::<Uuid>().ok();
         let usage = match fields.get("mark") {
             None => Usage::Unknown,
             Some(Value::Null) => Usage::Unused,
-            Some(mark) => Usage::Marked(Mark {
-                list: TopicId(id(&mark["list_id"])?),
-                offset: mark["offset"]
-                    .as_i64()
-                    .filter(|it| (0..i64::MAX).contains(it))?,
-                id: id(&mark["id"])?,
-                written_ms: mark["written_at_ms"].as_i64()?,
-            }),
+            Some(mark) => Usage::Marked(Mark::parse(mark)?),
         };
         Some(Self {
             cluster_id: fields["cluster_id"].as_str()?.to_owned(),
-            store_id: id(&fields["store_id"])?,
+            store_id: parse_id(&fields["store_id"])?,
             usage,
+            places: Places::parse(&fields)?,
             stored: Bytes::copy_from_slice(bytes),
         })
     }
@@ -133,8 +149,16 @@ impl Owner {
     /// Changes the owner that was read. Returns `false` if another writer has changed it since, or is
     /// doing so. It never creates the object: an empty mount point would then pass for the store, and
     /// records that are copied there would leave the disks.
-    pub async fn replace(&self, objects: &Objects, usage: Usage) -> Result<bool, Fault> {
-        let next = Self::new(&self.cluster_id, self.store_id, usage);
+    pub async fn replace(
+        &self,
+        objects: &Objects,
+        usage: Usage,
+        places: Places,
+    ) -> Result<bool, Fault> {
+        let next = Self {
+            places,
+            ..Self::new(&self.cluster_id, self.store_id, usage)
+        };
         let replaced = objects.replace(OWNER_KEY, self.stored.clone(), next.to_json().into());
         match replaced.await {
             Err(Fault::Store {
@@ -151,17 +175,21 @@ impl Owner {
         match self.usage {
             Usage::Unknown => {}
             Usage::Unused => fields["mark"] = Value::Null,
-            Usage::Marked(mark) => {
-                fields["mark"] = json!({
-                    "list_id": mark.list.to_string(),
-                    "offset": mark.offset,
-                    "id": mark.id.to_string(),
-                    "written_at_ms": mark.written_ms,
-                });
-            }
+            Usage::Marked(mark) => fields["mark"] = mark.to_json(),
         }
+        self.places.add_to(&mut fields);
         fields.to_string()
     }
+
+    /// The last marks of the clusters that use the store.
+    pub fn marks(&self) -> impl Iterator<Item = Mark> {
+        let of_other = self.places.other.as_ref().map(|it| it.mark);
+        self.usage.mark().into_iter().chain(of_other)
+    }
+}
+
+fn parse_id(value: &Value) -> Option<Uuid> {
+    value.as_str()?.parse().ok()
 }
 
 /// The id of a new store in a bucket. Some servers ignore the condition of a write, so brokers that
@@ -270,7 +298,8 @@ mod tests {
         let mount_point = parent.path().join("store");
         fs::rename(&mount_point, parent.path().join("away")).unwrap();
         fs::create_dir(&mount_point).unwrap();
-        assert!(owner.replace(&objects, Usage::Unused).await.is_err());
+        let replaced = owner.replace(&objects, Usage::Unused, Places::default());
+        assert!(replaced.await.is_err());
         assert_eq!(Disk.list(&mount_point).unwrap(), []);
     }
 

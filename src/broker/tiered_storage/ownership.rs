@@ -1,12 +1,12 @@
-//! Decides whether this broker may write to the store and delete from it (rule 6), and renews the
+//! Decides whether this broker may write to the store and delete from it (rules 6 and 7), and renews the
 //! mark of its cluster there.
 //!
 //! A broker renews the mark after its start, after it has changed the list, and now and then while its
 //! tiered partitions grow. So a copy of the cluster is soon behind, and an idle cluster makes no
-//! request.
+//! request, except after a start of one of its brokers, and while it waits for another cluster.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
@@ -15,6 +15,7 @@ use crate::fault::Fault;
 use crate::list::follower::{Followed, Freshness};
 use crate::list::state::ListState;
 use crate::owner::{self, BEHIND, MARK_PARTITION, Mark, OWNER_KEY, Owner, Usage};
+use crate::places::{Former, Places, Sharing, Wait};
 use crate::storage::{TieredStorage, is_tiered_in};
 use barnabas_base::logging::{debug, info};
 use barnabas_base::{TopicId, Uuid};
@@ -25,6 +26,8 @@ const LOGGER: &str = "barnabas::tiered::ownership";
 
 /// Each mark stays in the list, so appends to partitions renew it only after this many rounds.
 const ROUNDS_BETWEEN_MARKS: u64 = 10;
+/// The first check may come before the broker that has started writes its place.
+const CHECKS_AFTER_START: u8 = 2;
 
 const READ_ONLY: &str = "remote.log.storage.read.only is true";
 
@@ -34,21 +37,41 @@ pub(crate) struct Ownership {
     /// Whether the cluster has changed since this broker last renewed the mark.
     pub(crate) is_mark_due: AtomicBool,
     was_ready: AtomicBool,
+    /// The owner before this broker has started, and so before a copy that needs it can have changed it.
+    pub(crate) at_start: OnceLock<Owner>,
 }
 
 #[derive(Default)]
 struct Verdicts {
     /// When the last check has begun, and how it has ended. Jobs that have waited for it share that.
-    last: Option<(Instant, Result<Uuid, Fault>)>,
+    last: Option<(Instant, Result<Permit, Fault>)>,
     /// The last usage that was found to be of this cluster.
     accepted: Option<Usage>,
     /// A usage that was found to be of another one, by requests that need not be repeated.
     refused: Option<(Usage, Fault)>,
     /// The address at which the original of this cluster was found.
     twin: Option<String>,
+    /// When a usage was first accepted.
+    accepted_ms: Option<i64>,
+    /// Whether an operator has given the store to this cluster since this broker has started.
+    is_granted: bool,
     has_renewed: bool,
     /// A mark that is in the list, but that the store has not accepted.
     unwritten: Option<Mark>,
+}
+
+/// The right to upload to a store.
+#[derive(Clone, Copy)]
+struct Permit {
+    store_id: Uuid,
+    sharing: Option<Sharing>,
+}
+
+/// An owner that lets this broker change the store.
+struct Checked {
+    owner: Owner,
+    /// The places that it should have. They apply also if they cannot be written.
+    places: Places,
 }
 
 impl TieredStorage {
@@ -154,8 +177,28 @@ impl TieredStorage {
         }
     }
 
-    /// Checks that this broker may change the store now, and returns the id of the store.
+    /// Checks that this broker may upload to the store now, and returns the id of the store.
     pub(crate) async fn verify_owner(&self) -> Result<Uuid, Fault> {
+        Ok(self.permit().await?.store_id)
+    }
+
+    /// The same for a deletion.
+    pub(crate) async fn verify_sole_owner(&self) -> Result<Uuid, Fault> {
+        // Deletions may wait for days, so one request in each round refuses them all.
+        let permit = match self.last_shared_permit().await {
+            Some((begun, permit)) if clock::now() < begun + self.round_interval() => permit,
+            Some(_) | None => self.permit().await?,
+        };
+        (permit.sharing).map_or(Ok(permit.store_id), |it| Err(Fault::Sharing(it)))
+    }
+
+    /// The last permit and when it was asked for, if it forbids deletions.
+    async fn last_shared_permit(&self) -> Option<(Instant, Permit)> {
+        let (begun, result) = self.ownership.verdicts.lock().await.last.clone()?;
+        Some((begun, result.ok().filter(|it| it.sharing.is_some())?))
+    }
+
+    async fn permit(&self) -> Result<Permit, Fault> {
         self.check_writable()?;
         let asked = clock::now();
         let mut verdicts = self.ownership.verdicts.lock().await;
@@ -164,24 +207,40 @@ impl TieredStorage {
         }
         let begun = clock::now();
         let verify = async {
-            let owner = self.check_mark(&mut verdicts).await?;
+            let mut checked = self.check_mark(&mut verdicts).await?;
+            let Checked { owner, places } = &checked;
+            // Two idle clusters must not take the last mark from each other for ever.
+            let is_shared = owner.places.sharing(self.wait()) == Some(Sharing::Shared);
+            let is_current = owner.usage.mark().is_some() && (is_shared || owner.places == *places);
             // The first mark decides between two equal copies of a cluster. It is no condition,
             // since deletions must be able to empty a full store.
-            if !verdicts.has_renewed || !matches!(owner.usage, Usage::Marked(_)) {
-                let renewed = self.renew_mark(&owner, &mut verdicts).await;
+            if !verdicts.has_renewed || !is_current {
+                let renewed = self.renew_mark(&checked, &mut verdicts).await;
                 if matches!(renewed, Err(Fault::Obsolete)) {
-                    return Ok(self.check_mark(&mut verdicts).await?.store_id);
+                    checked = self.check_mark(&mut verdicts).await?;
                 }
             }
-            Ok(owner.store_id)
+            Ok(self.permit_of(&checked))
         };
         let result = Box::pin(verify).await;
         verdicts.last = Some((begun, result.clone()));
         result
     }
 
-    /// Reads the owner, and fails unless this cluster was the last to use the store.
-    async fn check_mark(&self, verdicts: &mut Verdicts) -> Result<Owner, Fault> {
+    fn permit_of(&self, checked: &Checked) -> Permit {
+        Permit {
+            store_id: checked.owner.store_id,
+            sharing: checked.places.sharing(self.wait()),
+        }
+    }
+
+    fn wait(&self) -> Wait {
+        Wait::now(self.links.options.startup_config())
+    }
+
+    /// Reads the owner, and fails unless this cluster was the last to use the store, or is the other
+    /// one that shares it.
+    async fn check_mark(&self, verdicts: &mut Verdicts) -> Result<Checked, Fault> {
         let owner = self.read_owner().await?;
         let usage = owner.usage;
         if let Some((_, fault)) = verdicts.refused.as_ref().filter(|it| it.0 == usage) {
@@ -191,21 +250,16 @@ impl TieredStorage {
             _ if verdicts.accepted == Some(usage) => None,
             Usage::Unused => None,
             Usage::Unknown => (self.is_store_ahead().await?).then(|| BEHIND.to_owned()),
-            Usage::Marked(mark) => {
-                let address = self.find_mark(mark).await?;
-                // Another node of a copy may have missed the original. An operator's mark has no address.
-                let twin = verdicts.twin.take().filter(|_| !address.is_empty());
-                let address = twin.unwrap_or(address);
-                let is_copy = verdicts.accepted.is_none() && self.has_twin(&address).await;
-                verdicts.twin = is_copy.then(|| address.clone());
-                is_copy.then(|| {
-                    format!(
-                        "this cluster is a copy of one that runs at {}. If that one should give the \
-                         store up, stop it, and run `barnabas tiered take-over`",
-                        address.escape_debug()
-                    )
-                })
-            }
+            Usage::Marked(mark) => match self.find_mark(mark).await? {
+                Some(address) => {
+                    // An operator's mark has no address.
+                    let is_new =
+                        (self.ownership.at_start.get()).is_some_and(|it| it.usage != usage);
+                    verdicts.is_granted |= address.is_empty() && is_new;
+                    self.find_original(address, verdicts).await
+                }
+                None => return self.check_return(owner, mark).await,
+            },
         };
         if let Some(why) = lasting_refusal {
             verdicts.refused = Some((usage, Fault::ReadOnly(why.clone())));
@@ -213,7 +267,52 @@ impl TieredStorage {
         }
         verdicts.accepted = Some(usage);
         self.log_readiness();
-        Ok(owner)
+        let places = self.places_with_this_broker(&owner, verdicts);
+        Ok(Checked { owner, places })
+    }
+
+    fn places_with_this_broker(&self, owner: &Owner, verdicts: &mut Verdicts) -> Places {
+        // A wait must end also if a full store cannot record its beginning.
+        let found_ms = *verdicts.accepted_ms.get_or_insert_with(clock::wall_ms);
+        let before = self.ownership.at_start.get().unwrap_or(owner);
+        let mark = before.usage.mark().filter(|_| !verdicts.is_granted);
+        let former = mark.map(|mark| Former {
+            mark,
+            places: &before.places,
+            found_ms,
+        });
+        let (broker, image) = ((self.links.node, self.links.place), self.metadata().image);
+        let is_registered = |node| image.brokers.registration(node).is_some();
+        (owner.places).with_broker(broker, former, self.wait(), &is_registered)
+    }
+
+    /// Says where the original of this cluster runs, if the writer of a mark leads to it.
+    async fn find_original(&self, address: String, verdicts: &mut Verdicts) -> Option<String> {
+        // Another node of a copy may have missed the original.
+        let twin = verdicts.twin.take().filter(|_| !address.is_empty());
+        let address = twin.unwrap_or(address);
+        let is_copy = verdicts.accepted.is_none() && self.has_twin(&address).await;
+        verdicts.twin = is_copy.then(|| address.clone());
+        is_copy.then(|| {
+            format!(
+                "this cluster is a copy of one that runs at {}. If that one should give the store up, \
+                 stop it, and run `barnabas tiered take-over`",
+                address.escape_debug()
+            )
+        })
+    }
+
+    /// A cluster that lacks the last mark is behind, unless the owner names it as the other one.
+    async fn check_return(&self, owner: Owner, last: Mark) -> Result<Checked, Fault> {
+        let broker = (self.links.node, self.links.place);
+        if let Some(places) = owner.places.after_return(broker, last)
+            && let Some(own) = &owner.places.other
+            && self.find_mark(own.mark).await?.is_some()
+        {
+            self.log_readiness();
+            return Ok(Checked { owner, places });
+        }
+        Err(Fault::ReadOnly(BEHIND.to_owned()))
     }
 
     pub(crate) fn log_readiness(&self) {
@@ -239,8 +338,8 @@ impl TieredStorage {
         ))
     }
 
-    /// The address of the broker that has written a mark. Fails if the list lacks the mark.
-    async fn find_mark(&self, mark: Mark) -> Result<String, Fault> {
+    /// The address of the broker that has written a mark; `None` if the list lacks the mark.
+    async fn find_mark(&self, mark: Mark) -> Result<Option<String>, Fault> {
         let find = || async {
             if self.list_id() != Some(mark.list) {
                 return Ok::<_, Fault>(None);
@@ -251,12 +350,11 @@ impl TieredStorage {
             Ok(marks.find(|it| it.0 == mark.id).map(|it| it.1.to_owned()))
         };
         if let Some(address) = find().await? {
-            return Ok(address);
+            return Ok(Some(address));
         }
         // The list may be new, or have another leader.
         self.current_metadata().await?;
-        let found = find().await?;
-        found.ok_or_else(|| Fault::ReadOnly(BEHIND.to_owned()))
+        find().await
     }
 
     fn list_id(&self) -> Option<TopicId> {
@@ -264,7 +362,8 @@ impl TieredStorage {
     }
 
     /// Replaces the mark of an owner that was just checked. A cluster without a list removes it.
-    async fn renew_mark(&self, owner: &Owner, verdicts: &mut Verdicts) -> Result<(), Fault> {
+    async fn renew_mark(&self, checked: &Checked, verdicts: &mut Verdicts) -> Result<(), Fault> {
+        let Checked { owner, places } = checked;
         let is_newest = |mark: &Mark, list| {
             let is_overtaken = |it: Mark| it.list == list && it.offset > mark.offset;
             mark.list == list && !owner.usage.mark().is_some_and(is_overtaken)
@@ -279,7 +378,8 @@ impl TieredStorage {
             }
         };
         // Since the check, an operator may have given the store to another cluster.
-        if usage != owner.usage && !owner.replace(&self.objects, usage).await? {
+        let is_new = (usage, places) != (owner.usage, &owner.places);
+        if is_new && !owner.replace(&self.objects, usage, places.clone()).await? {
             return Err(Fault::Obsolete);
         }
         (verdicts.accepted, verdicts.unwritten, verdicts.has_renewed) = (Some(usage), None, true);
@@ -305,6 +405,7 @@ impl TieredStorage {
     pub(crate) async fn keep_mark(&self, round: &Notify) {
         let (due, mut metadata) = (&self.ownership.is_mark_due, self.links.metadata.clone());
         let (mut list, mut ends, mut rounds) = (self.list_id(), self.sum_of_log_ends(), 0);
+        let (mut starts, mut checks) = (self.sum_of_broker_epochs(), 0_u8);
         if self.is_read_only() {
             return;
         }
@@ -318,13 +419,33 @@ impl TieredStorage {
             }
             let former_list = std::mem::replace(&mut list, self.list_id());
             let mut has_changed = due.swap(false, Ordering::Relaxed) || former_list != list;
+            let mut may_have_moved = false;
             if has_changed || rounds >= ROUNDS_BETWEEN_MARKS {
                 let former_ends = std::mem::replace(&mut ends, self.sum_of_log_ends());
                 (has_changed, rounds) = (has_changed || former_ends != ends, 0);
+                // The places change also in an idle cluster: when another broker starts, when a wait
+                // ends, and at a take-over.
+                let former_starts = std::mem::replace(&mut starts, self.sum_of_broker_epochs());
+                checks = match former_starts == starts {
+                    true => checks.saturating_sub(1),
+                    false => CHECKS_AFTER_START,
+                };
+                may_have_moved =
+                    list.is_some() && (checks > 0 || self.last_shared_permit().await.is_some());
             }
-            if has_changed && let Err(fault) = Box::pin(self.check_and_renew_mark()).await {
+            let checked = if has_changed {
+                Box::pin(self.check_and_renew_mark()).await
+            } else if may_have_moved {
+                self.permit().await
+            } else {
+                continue;
+            };
+            match checked.map(|it| it.sharing) {
+                Ok(None) => {}
+                Ok(Some(it)) => self.report("no object is deleted", OWNER_KEY, &Fault::Sharing(it)),
                 // Only the broker that has seen the last mark of a deleted list can remove it.
-                if former_list.is_none() || list.is_some() {
+                Err(_) if former_list.is_some() && list.is_none() => {}
+                Err(fault) => {
                     self.report("the owner of the store is not confirmed", OWNER_KEY, &fault);
                     due.store(true, Ordering::Relaxed);
                 }
@@ -334,11 +455,14 @@ impl TieredStorage {
 
     /// Waits for the list, which has no leader just after a start or after its creation, and for other
     /// brokers that renew the mark at the same time.
-    async fn check_and_renew_mark(&self) -> Result<(), Fault> {
+    async fn check_and_renew_mark(&self) -> Result<Permit, Fault> {
         let attempt = || async {
             let mut verdicts = self.ownership.verdicts.lock().await;
-            let owner = self.check_mark(&mut verdicts).await?;
-            self.renew_mark(&owner, &mut verdicts).await
+            let (begun, checked) = (clock::now(), self.check_mark(&mut verdicts).await?);
+            self.renew_mark(&checked, &mut verdicts).await?;
+            let permit = self.permit_of(&checked);
+            verdicts.last = Some((begun, Ok(permit)));
+            Ok(permit)
         };
         for delay_ms in [10, 30, 100, 300, 1000, 3000, 10_000] {
             match attempt().await {
@@ -351,6 +475,17 @@ impl TieredStorage {
             clock::sleep(Duration::from_millis(delay_ms)).await;
         }
         attempt().await
+    }
+
+    /// A number that changes when a broker starts.
+    fn sum_of_broker_epochs(&self) -> i64 {
+        let image = self.metadata().image;
+        let active = image
+            .brokers
+            .sorted()
+            .into_iter()
+            .filter(|it| it.is_active());
+        active.fold(0, |sum, it| sum.wrapping_add(it.epoch))
     }
 
     /// A number that changes when a tiered partition that this broker leads gets records.

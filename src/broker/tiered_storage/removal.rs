@@ -11,6 +11,7 @@ use crate::list::record::{
 };
 use crate::list::state::{PartitionSegments, RemoteSegment};
 use crate::objects;
+use crate::places::Sharing;
 use crate::stats::Counter;
 use crate::storage::{TieredStorage, is_tiered_in};
 use barnabas_base::logging::info;
@@ -110,7 +111,8 @@ impl TieredStorage {
             let _slot = self.deletions.take(limit).await;
             let segments = self.listed_segments(key).await?;
             let removed = self.remove_objects_of(&segments).await;
-            if removed.is_err() {
+            // The wait after a move is no failure.
+            if !matches!(removed, Ok(()) | Err(Fault::Sharing(Sharing::Moved { .. }))) {
                 self.count(&segments.partition.name, Counter::DeleteErrors, 1);
             }
             result = result.and(removed);
@@ -165,13 +167,13 @@ impl TieredStorage {
         Ok(())
     }
 
-    /// Fails if this broker cannot reach the store in which these segments are.
+    /// Fails if this broker cannot reach the store in which these segments are, or must not delete there.
     async fn verify_store_of<'a>(
         &self,
         segments: impl IntoIterator<Item = &'a Arc<RemoteSegment>>,
     ) -> Result<(), Fault> {
         let stores = Vec::from_iter(segments.into_iter().filter_map(|it| Some(it.origin?.store)));
-        let own = self.verify_owner().await?;
+        let own = self.verify_sole_owner().await?;
         match stores.iter().all(|it| *it == own) {
             true => Ok(()),
             false => Err(Fault::other_store()),
@@ -183,8 +185,8 @@ impl TieredStorage {
         name: &TopicIdPartitionEntry,
         segments: &[Arc<RemoteSegment>],
     ) -> Result<(), Fault> {
-        self.count(&name.name, Counter::DeleteRequests, segments.len() as u64);
         self.verify_store_of(segments).await?;
+        self.count(&name.name, Counter::DeleteRequests, segments.len() as u64);
         // Manifests go first, so that none describes a segment whose records are gone.
         let keys = objects::SUFFIXES.iter().rev();
         let keys = keys.flat_map(|suffix| segments.iter().map(|it| objects::key(name, it, suffix)));
@@ -213,8 +215,8 @@ impl TieredStorage {
             self.record(key, begun.into()).await?;
         }
         let segments = self.listed_segments(key).await?;
-        self.count(&name.name, Counter::DeleteRequests, 1);
         self.verify_store_of(Vec::from_iter(segments.all())).await?;
+        self.count(&name.name, Counter::DeleteRequests, 1);
         let mut keys = Vec::from_iter(segments.all().flat_map(|it| objects::keys(name, it)));
         let found = self.objects.list(&objects::folder(name)).await?;
         keys.extend(found.into_iter().map(|(key, _)| key));

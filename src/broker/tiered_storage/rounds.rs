@@ -54,6 +54,7 @@ impl TieredStorage {
             Ok(Ok(Some(owner))) => {
                 let accepted = self.accept_owner(&owner);
                 accepted.map_err(|why| format!("{URL_OPTION}={store} cannot be used: {why}"))?;
+                let owner = self.ownership.at_start.get_or_init(|| owner);
                 if self.is_read_only() {
                     info!(%store, "tiered storage only reads, because remote.log.storage.read.only is true");
                 } else if owner.usage == Usage::Unused && self.list.topic().is_none() {
@@ -128,8 +129,7 @@ impl TieredStorage {
     }
 
     async fn run_rounds(self: &Arc<Self>, signals: &[Notify]) {
-        let interval = self.options().config.remote_log_manager_task_interval_ms;
-        let interval = Duration::from_millis(interval.unsigned_abs().min(u32::MAX.into()));
+        let interval = self.round_interval();
         let (mut running, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
         let (mut next_round, mut metadata) = (clock::now(), self.links.metadata.clone());
         let mut has_work = true;

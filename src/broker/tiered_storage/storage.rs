@@ -25,6 +25,7 @@ use crate::list::state::RemoteSegment;
 use crate::list::transport::{REQUEST_TIMEOUT, Transport};
 use crate::objects::Objects;
 use crate::ownership::Ownership;
+use crate::places::{Place, Sharing};
 use crate::stats::{Amount, Counter, PartitionStats, Traffic};
 use crate::store::Store;
 use barnabas_base::logging::{debug, error, info, warn};
@@ -58,6 +59,7 @@ pub struct BrokerLinks {
     pub cluster_id: String,
     /// The addresses with which the broker has registered.
     pub advertised: Vec<Endpoint>,
+    pub place: Place,
     pub options: Arc<Options>,
     pub replicas: Arc<ReplicaManager>,
     pub brokers: NodeConnector,
@@ -201,6 +203,11 @@ impl TieredStorage {
         self.links.options.current()
     }
 
+    pub(crate) fn round_interval(&self) -> Duration {
+        let interval_ms = self.options().config.remote_log_manager_task_interval_ms;
+        Duration::from_millis(interval_ms.unsigned_abs().min(u32::MAX.into()))
+    }
+
     pub(crate) fn metadata(&self) -> PublishedImage {
         self.links.metadata.borrow().clone()
     }
@@ -225,9 +232,7 @@ impl TieredStorage {
         let (epochs, log_start) = (log.epochs(), log.log_start_offset());
         let store = *self.store_id.lock();
         // The upload of a later round must still see the damage, to replace the copy.
-        let interval_ms = self.options().config.remote_log_manager_task_interval_ms;
-        let memory =
-            DAMAGE_MEMORY.max(Duration::from_millis(interval_ms.unsigned_abs()).saturating_mul(3));
+        let memory = DAMAGE_MEMORY.max(3 * self.round_interval());
         let (damaged, known) = self.with_view(partition, |view| {
             view.damaged.retain(|_, at| clock::now() - *at < memory);
             (view.damaged.keys().copied().collect(), view.cover.clone())
@@ -404,7 +409,10 @@ impl TieredStorage {
             Fault::ReadOnly(why) => {
                 error!(%partition, "{consequence}: {store} is only read, because {why}")
             }
-            Fault::Store { .. } | Fault::Damaged { .. } | Fault::Hole(_) => {
+            Fault::Sharing(Sharing::Moved { .. }) => {
+                warn!(%partition, %store, "{consequence}: {fault}");
+            }
+            Fault::Store { .. } | Fault::Damaged { .. } | Fault::Hole(_) | Fault::Sharing(_) => {
                 error!(%partition, %store, "{consequence}: {fault}");
             }
             Fault::Cache(_) | Fault::OtherBytes | Fault::Obsolete | Fault::Partition(_) => {

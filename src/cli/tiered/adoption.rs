@@ -9,6 +9,7 @@ use std::ops::Range;
 
 use futures_util::{StreamExt, stream};
 
+use super::AdoptArgs;
 use super::cluster::Key;
 use super::report::Presence;
 use super::survey::Survey;
@@ -29,6 +30,8 @@ pub(super) struct Adoption {
     pub(super) segments: Vec<RemoteSegment>,
     /// The segments that stay unlisted, because the log has other records at their offsets.
     pub(super) replaced: usize,
+    /// The unlisted segments of a cluster that shares the store, unless the log should get them.
+    pub(super) of_other_cluster: Vec<RemoteSegment>,
     /// The offsets at the start of the log whose records have left the store.
     pub(super) deleted: Range<i64>,
     /// Whether the leader epoch is too low for the log to continue behind the segments.
@@ -51,6 +54,7 @@ impl Adoption {
 #[derive(Default)]
 struct Found {
     segments: Vec<RemoteSegment>,
+    of_other_cluster: Vec<RemoteSegment>,
     first_incomplete: Option<i64>,
 }
 
@@ -60,7 +64,7 @@ fn after_rebuild(epoch: i32) -> i32 {
 }
 
 /// The partitions in which something changes or stays unlisted.
-pub(super) async fn plan(survey: &mut Survey) -> Result<Vec<Adoption>, String> {
+pub(super) async fn plan(survey: &mut Survey, args: &AdoptArgs) -> Result<Vec<Adoption>, String> {
     let mut found = BTreeMap::new();
     for topic in (survey.topics.iter()).filter(|it| it.presence == Presence::Exists) {
         let mut by_partition = BTreeMap::<i32, Vec<&Unlisted>>::new();
@@ -77,10 +81,12 @@ pub(super) async fn plan(survey: &mut Survey) -> Result<Vec<Adoption>, String> {
         }
         for (key, log) in survey.logs.range((topic.id, 0)..=(topic.id, i32::MAX)) {
             let unlisted = by_partition.remove(&key.1).unwrap_or_default();
-            found.insert(
-                *key,
-                read_manifests(survey, &log.entry(*key), &unlisted).await?,
-            );
+            let mut read = read_manifests(survey, &log.entry(*key), &unlisted).await?;
+            if !args.keep_newer_records {
+                let of_other = (read.segments).extract_if(.., |it| survey.is_of_other_cluster(it));
+                read.of_other_cluster = of_other.collect();
+            }
+            found.insert(*key, read);
         }
     }
     let epochs_of = |(key, found): (&Key, &Found)| {
@@ -93,7 +99,9 @@ pub(super) async fn plan(survey: &mut Survey) -> Result<Vec<Adoption>, String> {
     let mut plan = Vec::new();
     for (key, found) in found {
         let adoption = plan_partition(survey, key, found).await?;
-        if adoption.segments.len() + adoption.replaced > 0 || !adoption.deleted.is_empty() {
+        let unlisted =
+            adoption.segments.len() + adoption.replaced + adoption.of_other_cluster.len();
+        if unlisted > 0 || !adoption.deleted.is_empty() {
             plan.push(adoption);
         }
     }
@@ -215,6 +223,7 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
         log,
         segments,
         replaced,
+        of_other_cluster: found.of_other_cluster,
     })
 }
 

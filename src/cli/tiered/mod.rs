@@ -27,6 +27,7 @@ use self::takeover::Goal;
 use super::settings::parse_override;
 use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 use barnabas_tiered_storage::owner::BEHIND;
+use barnabas_tiered_storage::places::Sharing;
 use barnabas_tool_support::output::print_error;
 
 #[derive(Debug, Subcommand)]
@@ -86,9 +87,13 @@ pub(super) struct CompareArgs {
 pub(super) struct AdoptArgs {
     #[command(flatten)]
     places: Places,
-    /// Go on although a log has got records of its own in the place of newer ones in the store.
+    /// Go on although a log has got records of its own in the place of newer ones in the store. If a
+    /// copy of the cluster shares the store, take-over deletes the segments that the copy has uploaded.
     #[arg(long)]
     give_up_newer_records: bool,
+    /// Adopt the segments that a copy of the cluster has uploaded to a shared store, as after a restore.
+    #[arg(long)]
+    keep_newer_records: bool,
     /// Carry out the plan.
     #[arg(long)]
     execute: bool,
@@ -122,6 +127,12 @@ async fn compare(args: &CompareArgs) -> Result<bool, String> {
     }
     if survey.is_behind {
         problems.push(format!("{store} is only read, because {BEHIND}"));
+    }
+    match survey.sharing() {
+        Some(moved @ Sharing::Moved { .. }) if !args.delete_unlisted => {
+            print_error(format_args!("Note: {moved}."));
+        }
+        sharing => problems.extend(sharing.map(|it| it.to_string())),
     }
     if args.execute && survey.is_read_only().await? {
         problems.push(format!("{READ_ONLY_OPTION} is true"));

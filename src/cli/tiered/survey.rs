@@ -11,8 +11,10 @@ use barnabas_config::BrokerConfig;
 use barnabas_config::remote_store::URL_OPTION;
 use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 use barnabas_tiered_storage::comparison::{Sizes, WholeList, compare};
+use barnabas_tiered_storage::list::state::RemoteSegment;
 use barnabas_tiered_storage::objects::Objects;
 use barnabas_tiered_storage::owner::{OWNER_KEY, Owner};
+use barnabas_tiered_storage::places::{Sharing, Wait};
 use barnabas_tiered_storage::store;
 
 pub(super) struct Survey {
@@ -37,6 +39,19 @@ pub(super) struct Survey {
 impl Survey {
     pub(super) async fn is_read_only(&mut self) -> Result<bool, String> {
         Ok(self.config.remote_log_storage_read_only || self.cluster.has_read_only_broker().await?)
+    }
+
+    /// Why the cluster deletes nothing, although it is not behind the store.
+    pub(super) fn sharing(&self) -> Option<Sharing> {
+        let owner = self.owner.as_ref().filter(|_| !self.is_behind)?;
+        owner.places.sharing(Wait::now(&self.config))
+    }
+
+    /// Whether an unlisted segment was uploaded by a cluster that shares the store with this one.
+    pub(super) fn is_of_other_cluster(&self, segment: &RemoteSegment) -> bool {
+        let other = self.owner.as_ref().and_then(|it| it.places.other.as_ref());
+        self.sharing() == Some(Sharing::Shared)
+            && other.is_some_and(|it| segment.started_ms >= it.since_ms)
     }
 
     pub(super) async fn take(places: &Places) -> Result<Self, String> {
@@ -109,8 +124,7 @@ impl Survey {
             .await?;
         let has_topic =
             |id| (topics.iter()).any(|it| it.id == id && it.presence == Presence::Exists);
-        let is_behind =
-            (owner.as_ref()).is_some_and(|it| list.is_behind(it.usage, &sizes, &has_topic));
+        let is_behind = (owner.as_ref()).is_some_and(|it| list.is_behind(it, &sizes, &has_topic));
         Ok(Self {
             config,
             store: location.to_string(),

@@ -14,6 +14,7 @@ use barnabas_base::units::{counted, time};
 use barnabas_os::{clock, random};
 use barnabas_tiered_storage::list::APPEND_RECORDS_MAX;
 use barnabas_tiered_storage::list::record::{Origin, list_partition_of};
+use barnabas_tiered_storage::objects;
 use barnabas_tiered_storage::owner::{MARK_PARTITION, Mark, Owner, Usage, mark_record};
 use barnabas_tool_support::output::print_error;
 
@@ -35,8 +36,8 @@ pub(super) async fn run(args: &AdoptArgs, goal: Goal) -> Result<bool, String> {
         survey.problems.iter().for_each(print_error);
         return Ok(false);
     };
-    let plan = adoption::plan(&mut survey).await?;
-    plan.iter().for_each(|it| print(&describe(it)));
+    let plan = adoption::plan(&mut survey, args).await?;
+    plan.iter().for_each(|it| print(&describe(it, goal)));
     print(&describe_topics(&survey, goal));
     let takes_over = goal == Goal::TakeOver;
     if takes_over {
@@ -47,6 +48,14 @@ pub(super) async fn run(args: &AdoptArgs, goal: Goal) -> Result<bool, String> {
         problems.push(
             "a log has got records since the restore, so newer ones in the store cannot return. Restore \
              again with stopped producers, or add --give-up-newer-records"
+                .to_owned(),
+        );
+    }
+    if takes_over && !args.give_up_newer_records && !keys_of_other_cluster(&plan).is_empty() {
+        problems.push(
+            "the other cluster may have the only copy of its newer records in the store. If it is the one \
+             to keep, take the store over for that cluster. Otherwise add --give-up-newer-records, or \
+             --keep-newer-records if this cluster should continue behind them"
                 .to_owned(),
         );
     }
@@ -68,6 +77,7 @@ pub(super) async fn run(args: &AdoptArgs, goal: Goal) -> Result<bool, String> {
             print(&format!("Adopted {}.\n", counted(count, "segment")));
         }
         if takes_over {
+            delete_segments_of_other_cluster(&mut survey, &owner, &plan).await?;
             take_over(&mut survey, &owner).await?;
             print(&format!("This cluster owns {} now.\n", survey.store));
         }
@@ -75,7 +85,7 @@ pub(super) async fn run(args: &AdoptArgs, goal: Goal) -> Result<bool, String> {
     Ok(true)
 }
 
-fn describe(adoption: &Adoption) -> String {
+fn describe(adoption: &Adoption, goal: Goal) -> String {
     let name = format!(
         "{}-{}",
         adoption.partition.name, adoption.partition.partition
@@ -106,6 +116,17 @@ fn describe(adoption: &Adoption) -> String {
         let count = counted(adoption.replaced, "segment");
         lines.push(format!(
             "leave {count} unlisted, because the log has gone on with other records"
+        ));
+    }
+    if !adoption.of_other_cluster.is_empty() {
+        let verb = if goal == Goal::TakeOver {
+            "delete"
+        } else {
+            "leave"
+        };
+        let count = counted(adoption.of_other_cluster.len(), "segment");
+        lines.push(format!(
+            "{verb} {count} that the other cluster has uploaded"
         ));
     }
     String::from_iter(lines.iter().map(|line| format!("{name}: {line}\n")))
@@ -254,6 +275,33 @@ async fn adopt(survey: &mut Survey, owner: &Owner, plan: &[Adoption]) -> Result<
     Ok(())
 }
 
+/// Manifests come first, so that none describes a segment whose records are gone.
+fn keys_of_other_cluster(plan: &[Adoption]) -> Vec<String> {
+    let mut keys = Vec::new();
+    for suffix in objects::SUFFIXES.into_iter().rev() {
+        for adoption in plan {
+            let segments = adoption.of_other_cluster.iter();
+            keys.extend(segments.map(|it| objects::key(&adoption.partition, it, suffix)));
+        }
+    }
+    keys
+}
+
+/// A later restore would otherwise adopt them as records of this cluster.
+async fn delete_segments_of_other_cluster(
+    survey: &mut Survey,
+    former: &Owner,
+    plan: &[Adoption],
+) -> Result<(), String> {
+    let keys = keys_of_other_cluster(plan);
+    if !keys.is_empty() {
+        read_owner_again(survey, former).await?;
+        let deleted = survey.objects.delete(keys).await;
+        deleted.map_err(|why| format!("only some objects may be deleted: {why}"))?;
+    }
+    Ok(())
+}
+
 async fn take_over(survey: &mut Survey, former: &Owner) -> Result<(), String> {
     let usage = match survey.cluster.find_list().await? {
         None => Usage::Unused,
@@ -271,7 +319,9 @@ async fn take_over(survey: &mut Survey, former: &Owner) -> Result<(), String> {
     // The brokers of this cluster may renew their mark meanwhile.
     for _ in 0..REPLACE_ATTEMPTS {
         let current = read_owner_again(survey, former).await?;
-        let replaced = current.replace(&survey.objects, usage).await;
+        let has_mark = |it| survey.list.has_mark(it);
+        let places = (current.places).after_take_over(current.usage.mark(), &has_mark);
+        let replaced = current.replace(&survey.objects, usage, places).await;
         if replaced.map_err(|why| format!("{} cannot be taken over: {why}", survey.store))? {
             return Ok(());
         }
@@ -291,8 +341,8 @@ async fn read_owner_again(survey: &mut Survey, former: &Owner) -> Result<Owner, 
     let current = (current.filter(|it| it.store_id == former.store_id))
         .ok_or_else(|| format!("{store} is no longer the store of the plan; check its mount"))?;
     survey.cluster.read_list(&mut survey.list).await?;
-    let is_known = |it: Mark| survey.list.has_mark(it) || former.usage.mark() == Some(it);
-    if !current.usage.mark().is_none_or(is_known) {
+    let is_known = |it: Mark| survey.list.has_mark(it) || former.marks().any(|old| old == it);
+    if !current.marks().all(is_known) {
         return Err(format!(
             "the other cluster still writes to {store}: stop it first"
         ));

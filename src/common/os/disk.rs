@@ -375,6 +375,22 @@ impl Disk {
             .map_err(|(_, errno)| errno.into())
     }
 
+    /// A number that a file keeps through renames and restarts of its machine, and that no copy of the
+    /// file has. Only a snapshot of its whole file system repeats it.
+    pub fn file_identity(self, path: &Path) -> io::Result<u64> {
+        // The numbers of inodes differ between two runs of a simulation.
+        #[cfg(any(test, feature = "sim"))]
+        if is_simulated() {
+            return Ok(0);
+        }
+        let meta = fs::metadata(path)?;
+        // New file systems give out the same inodes, but not all record the time of creation.
+        let created = meta.created().ok();
+        let created = created.and_then(|it| it.duration_since(UNIX_EPOCH).ok());
+        let text = format!("{} {}", meta.ino(), created.unwrap_or_default().as_nanos());
+        Ok(XxHash3_64::oneshot(text.as_bytes()))
+    }
+
     /// The id of the lock on a file; `None` if the system does not identify its boot. A file that
     /// replaces a locked one has another id, since the holder keeps the inode of the first in use.
     pub fn lock_id(self, path: &Path) -> Option<LockId> {

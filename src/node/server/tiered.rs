@@ -18,6 +18,7 @@ use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 use barnabas_metadata::record::Endpoint;
 use barnabas_os::{clock, tasks};
 use barnabas_replica::manager::ReplicaManager;
+use barnabas_tiered_storage::places::Place;
 use barnabas_tiered_storage::{BrokerLinks, TieredStorage, store};
 
 const LOGGER: &str = "barnabas::server::tiered";
@@ -38,13 +39,21 @@ pub(super) async fn create(
         return Ok(None);
     };
     let (options, opened) = (node.options.clone(), location.clone());
-    let open = move || store::open(&opened, options.startup_config());
-    let store = tasks::spawn_blocking(open).await.or(Err(Fault::Stopped))?;
+    let own = (advertised.iter()).find(|it| it.name == brokers.listener_name());
+    let host = own.map(|it| it.host.clone()).unwrap_or_default();
+    let directory = node.quorum.data_directory().to_owned();
+    let open = move || {
+        let store = store::open(&opened, options.startup_config())?;
+        Ok((store, Place::find(&directory, &host)?))
+    };
+    let opened = tasks::spawn_blocking(open).await.or(Err(Fault::Stopped))?;
+    let (store, place) = opened.map_err(Fault::Option)?;
     let creator = Arc::new((services.node.clone(), route.channel()));
     let links = BrokerLinks {
         node: node.id,
         cluster_id: node.cluster_id.clone(),
         advertised: advertised.to_vec(),
+        place,
         options: node.options.clone(),
         replicas: services.replicas.clone(),
         brokers: brokers.clone(),
@@ -69,7 +78,7 @@ pub(super) async fn create(
             })
         }),
     };
-    let tiered = TieredStorage::new(links, location, store.map_err(Fault::Option)?);
+    let tiered = TieredStorage::new(links, location, store);
     tiered.check_store().await.map_err(Fault::Option)?;
     node.view.tiered.set(tiered.clone());
     Ok(Some(tiered))

@@ -18,7 +18,7 @@ use super::reads::{EARLIEST, EARLIEST_LOCAL, offset_of, wait_for_offset};
 use super::store::{Store, expect_of, let_rounds_pass};
 
 const READ_ONLY: &str = "remote.log.storage.read.only";
-const NO_DELETION: &str = "objects cannot be deleted from remote storage: ";
+pub(super) const NO_DELETION: &str = "objects cannot be deleted from remote storage: ";
 const READY: &str = "tiered storage is ready";
 
 fn prepare(store: &Store) -> Broker {
@@ -28,20 +28,20 @@ fn prepare(store: &Store) -> Broker {
 }
 
 /// A running node with the offsets 0 to 9.
-fn start_original(store: &Store) -> Broker {
+pub(super) fn start_original(store: &Store) -> Broker {
     let mut original = prepare(store);
     original.restart();
     create_with_remote_part(&mut Connection::open(&original));
     original
 }
 
-fn copy_of(original: &Broker, store: &Store) -> Broker {
+pub(super) fn copy_of(original: &Broker, store: &Store) -> Broker {
     let copy = prepare(store);
     copy_dir(&original.log_dir(), &copy.log_dir());
     copy
 }
 
-fn owner_of(store: &Store) -> Value {
+pub(super) fn owner_of(store: &Store) -> Value {
     serde_json::from_slice(&fs::read(store.path().join("barnabas/owner")).unwrap()).unwrap()
 }
 
@@ -54,7 +54,7 @@ fn remove_mark(store: &Store) {
 
 /// Starts a copy with the offsets 0 to 9, which then writes, expires and deletes its topic.
 #[track_caller]
-fn assert_harmless(copy: &mut Broker, store: &Store) {
+pub(super) fn assert_harmless(copy: &mut Broker, store: &Store) {
     let (objects, ready) = (store.objects(), copy.output().matches(READY).count());
     copy.restart();
     let mut client = Connection::open(copy);
@@ -81,7 +81,7 @@ fn assert_harmless(copy: &mut Broker, store: &Store) {
 
 /// Checks that a node has the offsets below `end`, and still uploads.
 #[track_caller]
-fn assert_owns(node: &Broker, end: i64) {
+pub(super) fn assert_owns(node: &Broker, end: i64) {
     let mut client = Connection::open(node);
     write(&mut client, end..end + 2);
     wait_for_offset(&mut client, EARLIEST_LOCAL, end + 1);
@@ -165,17 +165,6 @@ fn a_store_without_a_mark_goes_to_the_cluster_that_lists_its_segments() {
     original.restart();
     assert_owns(&original, 12);
     assert!(owner_of(&store)["mark"].is_object());
-}
-
-#[test]
-fn a_node_that_has_moved_after_a_crash_goes_on() {
-    skip_unless_barnabas!();
-    let store = Store::new();
-    let mut original = start_original(&store);
-    original.kill();
-    let mut moved = copy_of(&original, &store);
-    moved.restart();
-    assert_owns(&moved, 10);
 }
 
 #[test]

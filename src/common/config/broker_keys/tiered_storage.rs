@@ -22,6 +22,10 @@ macro_rules! tiered_storage_keys {
     "remote.log.storage.url" remote_log_storage_url: String = "", Any, ReadOnly, Own;
     /// Whether this node never writes to the store or deletes from it, as in the rehearsal of a restore.
     "remote.log.storage.read.only" remote_log_storage_read_only: bool = "false", Any, ReadOnly, Own;
+    /// How long a cluster on copied disks or other machines deletes nothing from the store, because its
+    /// original may return.
+    "remote.log.storage.move.delay.ms"
+        remote_log_storage_move_delay_ms: i64 = "604800000", AtLeast(0), ReadOnly, Own;
     /// The address of an S3 server other than Amazon's; by default `AWS_ENDPOINT_URL`.
     "remote.log.storage.s3.endpoint" remote_log_storage_s3_endpoint: String = "", Any, ReadOnly, Own;
     /// The region of the bucket; by default `AWS_REGION`, or else `us-east-1`.

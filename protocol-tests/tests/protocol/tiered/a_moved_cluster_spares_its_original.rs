@@ -1,0 +1,199 @@
+//! Clusters that start on copied disks or other machines while their original is stopped. Nothing tells
+//! such a copy from a move.
+
+use std::fs;
+
+use nix::sys::signal::Signal;
+use protocol_tests::cluster::Cluster;
+use protocol_tests::log_dirs::copy_dir;
+use protocol_tests::topics::{delete_records, delete_topic};
+use protocol_tests::wait::{LIMIT, wait_until};
+use protocol_tests::wire::Connection;
+use protocol_tests::{Broker, skip_unless_barnabas};
+
+use super::a_copy_of_a_cluster_only_reads::{
+    NO_DELETION, assert_harmless, assert_owns, copy_of, owner_of, start_original,
+};
+use super::numbered::{LITTLE_LOCAL, SMALL_SEGMENTS, TIERED, assert_log, write};
+use super::reads::{EARLIEST_LOCAL, wait_for_offset};
+use super::store::{Store, expect_of, settle_mark};
+
+const MOVED: &str = "runs on copied disks or other machines";
+const SHARED: &str = "have both used the store";
+const TAKE_OVER: &str = "tiered take-over --execute";
+
+/// Deletes the records below an offset, and checks that their objects stay for this reason.
+#[track_caller]
+fn assert_deletion_waits(node: &Broker, store: &Store, offset: i64, reason: &str) {
+    let objects = store.objects();
+    delete_records(&mut Connection::open(node), "t", offset);
+    wait_until("the node tries to delete", || {
+        node.output().contains(NO_DELETION) || store.objects() != objects
+    });
+    assert_eq!(store.objects(), objects);
+    assert!(node.wait_for_log(NO_DELETION).contains(reason));
+}
+
+/// A node with the offsets 0 to 11 that has moved after a crash, and its stopped original.
+fn moved_node(store: &Store) -> (Broker, Broker) {
+    let mut original = start_original(store);
+    original.kill();
+    let mut moved = copy_of(&original, store);
+    moved.restart();
+    assert_owns(&moved, 10);
+    (moved, original)
+}
+
+#[test]
+fn a_moved_node_uploads_at_once_and_deletes_after_the_delay() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let (mut moved, mut original) = moved_node(&store);
+    assert_deletion_waits(&moved, &store, 4, MOVED);
+    expect_of(&moved, "tiered compare", 0, &[MOVED]);
+    let deletion = "tiered compare --delete-unlisted --execute";
+    expect_of(&moved, deletion, 1, &[MOVED, "nothing is deleted"]);
+    moved.stop();
+    moved.set_option("remote.log.storage.move.delay.ms", "1000");
+    moved.restart();
+    store.wait_for_segments(4..11);
+    original.restart();
+    original.wait_for_log("is only read");
+}
+
+#[test]
+fn an_operator_ends_the_wait_of_a_moved_node() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let (mut moved, mut original) = moved_node(&store);
+    expect_of(&moved, TAKE_OVER, 0, &["This cluster owns"]);
+    moved.stop();
+    assert_harmless(&mut original, &store);
+    moved.restart();
+    delete_records(&mut Connection::open(&moved), "t", 4);
+    store.wait_for_segments(4..11);
+}
+
+#[test]
+fn an_original_that_returns_has_all_its_records_and_goes_on() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let (mut copy, mut original) = moved_node(&store);
+    let objects = store.objects();
+    delete_topic(&mut Connection::open(&copy), "t");
+    wait_until("the copy tries to delete", || {
+        copy.output().contains(NO_DELETION) || store.objects() != objects
+    });
+    assert_eq!(store.objects(), objects);
+
+    original.restart();
+    let mut client = Connection::open(&original);
+    write(&mut client, 10..14);
+    wait_for_offset(&mut client, EARLIEST_LOCAL, 13);
+    assert_log(&mut client, 0..14);
+    assert_deletion_waits(&original, &store, 4, SHARED);
+    expect_of(&original, "tiered compare", 1, &[SHARED]);
+
+    // No delay ends the wait of a copy whose original has returned.
+    let objects = store.objects();
+    copy.stop();
+    copy.set_option("remote.log.storage.move.delay.ms", "0");
+    copy.restart();
+    let is_refusal = |line: &str| line.contains(NO_DELETION) && line.contains(SHARED);
+    copy.process().wait_for_line(0, is_refusal, LIMIT);
+    copy.stop();
+    assert_eq!(store.objects(), objects);
+
+    let plan = "t-0: delete 2 segments that the other cluster has uploaded";
+    expect_of(&original, TAKE_OVER, 1, &[plan, "--give-up-newer-records"]);
+    assert_eq!(store.objects(), objects);
+    let forced = format!("{TAKE_OVER} --give-up-newer-records");
+    expect_of(&original, &forced, 0, &["This cluster owns"]);
+    store.wait_for_segments(4..13);
+    assert_log(&mut client, 4..14);
+    expect_of(&original, "tiered compare", 0, &[]);
+    copy.restart();
+    copy.wait_for_log("is only read");
+}
+
+#[test]
+fn an_original_continues_behind_the_records_of_a_moved_node_that_is_lost() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let (mut moved, mut original) = moved_node(&store);
+    moved.kill();
+    expect_of(&original, "quorum rebuild --execute", 0, &[]);
+    original.restart();
+    original.wait_for_log(SHARED);
+    expect_of(&original, TAKE_OVER, 1, &["--keep-newer-records"]);
+    let keeping = format!("{TAKE_OVER} --keep-newer-records");
+    expect_of(&original, &keeping, 0, &["end of the log from 10 to 11"]);
+    assert_owns(&original, 11);
+}
+
+#[test]
+fn a_copy_that_has_found_its_original_deletes_at_once_after_a_take_over() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut original = start_original(&store);
+    settle_mark(&mut original, &store.path());
+    // No file may vanish during the copy.
+    original.process().signal(Signal::SIGSTOP);
+    let mut copy = copy_of(&original, &store);
+    original.process().signal(Signal::SIGCONT);
+    copy.restart();
+    copy.wait_for_log("is a copy of one that runs at");
+    original.stop();
+    expect_of(&copy, TAKE_OVER, 0, &["This cluster owns"]);
+    delete_records(&mut Connection::open(&copy), "t", 4);
+    store.wait_for_segments(4..9);
+}
+
+#[test]
+fn a_snapshot_on_another_machine_waits_and_a_renamed_directory_does_not() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut original = start_original(&store);
+    original.stop();
+    let mut node = copy_of(&original, &store);
+    fs::remove_dir_all(node.log_dir()).unwrap();
+    fs::rename(original.log_dir(), node.log_dir()).unwrap();
+    node.restart();
+    delete_records(&mut Connection::open(&node), "t", 2);
+    store.wait_for_segments(2..9);
+
+    node.stop();
+    let other_host = format!("PLAINTEXT://localhost:{}", node.port());
+    node.set_option("advertised.listeners", &other_host);
+    node.restart();
+    assert_deletion_waits(&node, &store, 4, MOVED);
+}
+
+#[test]
+fn one_copied_disk_does_not_stop_the_deletions_of_its_cluster() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut cluster = Cluster::start_three_brokers(&store.options(&[]));
+    cluster.create_topic_on("t", &[&[1, 2, 3]], &[SMALL_SEGMENTS, TIERED, LITTLE_LOCAL]);
+    write(&mut cluster.connect(1), 0..10);
+    store.wait_for_segments(0..9);
+    cluster.wait_until("each broker names its place", || {
+        owner_of(&store)["brokers"].as_object().map(|it| it.len()) == Some(3)
+    });
+    let former = owner_of(&store)["brokers"]["3"].clone();
+    cluster.stop(3);
+    let (disk, copy) = (
+        cluster.node(3).log_dir(),
+        cluster.node(3).directory().join("copy"),
+    );
+    copy_dir(&disk, &copy);
+    fs::remove_dir_all(&disk).unwrap();
+    fs::rename(copy, disk).unwrap();
+    cluster.restart(3);
+    cluster.wait_until("an idle broker that has stayed ends the wait", || {
+        let owner = owner_of(&store);
+        owner["brokers"]["3"] != former && owner["other"].is_null()
+    });
+    delete_records(&mut cluster.connect(1), "t", 4);
+    store.wait_for_segments(4..9);
+}
