@@ -47,6 +47,7 @@ mod restart_test;
 #[cfg(any(test, feature = "sim"))]
 pub mod testkit;
 
+pub use self::replication::held_leaders::MARKERS_MAX;
 /// Operations on partitions fail like those on their logs.
 pub use barnabas_log::fault::Fault;
 pub use barnabas_log::producers::TransactionVerification;

@@ -23,16 +23,13 @@ use barnabas_log::leader_epochs::LeaderEpochs;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::topics::LeaderRecovery;
 use barnabas_os::clock;
-use barnabas_replica::TransactionVerification;
 use barnabas_replica::partition::Partition;
+use barnabas_replica::{MARKERS_MAX, TransactionVerification};
 
 const LOGGER: &str = "barnabas::tiered::continuation";
 
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(10);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
-
-/// The most markers at the end of a log that are given up.
-const MARKERS_MAX: i64 = 10_000;
 
 #[derive(Clone, Copy)]
 struct LogEnd {
@@ -44,6 +41,7 @@ struct LogEnd {
     /// Whether its records were all deleted, and its election was clean. Such a log has lost nothing,
     /// and no longer shows whether it has replaced the segments beyond it.
     is_emptied: bool,
+    is_unclean: bool,
 }
 
 impl LogEnd {
@@ -65,6 +63,7 @@ impl LogEnd {
             .is_some_and(|it| it.recovery == LeaderRecovery::Recovering);
         Ok(Self {
             is_emptied: last_epoch.is_none() && of_records > 0 && !is_unclean,
+            is_unclean,
             offset,
             of_records,
             last_epoch,
@@ -182,11 +181,29 @@ impl TieredStorage {
         }
     }
 
+    /// Whether a leader is held only as a possibly restored one, but has records from after the rebuild.
+    /// It must not wait for the list, which the same disaster may have left without a leader.
+    async fn has_gone_on_since_rebuild(
+        &self,
+        partition: &Arc<Partition>,
+        epoch: LeaderEpoch,
+    ) -> Result<bool, Fault> {
+        let is_held_by_round = self.with_view(partition, |view| view.compared_at.is_some());
+        if is_held_by_round || !partition.may_be_restored(epoch) {
+            return Ok(false);
+        }
+        let end = LogEnd::of(partition, &self.metadata().image).await?;
+        Ok(!end.is_unclean && end.last_epoch.is_some_and(|it| !epoch.is_rebuilt_since(it)))
+    }
+
     async fn continue_log(
         &self,
         partition: &Arc<Partition>,
         epoch: LeaderEpoch,
     ) -> Result<(), Fault> {
+        if self.has_gone_on_since_rebuild(partition, epoch).await? {
+            return Ok(());
+        }
         let key = partition.key();
         let listed = (self.list.read_for(key, Freshness::After(clock::now()))).await?;
         let listed = listed.with_partition(key, PartitionSegments::clone)?;
@@ -298,6 +315,7 @@ mod tests {
                     of_records: offset,
                     last_epoch,
                     is_emptied: false,
+                    is_unclean: false,
                 },
                 LeaderEpoch(epoch),
             );
@@ -314,6 +332,7 @@ mod tests {
             of_records: 12,
             last_epoch: None,
             is_emptied: true,
+            is_unclean: false,
         };
         let count = |epoch| candidates(&listed, emptied, LeaderEpoch(epoch)).len();
         assert_eq!([count(5), count(LeaderEpoch::REBUILD_GAP)], [0, 2]);
@@ -333,6 +352,7 @@ mod tests {
                     of_records: 500,
                     last_epoch,
                     is_emptied: false,
+                    is_unclean: false,
                 },
                 of_history,
             )

@@ -59,7 +59,7 @@ impl LogBounds {
     }
 
     /// The offsets of a segment that have not expired, but are not in this log.
-    pub(crate) fn hidden(&self, segment: &RemoteSegment) -> Option<Range<i64>> {
+    pub fn hidden(&self, segment: &RemoteSegment) -> Option<Range<i64>> {
         Some(self.agreed_end(segment).max(self.start)..segment.offsets.end)
             .filter(|it| !it.is_empty())
     }

@@ -28,7 +28,9 @@ pub(super) struct Adoption {
     pub(super) partition: TopicIdPartitionEntry,
     pub(super) log: LogBounds,
     pub(super) segments: Vec<RemoteSegment>,
-    /// The segments that stay unlisted, because the log has other records at their offsets.
+    /// The listed segments beyond the log, as after an adoption that was interrupted.
+    pub(super) awaited: Vec<RemoteSegment>,
+    /// The segments, listed or not, at whose offsets the log has other records.
     pub(super) replaced: usize,
     /// The unlisted segments of a cluster that shares the store, unless the log should get them.
     pub(super) of_other_cluster: Vec<RemoteSegment>,
@@ -39,14 +41,15 @@ pub(super) struct Adoption {
 }
 
 impl Adoption {
-    /// The end of the log once its leader has continued behind the segments of the newest history.
-    pub(super) fn new_end(&self) -> i64 {
-        let newer = self
-            .segments
-            .iter()
-            .filter(|it| it.offsets.end > self.log.end);
-        let best = newer.max_by_key(|it| (it.last_epoch(), it.offsets.end));
-        best.map_or(self.log.end, |it| it.offsets.end)
+    pub(super) fn has_work(&self) -> bool {
+        !(self.segments.is_empty() && self.awaited.is_empty() && self.deleted.is_empty())
+    }
+
+    /// The segment of the newest history, behind which the leader continues if it is beyond the log.
+    pub(super) fn newest(&self) -> Option<&RemoteSegment> {
+        let all = self.segments.iter().chain(&self.awaited);
+        let newer = all.filter(|it| it.offsets.end > self.log.end);
+        newer.max_by_key(|it| (it.last_epoch(), it.offsets.end))
     }
 }
 
@@ -98,10 +101,12 @@ pub(super) async fn plan(survey: &mut Survey, args: &AdoptArgs) -> Result<Vec<Ad
     (survey.cluster.read_epoch_ends(&mut survey.logs, epochs)).await?;
     let mut plan = Vec::new();
     for (key, found) in found {
-        let adoption = plan_partition(survey, key, found).await?;
-        let unlisted =
-            adoption.segments.len() + adoption.replaced + adoption.of_other_cluster.len();
-        if unlisted > 0 || !adoption.deleted.is_empty() {
+        let mut adoption = plan_partition(survey, key, found).await?;
+        if args.give_up_newer_records {
+            adoption.replaced += std::mem::take(&mut adoption.awaited).len();
+        }
+        let left_out = adoption.replaced + adoption.of_other_cluster.len();
+        if adoption.has_work() || left_out > 0 {
             plan.push(adoption);
         }
     }
@@ -216,13 +221,16 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
     let starts = starts
         .map(|it| it.offsets.start)
         .chain(found.first_incomplete);
+    let hidden = stored.iter().filter(|it| log.hidden(it).is_some()).cloned();
+    let (awaited, passed): (Vec<_>, Vec<_>) = hidden.partition(|it| it.offsets.end > log.end);
     Ok(Adoption {
         deleted: log.start..starts.fold(kept_from, i64::min),
         needs_later_epoch: !newer.iter().all(is_outdone),
         partition,
         log,
         segments,
-        replaced,
+        awaited,
+        replaced: replaced + passed.len(),
         of_other_cluster: found.of_other_cluster,
     })
 }

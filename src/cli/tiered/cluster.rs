@@ -280,6 +280,20 @@ impl ClusterClient {
             .collect())
     }
 
+    /// For one epoch of each partition whose leader is available: the newest epoch of its log up to
+    /// that one, and its end.
+    pub(super) async fn epoch_ends(
+        &mut self,
+        epochs: &BTreeMap<Partition, i32>,
+    ) -> Result<BTreeMap<Partition, (i32, i64)>, String> {
+        let ends = self.admin.epoch_ends(epochs).await;
+        let ends = ends.map_err(|why| format!("the leader epochs cannot be read: {why}"))?;
+        let known = ends.into_iter();
+        Ok(known
+            .filter_map(|(it, end)| Some((it, end.ok()??)))
+            .collect())
+    }
+
     /// The batch with an offset, which may first have to come from the store.
     pub(super) async fn batch_at(
         &mut self,

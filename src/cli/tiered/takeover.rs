@@ -2,18 +2,20 @@
 //! and the store changes its owner last.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::adoption::{self, Adoption};
-use super::cluster::READ_ONLY_OPTION;
+use super::cluster::{ClusterClient, READ_ONLY_OPTION};
 use super::report::Presence;
 use super::survey::Survey;
 use super::{AdoptArgs, print};
+use barnabas_admin::Partition;
 use barnabas_base::NodeId;
 use barnabas_base::units::{counted, time};
 use barnabas_os::{clock, random};
 use barnabas_tiered_storage::list::APPEND_RECORDS_MAX;
 use barnabas_tiered_storage::list::record::{Origin, list_partition_of};
+use barnabas_tiered_storage::list::state::RemoteSegment;
 use barnabas_tiered_storage::objects;
 use barnabas_tiered_storage::owner::{MARK_PARTITION, Mark, Owner, Usage, mark_record};
 use barnabas_tool_support::output::print_error;
@@ -63,9 +65,7 @@ pub(super) async fn run(args: &AdoptArgs, goal: Goal) -> Result<bool, String> {
         problems.iter().for_each(print_error);
         return Ok(false);
     }
-    let has_changes = plan
-        .iter()
-        .any(|it| !it.segments.is_empty() || !it.deleted.is_empty());
+    let has_changes = plan.iter().any(Adoption::has_work);
     if !has_changes && !takes_over {
         print("There is nothing to adopt.\n");
     } else if !args.execute {
@@ -108,14 +108,14 @@ fn describe(adoption: &Adoption, goal: Goal) -> String {
             end - 1
         ));
     }
-    if adoption.new_end() > adoption.log.end {
-        let (from, to) = (adoption.log.end, adoption.new_end());
+    if let Some(newest) = adoption.newest() {
+        let (from, to) = (adoption.log.end, newest.offsets.end);
         lines.push(format!("move the end of the log from {from} to {to}"));
     }
     if adoption.replaced > 0 {
         let count = counted(adoption.replaced, "segment");
         lines.push(format!(
-            "leave {count} unlisted, because the log has gone on with other records"
+            "leave {count} out, because the log has gone on with other records"
         ));
     }
     if !adoption.of_other_cluster.is_empty() {
@@ -257,20 +257,44 @@ async fn adopt(survey: &mut Survey, owner: &Owner, plan: &[Adoption]) -> Result<
             cluster.append(index, &Vec::from_iter(records)).await?;
         }
     }
-    let newer = plan.iter().filter(|it| it.new_end() > it.log.end);
-    let mut waiting = BTreeMap::from_iter(newer.map(|it| (name(it), it.new_end())));
-    let deadline = clock::now() + patience;
-    while let Some(((topic, index), end)) = waiting.first_key_value() {
+    let newest = plan.iter().filter_map(|it| Some((name(it), it.newest()?)));
+    wait_for_leaders(cluster, newest.collect(), clock::now() + patience).await
+}
+
+/// Waits until each log has this segment. The end of a log proves nothing, since producers move it too.
+async fn wait_for_leaders(
+    cluster: &mut ClusterClient,
+    mut waiting: BTreeMap<Partition, &RemoteSegment>,
+    deadline: Instant,
+) -> Result<(), String> {
+    while let Some(((topic, index), segment)) = waiting.first_key_value() {
         if clock::now() >= deadline {
             return Err(format!(
-                "the segments are listed, but the leader of {topic}-{index} has not continued at offset {end}; see its log"
+                "the segments are listed, but the leader of {topic}-{index} has not continued at offset {}. \
+                 Check that no producer has written to it, and see its log",
+                segment.offsets.end
             ));
         }
         clock::sleep(POLL_INTERVAL).await;
-        let ends = cluster
-            .ends(&Vec::from_iter(waiting.keys().cloned()))
-            .await?;
-        waiting.retain(|partition, end| ends.get(partition).is_none_or(|it| it < end));
+        let ends = (cluster.ends(&Vec::from_iter(waiting.keys().cloned()))).await?;
+        let has_end = |key: &Partition, it: &RemoteSegment| ends.get(key) >= Some(&it.offsets.end);
+        // Records from before Kafka 0.11 have no epoch.
+        waiting.retain(|key, it| !(has_end(key, it) && it.epochs.is_empty()));
+        let reached = waiting.iter().filter(|(key, it)| has_end(key, it));
+        let epochs = BTreeMap::from_iter(reached.map(|(key, it)| (key.clone(), it.last_epoch())));
+        if epochs.is_empty() {
+            continue;
+        }
+        for (partition, (epoch, end)) in cluster.epoch_ends(&epochs).await? {
+            let segment = waiting.remove(&partition);
+            if segment.is_some_and(|it| epoch != it.last_epoch() || end < it.offsets.end) {
+                return Err(format!(
+                    "{}-{} has got other records during the adoption, so the newer ones in the store \
+                     cannot return. Restore again with stopped producers",
+                    partition.0, partition.1
+                ));
+            }
+        }
     }
     Ok(())
 }

@@ -100,18 +100,28 @@ pub(crate) fn settle_mark(node: &mut Broker, store: &Path) {
     let read_owner = || fs::read(store.join("barnabas/owner")).unwrap();
     node.stop();
     let former = read_owner();
-    node.set_option(SHORT_INTERVAL.0, "3600000");
+    stop_rounds(node);
     node.restart();
     wait_until("the mark is renewed", || read_owner() != former);
 }
 
-/// Runs a command of the binary with the file of a node, and checks its exit code and output.
-#[track_caller]
-pub(crate) fn expect_of(node: &Broker, line: &str, code: i32, texts: &[&str]) {
+/// From its next start on, a node runs the jobs of tiered storage only once.
+pub(super) fn stop_rounds(node: &mut Broker) {
+    node.set_option(SHORT_INTERVAL.0, "3600000");
+}
+
+/// A command of the binary with the file of a node.
+pub(super) fn command_of(node: &Broker, line: &str) -> Command {
     let mut command = Command::new(binary());
     command.args(line.split(' ')).arg("--config");
-    let command = without_kafka_variables(command.arg(node.write_properties()));
-    let output = run(line, command, b"", LIMIT);
+    without_kafka_variables(command.arg(node.write_properties()));
+    command
+}
+
+/// Runs such a command, and checks its exit code and output.
+#[track_caller]
+pub(crate) fn expect_of(node: &Broker, line: &str, code: i32, texts: &[&str]) {
+    let output = run(line, &mut command_of(node, line), b"", LIMIT);
     let all = output.all_text();
     let has_all = texts.iter().all(|it| all.contains(it));
     assert!(

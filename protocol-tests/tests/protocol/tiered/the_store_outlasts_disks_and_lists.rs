@@ -5,10 +5,11 @@ use std::path::PathBuf;
 
 use protocol_tests::cluster::Cluster;
 use protocol_tests::log_dirs::{copy_dir, utf8};
+use protocol_tests::process::{RunningProgram, run};
 use protocol_tests::replicas::UNCLEAN;
 use protocol_tests::topics::delete_records;
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
-use protocol_tests::wait::wait_until;
+use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::wire::{Connection, fetch, list_offsets};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
@@ -17,7 +18,7 @@ use super::numbered::{
     write,
 };
 use super::reads::{EARLIEST_LOCAL, LATEST_TIERED, fetch_some, wait_for_offset};
-use super::store::{Store, expect_of};
+use super::store::{Store, command_of, expect_of, stop_rounds};
 
 const GOOD: &[&str] = &["No finished segment is missing"];
 const REBUILD: &str = "quorum rebuild --execute";
@@ -264,6 +265,109 @@ fn a_restored_log_begins_and_ends_where_the_store_does() {
     expect_of(&node, "tiered compare", 0, GOOD);
 }
 
+/// Starts `tiered adopt` on a node without rounds, whose leaders do not notice the new segments. Returns
+/// when they are listed.
+fn begin_adoption(node: &Broker) -> RunningProgram {
+    // Each call writes the file of the node again, which the adoption must not read meanwhile.
+    let [mut adopt, mut compare] =
+        ["tiered adopt --execute", "tiered compare"].map(|it| command_of(node, it));
+    let adoption = RunningProgram::start("tiered adopt", &mut adopt);
+    wait_until("the segments are listed", || {
+        assert!(adoption.exit().is_none(), "{}", adoption.output());
+        let output = run("compare", &mut compare, b"", LIMIT);
+        output.text().contains("at the offsets 10 to 18")
+    });
+    adoption
+}
+
+#[test]
+fn the_successor_of_a_restored_leader_continues_behind_adopted_segments() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut cluster = Cluster::start_three_brokers(&store.options(&[]));
+    cluster.create_topic_on("t", &[&[1, 2]], &[SMALL_SEGMENTS, TIERED, LITTLE_LOCAL]);
+    write(&mut cluster.connect(1), 0..10);
+    wait_for_offset(&mut cluster.connect(1), EARLIEST_LOCAL, 9);
+    let backup = |node: &Broker| node.directory().join("backup");
+    (1..=4).for_each(|id| cluster.stop(id));
+    (1..=4).for_each(|id| copy_dir(&cluster.node(id).log_dir(), &backup(cluster.node(id))));
+    cluster.start_all();
+    cluster.wait_until_in_sync("t");
+    write(&mut cluster.connect(cluster.leader("t", 0)), 10..20);
+    store.wait_for_segments(0..19);
+    for id in 1..=4 {
+        cluster.stop(id);
+        let node = cluster.node_mut(id);
+        copy_dir(&backup(node), &node.log_dir());
+        stop_rounds(node);
+    }
+    expect_of(cluster.node(4), REBUILD, 0, &[]);
+    cluster.start_all();
+    cluster.wait_until_in_sync("t");
+    cluster.wait_until_in_sync("__remote_log_metadata");
+
+    let adoption = begin_adoption(cluster.node(3));
+    let plan = ["move the end of the log from 10 to 19"];
+    expect_of(cluster.node(3), "tiered adopt", 0, &plan);
+    let leader = cluster.leader("t", 0);
+    cluster.stop(leader);
+    assert_eq!(first_reported_end(&cluster, 3 - leader), 19);
+    assert!(
+        adoption.wait_for_exit(LIMIT).success(),
+        "{}",
+        adoption.output()
+    );
+    assert_log(&mut cluster.connect(3 - leader), 0..19);
+}
+
+#[test]
+fn a_log_with_records_from_after_a_rebuild_is_served_without_the_list() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let options = store.options(&[
+        (
+            "rlmm.config.remote.log.metadata.topic.replication.factor",
+            "1",
+        ),
+        ("rlmm.config.remote.log.metadata.topic.min.isr", "1"),
+        ("rlmm.config.remote.log.metadata.topic.num.partitions", "1"),
+    ]);
+    let mut cluster = Cluster::start_three_brokers(&options);
+    cluster.create_topic_on("t", &[&[1, 2, 3]], &[SMALL_SEGMENTS, TIERED]);
+    write(&mut cluster.connect(1), 0..3);
+    store.wait_for_segments(0..2);
+    (1..=4).for_each(|id| cluster.stop(id));
+    expect_of(cluster.node(4), REBUILD, 0, &[]);
+    cluster.start_all();
+    cluster.wait_until_in_sync("t");
+    cluster.write("t", &["after the rebuild"]);
+    let first = cluster.leader("__remote_log_metadata", 0);
+    cluster.stop(first);
+    let others = cluster.running_brokers();
+    cluster.wait_for_partitions("t", |all| others.contains(&all[0].leader));
+    let leader = cluster.leader("t", 0);
+    cluster.stop(leader);
+    assert_eq!(first_reported_end(&cluster, 6 - first - leader), 4);
+}
+
+#[test]
+fn an_adoption_that_producers_overtake_reports_no_success() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut node = restored_node(&store);
+    expect_of(&node, REBUILD, 0, &[]);
+    stop_rounds(&mut node);
+    node.restart();
+    let adoption = begin_adoption(&node);
+    write(&mut Connection::open(&node), 10..20);
+    let (status, output) = (adoption.wait_for_exit(LIMIT), adoption.output());
+    let says_why = output.contains("t-0 has got other records");
+    assert!(!status.success() && says_why, "{output}");
+    let again = "tiered take-over --execute";
+    expect_of(&node, again, 1, &["leave 9 segments out"]);
+    expect_of(&node, &format!("{again} --give-up-newer-records"), 0, &[]);
+}
+
 #[test]
 fn records_that_a_restored_log_has_got_are_not_replaced_by_those_in_the_store() {
     skip_unless_barnabas!();
@@ -280,7 +384,7 @@ fn records_that_a_restored_log_has_got_are_not_replaced_by_those_in_the_store() 
         &node,
         "tiered take-over --execute",
         1,
-        &["leave 9 segments unlisted"],
+        &["leave 9 segments out"],
     );
     expect_of(
         &node,

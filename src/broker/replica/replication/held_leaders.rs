@@ -22,6 +22,9 @@ use barnabas_protocol::follower_fetch::FollowerPosition;
 /// The value of `held_epoch` while nothing is held.
 pub(crate) const NOT_HELD: i32 = i32::MIN;
 
+/// The most markers at the end of a log that give way to the records in remote storage.
+pub const MARKERS_MAX: i64 = 10_000;
+
 impl Partition {
     /// Holds a leader that is about to be elected uncleanly, or with an incomplete log. The caller
     /// queues it once it has its role.
@@ -32,14 +35,23 @@ impl Partition {
         // A segment is uploaded only after its transactions have ended.
         let lacks_marker = (log.first_open_txn_offset())
             .is_some_and(|it| log.has_remote_part() && it < log.local_start().0);
+        let is_empty = log.log_start_offset() == log.log_end_offset();
         let is_held = next.leader == self.local_node
             && log.config().tiering.is_some()
             && next.leader_epoch > self.leader_and_isr().leader_epoch.max(LeaderEpoch(0))
-            && (is_unclean || lacks_marker || log.log_start_offset() == log.log_end_offset());
+            && (is_unclean || lacks_marker || is_empty || self.may_be_restored(next.leader_epoch));
         if is_held {
             self.held_epoch.store(next.leader_epoch.0, Ordering::SeqCst);
         }
         is_held
+    }
+
+    /// Whether the log may have got only markers since a rebuild of the quorum. An earlier leader may then
+    /// have continued behind adopted segments, and failed before this replica has followed it.
+    pub fn may_be_restored(&self, epoch: LeaderEpoch) -> bool {
+        let log = self.reader();
+        let offset = (log.log_end_offset() - MARKERS_MAX - 1).max(log.log_start_offset());
+        (log.epoch_at(offset)).is_some_and(|it| epoch.is_rebuilt_since(it))
     }
 
     /// Holds the leader of this epoch, and queues it for [`ReplicaManager::next_held_leaders`].
