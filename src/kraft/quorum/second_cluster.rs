@@ -14,6 +14,9 @@
 //!    two are not known to have run at the same time. Each side measures on its own clock.
 //!
 //! The file `second-cluster` then prevents every start until an operator has decided.
+//!
+//! A node without a memory has no secret with which to check the sender, so on an open listener the
+//! request can be forged. Therefore only a young cluster stops. An older one reports that it is not ready.
 
 use std::path::Path;
 
@@ -35,6 +38,14 @@ use barnabas_protocol::records::control::VoterEndpoint;
 const LOGGER: &str = "barnabas::quorum::second_cluster";
 
 const FILE: &str = "second-cluster";
+/// The age of a log after which no request stops its node.
+const YOUNG_MS: i64 = 24 * 60 * 60 * 1000;
+
+#[derive(Debug, PartialEq, Eq)]
+enum Reaction {
+    Stop,
+    Report,
+}
 
 /// What a leader has about a voter that has not accepted its last request.
 pub(crate) fn describe_missing_voter(peers: &Peers, voter: NodeId) -> MissingVoter {
@@ -70,8 +81,13 @@ pub(crate) fn check_append(
     }
     let first = scan::oldest_batch(shared.disk, &shared.dir).filter(|it| it.base_offset == 0);
     let age_ms = first.map(|it| clock::wall_ms().saturating_sub(it.max_timestamp));
-    if !age_ms.is_some_and(|age_ms| is_missing_voter(&shared.settings, age_ms, append)) {
-        return Ok(());
+    match age_ms.and_then(|age_ms| reaction_to(append, &shared.settings, age_ms)) {
+        None => return Ok(()),
+        Some(Reaction::Report) => {
+            (shared.rival_leader).get_or_init(|| NodeId(append.vote.leader));
+            return Err(RejectedRequest::SecondCluster);
+        }
+        Some(Reaction::Stop) => {}
     }
     let cluster: String = append.cluster_id.escape_debug().take(64).collect();
     let leader = format!("controller {} of the cluster {cluster}", append.vote.leader);
@@ -92,6 +108,19 @@ pub(crate) fn check_directory(disk: Disk, dir: &Path) -> Result<(), Fault> {
     }
     let leader = String::from_utf8_lossy(&disk.read(&path).unwrap_or_default()).into_owned();
     Err(Fault::SecondCluster { leader, path })
+}
+
+fn reaction_to(
+    append: &AppendBatchesRequest,
+    settings: &Settings,
+    age_ms: i64,
+) -> Option<Reaction> {
+    let reaction = if age_ms < YOUNG_MS {
+        Reaction::Stop
+    } else {
+        Reaction::Report
+    };
+    is_missing_voter(settings, age_ms, append).then_some(reaction)
 }
 
 /// Whether a node whose log is `age_ms` old stands in the place of the voter that a leader misses.
@@ -188,6 +217,14 @@ mod tests {
             flaw(&mut request);
             assert!(!is_missing_voter(&node(), AGE_MS, &request), "{number}");
         }
+    }
+
+    #[test]
+    fn no_request_stops_a_cluster_after_its_first_day() {
+        let mut request = append();
+        request.missing_voter.silence_ms = i64::MAX;
+        let reactions = [YOUNG_MS - 1, YOUNG_MS].map(|age| reaction_to(&request, &node(), age));
+        assert_eq!(reactions, [Some(Reaction::Stop), Some(Reaction::Report)]);
     }
 
     #[test]

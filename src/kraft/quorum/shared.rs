@@ -54,8 +54,8 @@ pub(crate) struct Shared {
     pub(super) voters: watch::Sender<CurrentVoters>,
     pub(super) addresses: watch::Sender<LearnedAddresses>,
     pub(super) kafka_voters: KafkaVoters,
-    /// A leader of an earlier release that has sent records to this node although that is the only
-    /// voter of its log. Such a leader cannot prove that this node has founded a second cluster.
+    /// A leader that has sent records to this node although that is the only voter of its log, and that
+    /// does not stop it (`second_cluster.rs`).
     pub(super) rival_leader: OnceLock<NodeId>,
     pub(super) flusher: Flusher,
     pub(super) images: Arc<ImagePublisher>,

@@ -202,7 +202,7 @@ impl QuorumView {
         self.shared.fault.subscribe()
     }
 
-    /// A leader of an earlier release whose quorum counts on this node, the only voter here.
+    /// Another leader whose quorum counts on this node, the only voter here.
     pub fn rival_leader(&self) -> Option<NodeId> {
         self.shared.rival_leader.get().copied()
     }
