@@ -34,6 +34,7 @@ use barnabas_metadata::image::MetadataImage;
 use barnabas_os::tasks::Tasks;
 use barnabas_os::{clock, clock_jumps};
 use barnabas_server::node::DevParts;
+use barnabas_tiered_storage::places::Place;
 
 const LOGGER: &str = "barnabas::dev::cluster";
 
@@ -232,8 +233,9 @@ impl Cluster {
         clock_jumps::clear();
         self.tokens_aged_ms.store(0, Ordering::Relaxed);
         record_ages::retain_topics(|_| false);
+        let place = self.place().await;
         self.data.reset().await?;
-        self.release_store().await;
+        self.release_store(place).await;
         let started = self.start().await;
         if started.is_err() {
             self.crash_all().await;
@@ -293,16 +295,23 @@ impl Cluster {
         }
         self.crash_all().await;
         if self.data.is_temporary() && self.data.check_marks().is_ok() {
-            self.release_store().await;
+            self.release_store(self.place().await).await;
         }
         self.data.close().await;
     }
 
+    fn first_broker(&self) -> Option<&BrokerConfig> {
+        self.configs.values().find(|it| it.roles.broker)
+    }
+
+    async fn place(&self) -> Option<Place> {
+        store::place_of(self.first_broker()?).await
+    }
+
     /// With a given id, the store may be that of a real cluster, so its objects stay.
-    async fn release_store(&self) {
-        let config = self.configs.values().find(|it| it.roles.broker);
-        if let Some(config) = config.filter(|_| self.data.has_random_id()) {
-            store::release(config, &self.id()).await;
+    async fn release_store(&self, place: Option<Place>) {
+        if let Some(config) = self.first_broker().filter(|_| self.data.has_random_id()) {
+            store::release(config, &self.id(), place).await;
         }
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use barnabas_base::NodeId;
 use barnabas_base::logging::warn;
 use barnabas_config::BrokerConfig;
 use barnabas_config::remote_store::StoreLocation;
@@ -12,20 +13,34 @@ use barnabas_os::{clock, tasks};
 use barnabas_tiered_storage::fault::Fault;
 use barnabas_tiered_storage::objects::{MANIFEST, MANIFEST_BYTES_MAX, Objects};
 use barnabas_tiered_storage::owner::{OWNER_KEY, Owner};
+use barnabas_tiered_storage::places::Place;
 use barnabas_tiered_storage::store;
 
 const LOGGER: &str = "barnabas::dev::store";
 
 const TIME_MAX: Duration = Duration::from_secs(10);
 
+/// The place of a broker, which must be found before its data is removed.
+pub(super) async fn place_of(config: &BrokerConfig) -> Option<Place> {
+    config.remote_store()?;
+    let directory = config.metadata_dir()?;
+    let find = move || Place::find(directory.as_ref(), "").ok();
+    tasks::spawn_blocking(find).await.ok()?
+}
+
 /// Empties a store that belongs to the cluster, so that any cluster can use it next. All nodes must
-/// have ended, and no other cluster may have the id.
-pub(super) async fn release(config: &BrokerConfig, cluster_id: &str) {
+/// have ended, and only a copy of the data may have the id.
+pub(super) async fn release(config: &BrokerConfig, cluster_id: &str, place: Option<Place>) {
     let Some(store) = (config.remote_store()).filter(|_| !config.remote_log_storage_read_only)
     else {
         return;
     };
-    let deleted = Box::pin(delete_objects(store.clone(), config.clone(), cluster_id));
+    let deleted = Box::pin(delete_objects(
+        store.clone(),
+        config.clone(),
+        cluster_id,
+        place,
+    ));
     let late = |_| Err(format!("it has taken more than {} s", TIME_MAX.as_secs()));
     if let Err(why) = clock::timeout(TIME_MAX, deleted).await.unwrap_or_else(late) {
         warn!(%store, "the objects of the former topics may stay in the store: {why}");
@@ -36,12 +51,19 @@ async fn delete_objects(
     location: StoreLocation,
     config: BrokerConfig,
     cluster_id: &str,
+    place: Option<Place>,
 ) -> Result<(), String> {
+    let node = NodeId(config.node_id);
     let opened = tasks::spawn_blocking(move || store::open(&location, &config)).await;
     let objects = Objects(opened.map_err(|_| "opening it has crashed")??);
     let owner = Owner::read(&objects).await.map_err(|it| it.to_string())?;
-    if owner.is_none_or(|it| it.cluster_id != cluster_id) {
+    let Some(owner) = owner.filter(|it| it.cluster_id == cluster_id) else {
         return Ok(());
+    };
+    if place.is_some_and(|it| owner.places.may_have_another_cluster(node, it)) {
+        return Err(
+            "a cluster with a copy of this data, or its original, may need them".to_owned(),
+        );
     }
     let listed = objects.0.list("").await.map_err(|it| it.to_string())?;
     let mut by_topic: BTreeMap<&str, Vec<String>> = BTreeMap::new();

@@ -2,10 +2,11 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 
 use nix::sys::signal::Signal;
 use protocol_tests::dev::DevCluster;
-use protocol_tests::log_dirs::{segment_objects_below, utf8};
+use protocol_tests::log_dirs::{copy_dir, segment_objects_below, utf8};
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::topics::set_option;
 use protocol_tests::transactions::TransactionVersion::V2;
@@ -34,6 +35,10 @@ impl Place {
     }
 
     fn start(&self, variables: &[(&str, &str)]) -> DevCluster {
+        DevCluster::start_command(self.command().envs(variables.iter().copied()))
+    }
+
+    fn command(&self) -> Command {
         let mut command = DevCluster::command(1);
         let url = format!("remote.log.storage.url=file://{}", utf8(&self.store()));
         command.args(["--override", &url]);
@@ -41,7 +46,7 @@ impl Place {
         command
             .arg("--resources")
             .arg(self.0.path().join("resources.yaml"));
-        DevCluster::start_command(command.envs(variables.iter().copied()))
+        command
     }
 }
 
@@ -122,6 +127,21 @@ fn the_objects_of_a_given_cluster_id_stay() {
     write_remote_records(&dev);
     dev.post("/reset", "{}");
     assert!(dev.end_with(Signal::SIGTERM).success());
+    assert_eq!(segment_objects_below(&place.store()).len(), 3);
+    assert!(place.has_owner());
+}
+
+#[test]
+fn a_reset_of_copied_data_leaves_the_objects_of_its_original() {
+    skip_unless_barnabas!();
+    let place = Place::new();
+    let [original, copy] = ["original", "copy"].map(|it| place.0.path().join(it));
+    let start = |data| DevCluster::start_command(place.command().arg("--data-dir").arg(data));
+    let dev = start(&original);
+    write_remote_records(&dev);
+    assert!(dev.end_with(Signal::SIGTERM).success());
+    copy_dir(&original, &copy);
+    start(&copy).post("/reset", "{}");
     assert_eq!(segment_objects_below(&place.store()).len(), 3);
     assert!(place.has_owner());
 }
