@@ -32,6 +32,7 @@
 //! The work of a broker:
 //! - `storage`: the state that all of it shares.
 //! - `ownership`: checks the owner, and renews its mark.
+//! - `renewal`: decides when it does so.
 //! - `twin`: finds the running original of a copied cluster.
 //! - `rounds`: starts the next four at intervals.
 //! - `upload`: the leader copies segments.
@@ -67,6 +68,7 @@ mod proof;
 pub mod reach;
 mod reads;
 mod removal;
+mod renewal;
 mod resume;
 mod rounds;
 pub mod stats;
