@@ -1,21 +1,25 @@
 //! Decides when a broker renews the mark of its cluster in the store.
 //!
 //! It does so after its start, after it has changed the list, and now and then while its tiered
-//! partitions grow. So a copy of the cluster is soon behind, and an idle cluster makes no request, except
-//! after a start of one of its brokers, and while it waits for another cluster.
+//! partitions grow. So a copy of the cluster is soon behind. An idle cluster only reads the owner: once a
+//! day, after a start of one of its brokers, and while it waits for another cluster.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use tokio::sync::Notify;
 
 use crate::fault::Fault;
 use crate::owner::OWNER_KEY;
 use crate::storage::TieredStorage;
+use barnabas_os::clock;
 
 /// Each mark stays in the list, so appends to partitions renew it only after this many rounds.
 const ROUNDS_BETWEEN_MARKS: u64 = 10;
 /// The first check may come before the broker that has started writes its place.
 const CHECKS_AFTER_START: u8 = 2;
+/// How often an idle original looks for a copy that waits for it.
+const CHECKS_IN_MOVE_DELAY: u32 = 7;
 
 impl TieredStorage {
     /// Renews the mark when it is due. `round` signals each round of the other jobs.
@@ -23,6 +27,9 @@ impl TieredStorage {
         let (due, mut metadata) = (&self.ownership.is_mark_due, self.links.metadata.clone());
         let (mut list, mut ends, mut rounds) = (self.list_id(), self.sum_of_log_ends(), 0);
         let (mut starts, mut checks) = (self.sum_of_broker_epochs(), 0_u8);
+        let delay_ms = (self.links.options.startup_config()).remote_log_storage_move_delay_ms;
+        let idle_max = Duration::from_millis(delay_ms.unsigned_abs()) / CHECKS_IN_MOVE_DELAY;
+        let mut checked_at = clock::now();
         if self.is_read_only() {
             return;
         }
@@ -40,15 +47,16 @@ impl TieredStorage {
             if has_changed || rounds >= ROUNDS_BETWEEN_MARKS {
                 let former_ends = std::mem::replace(&mut ends, self.sum_of_log_ends());
                 (has_changed, rounds) = (has_changed || former_ends != ends, 0);
-                // The places change also in an idle cluster: when another broker starts, when a wait
-                // ends, and at a take-over.
+                // The places change also in an idle cluster: when another broker or a copy starts, when
+                // a wait ends, and at a take-over.
                 let former_starts = std::mem::replace(&mut starts, self.sum_of_broker_epochs());
                 checks = match former_starts == starts {
                     true => checks.saturating_sub(1),
                     false => CHECKS_AFTER_START,
                 };
-                may_have_moved =
-                    list.is_some() && (checks > 0 || self.last_shared_permit().await.is_some());
+                let is_overdue = delay_ms > 0 && clock::now() - checked_at >= idle_max;
+                may_have_moved = list.is_some()
+                    && (checks > 0 || is_overdue || self.last_shared_permit().await.is_some());
             }
             let checked = if has_changed {
                 Box::pin(self.check_and_renew_mark()).await
@@ -57,6 +65,7 @@ impl TieredStorage {
             } else {
                 continue;
             };
+            checked_at = clock::now();
             match checked.map(|it| it.sharing) {
                 Ok(None) => {}
                 Ok(Some(it)) => self.report("no object is deleted", OWNER_KEY, &Fault::Sharing(it)),

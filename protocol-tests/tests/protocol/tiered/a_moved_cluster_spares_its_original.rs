@@ -2,12 +2,13 @@
 //! such a copy from a move.
 
 use std::fs;
+use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use protocol_tests::cluster::Cluster;
 use protocol_tests::log_dirs::copy_dir;
 use protocol_tests::topics::{delete_records, delete_topic};
-use protocol_tests::wait::{LIMIT, wait_until};
+use protocol_tests::wait::{LIMIT, pause, wait_until};
 use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, skip_unless_barnabas};
 
@@ -114,6 +115,24 @@ fn an_original_that_returns_has_all_its_records_and_goes_on() {
     expect_of(&original, "tiered compare", 0, &[]);
     copy.restart();
     copy.wait_for_log("is only read");
+}
+
+#[test]
+fn an_idle_original_finds_a_copy_that_could_not_reach_it() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut original = start_original(&store);
+    original.stop();
+    original.set_option("remote.log.storage.move.delay.ms", "14000");
+    original.restart();
+    // After this, the original has no mark to write, and no start of a broker to look into.
+    pause(Duration::from_secs(2));
+    original.process().signal(Signal::SIGSTOP);
+    let mut copy = copy_of(&original, &store);
+    copy.restart();
+    copy.wait_for_log(MOVED);
+    original.process().signal(Signal::SIGCONT);
+    original.wait_for_log(SHARED);
 }
 
 #[test]
