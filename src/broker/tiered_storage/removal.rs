@@ -1,6 +1,7 @@
 //! Deletes objects. The leader of a partition of the list does that for all segments in it, since a
 //! deleted topic has no leader of its own. Each duty stays in the list until it is done.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::fault::Fault;
@@ -14,6 +15,7 @@ use crate::objects;
 use crate::places::Sharing;
 use crate::stats::Counter;
 use crate::storage::{TieredStorage, is_tiered_in};
+use barnabas_base::TopicId;
 use barnabas_base::logging::info;
 use barnabas_os::clock;
 use barnabas_quorum::{PublishedImage, spans_rebuild};
@@ -32,12 +34,32 @@ enum Fate {
     Deleted,
 }
 
+/// The topics that were tiered when this broker has started.
+#[derive(Default)]
+pub(crate) struct TieredAtStart {
+    topics: BTreeSet<TopicId>,
+    metadata_offset: i64,
+}
+
+impl TieredAtStart {
+    pub(crate) fn of(metadata: &PublishedImage) -> Self {
+        let image = &metadata.image;
+        let resources = image.configs.sorted().into_iter();
+        let tiered = resources.filter(|(resource, options)| resource.is_tiered(options));
+        let topics = tiered.filter_map(|(it, _)| image.topics.topic_by_name(&it.name));
+        Self {
+            topics: topics.map(|it| it.id).collect(),
+            metadata_offset: metadata.end_offset,
+        }
+    }
+}
+
 /// Metadata that is older than the segments, or that was rebuilt since, may lack a topic that nobody
-/// has deleted (rule 5).
-fn fate_of(segments: &PartitionSegments, metadata: &PublishedImage) -> Fate {
+/// has deleted (rule 5). Every broker starts after a rebuild, and so knows the topics that have survived it.
+fn fate_of(segments: &PartitionSegments, metadata: &PublishedImage, start: &TieredAtStart) -> Fate {
     let (key, offset) = (segments.partition.key(), metadata.end_offset);
-    let is_later = segments
-        .tiered_at
+    let seen_at = (start.topics.contains(&key.0)).then_some(start.metadata_offset);
+    let is_later = (segments.tiered_at.map(|at| at.max(seen_at.unwrap_or(at))))
         .is_some_and(|at| offset >= at && !spans_rebuild(at, offset));
     if segments.is_marked {
         Fate::Deleted
@@ -72,9 +94,13 @@ fn is_abandoned(copy: &RemoteSegment, key: PartitionKey, metadata: &PublishedIma
         || (is_old && !(leads && is_tiered_in(image, key)))
 }
 
-fn has_duties(segments: &PartitionSegments, metadata: &PublishedImage) -> bool {
+fn has_duties(
+    segments: &PartitionSegments,
+    metadata: &PublishedImage,
+    start: &TieredAtStart,
+) -> bool {
     let key = segments.partition.key();
-    let has_segments_to_delete = match fate_of(segments, metadata) {
+    let has_segments_to_delete = match fate_of(segments, metadata, start) {
         Fate::Kept => false,
         Fate::SwitchedOff => segments.finished.values().any(|it| it.is_in(None)),
         Fate::Deleted => true,
@@ -99,7 +125,7 @@ impl TieredStorage {
             let due = state
                 .partitions
                 .iter()
-                .filter(|it| has_duties(it.1, &metadata));
+                .filter(|it| has_duties(it.1, &metadata, self.tiered_at_start()));
             due.map(|(key, _)| *key).collect()
         })?;
         let mut result = Ok(());
@@ -120,6 +146,11 @@ impl TieredStorage {
         result
     }
 
+    /// The first call must come before this broker serves clients.
+    pub(crate) fn tiered_at_start(&self) -> &TieredAtStart {
+        (self.tiered_at_start).get_or_init(|| TieredAtStart::of(&self.metadata()))
+    }
+
     async fn listed_segments(&self, key: PartitionKey) -> Result<PartitionSegments, Fault> {
         let listed = self.list.read_for(key, Freshness::Loaded).await?;
         listed.with_partition(key, PartitionSegments::clone)
@@ -137,7 +168,7 @@ impl TieredStorage {
             .filter(|it| is_abandoned(it, key, &metadata));
         self.record(key, abandoned.map(|it| self.give_up(name, it.id)).collect())
             .await?;
-        match fate_of(segments, &metadata) {
+        match fate_of(segments, &metadata, self.tiered_at_start()) {
             Fate::Kept => {}
             Fate::SwitchedOff => self.release_all(segments).await?,
             Fate::Deleted => return self.purge(segments).await,
@@ -156,7 +187,11 @@ impl TieredStorage {
         let finished = Vec::from_iter(segments.finished.values().filter(|it| it.is_in(None)));
         let name = &segments.partition;
         if !finished.is_empty()
-            && fate_of(segments, &self.current_metadata().await?) == Fate::SwitchedOff
+            && fate_of(
+                segments,
+                &self.current_metadata().await?,
+                self.tiered_at_start(),
+            ) == Fate::SwitchedOff
         {
             let condition = [record::IF_UNUSED_SINCE, &segments.used_at.to_be_bytes()].concat();
             let records = finished
@@ -236,7 +271,7 @@ impl TieredStorage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use barnabas_base::{TopicId, Uuid};
+    use barnabas_base::Uuid;
     use barnabas_metadata::image::MetadataImage;
     use barnabas_metadata::record::{Record, TopicRecord};
 
@@ -250,7 +285,11 @@ mod tests {
         segments.partition.id = topic_id;
         let fate = |image: &MetadataImage, end_offset| {
             let image = Arc::new(image.clone());
-            fate_of(&segments, &PublishedImage { image, end_offset })
+            fate_of(
+                &segments,
+                &PublishedImage { image, end_offset },
+                &TieredAtStart::default(),
+            )
         };
         let mut image = MetadataImage::default();
         let fates = [99, 100, 1_000_000_050].map(|offset| fate(&image, offset));

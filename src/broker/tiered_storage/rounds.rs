@@ -81,6 +81,7 @@ impl TieredStorage {
         let Some(waiting) = self.waiting_reads.lock().take() else {
             return;
         };
+        self.tiered_at_start();
         self.links
             .replicas
             .set_remote_tier(Arc::<Self>::downgrade(self));

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -26,6 +26,7 @@ use crate::list::transport::{REQUEST_TIMEOUT, Transport};
 use crate::objects::Objects;
 use crate::ownership::Ownership;
 use crate::places::{Place, Sharing};
+use crate::removal::TieredAtStart;
 use crate::stats::{Amount, Counter, PartitionStats, Traffic};
 use crate::store::Store;
 use barnabas_base::logging::{debug, error, info, warn};
@@ -81,6 +82,7 @@ pub struct TieredStorage {
     /// The id in the owner object, once that was read.
     pub(crate) store_id: Mutex<Option<Uuid>>,
     pub(crate) ownership: Ownership,
+    pub(crate) tiered_at_start: OnceLock<TieredAtStart>,
     pub(crate) leaders: Arc<LeaderConnections>,
     pub(crate) list: SegmentList,
     pub(crate) views: Mutex<BTreeMap<PartitionKey, View>>,
@@ -181,6 +183,7 @@ impl TieredStorage {
             objects: Objects(store),
             store_id: Mutex::default(),
             ownership: Ownership::default(),
+            tiered_at_start: OnceLock::new(),
             leaders,
             views: Mutex::default(),
             cache: Cache::default(),

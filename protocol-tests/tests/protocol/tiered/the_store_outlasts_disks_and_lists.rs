@@ -7,7 +7,7 @@ use protocol_tests::cluster::Cluster;
 use protocol_tests::log_dirs::{copy_dir, utf8};
 use protocol_tests::process::{RunningProgram, run};
 use protocol_tests::replicas::UNCLEAN;
-use protocol_tests::topics::delete_records;
+use protocol_tests::topics::{delete_records, delete_topic};
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
 use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::wire::{Connection, fetch, list_offsets};
@@ -163,6 +163,19 @@ fn segments_that_a_log_has_replaced_are_named_and_expire() {
         &["t-0 lacks the records", "offsets 2 to 6"],
     );
     set_options(&mut Connection::open(&node), &[("retention.ms", "1")]);
+    store.wait_for_segments(0..0);
+}
+
+#[test]
+fn a_topic_that_is_deleted_after_a_rebuild_leaves_no_object() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut node = store.start_node(&[]);
+    create_with_remote_part(&mut Connection::open(&node));
+    node.stop();
+    expect_of(&node, REBUILD, 0, &[]);
+    node.restart();
+    delete_topic(&mut Connection::open(&node), "t");
     store.wait_for_segments(0..0);
 }
 
