@@ -144,6 +144,13 @@ groups:
         annotations:
           summary: 'On {{ $labels.instance }}, {{ $value | humanize }}B wait for their copy to remote storage.'
 
+      - alert: BarnabasStoreNeedsTakeOver
+        expr: barnabas_remote_store_needs_take_over{job=~"barnabas.*"} > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Another cluster with the same id has used the store of {{ $labels.instance }}.'
+
   - name: barnabas-clients
     rules:
       # The rules on rates wait for twice their range, so that one burst is no alert. They therefore do not

@@ -26,6 +26,8 @@ pub(crate) struct Ownership {
     /// Whether the cluster has changed since this broker last renewed the mark.
     pub(crate) is_mark_due: AtomicBool,
     was_ready: AtomicBool,
+    /// Whether the last check has found the cluster behind its store, or sharing it.
+    needs_take_over: AtomicBool,
     /// The owner before this broker has started, and so before a copy that needs it can have changed it.
     pub(crate) at_start: OnceLock<Owner>,
 }
@@ -44,6 +46,7 @@ struct Verdicts {
     accepted_ms: Option<i64>,
     /// Whether an operator has given the store to this cluster since this broker has started.
     is_granted: bool,
+    was_sharing: bool,
     has_renewed: bool,
     /// A mark that is in the list, but that the store has not accepted.
     unwritten: Option<Mark>,
@@ -227,9 +230,32 @@ impl TieredStorage {
         Wait::now(self.links.options.startup_config())
     }
 
+    pub fn needs_take_over(&self) -> bool {
+        self.ownership.needs_take_over.load(Ordering::Relaxed)
+    }
+
     /// Reads the owner, and fails unless this cluster was the last to use the store, or is the other
     /// one that shares it.
     async fn check_mark(&self, verdicts: &mut Verdicts) -> Result<Checked, Fault> {
+        let result = self.judge_owner(verdicts).await;
+        let sharing = (result.as_ref()).map(|it| it.places.sharing(self.wait()));
+        let needs_take_over = match sharing {
+            Ok(sharing) => {
+                if std::mem::replace(&mut verdicts.was_sharing, sharing.is_some())
+                    && sharing.is_none()
+                {
+                    info!(store = %self.location, "no other cluster needs the store, so objects are deleted again");
+                }
+                sharing == Some(Sharing::Shared)
+            }
+            Err(Fault::ReadOnly(_)) => true,
+            Err(_) => return result,
+        };
+        (self.ownership.needs_take_over).store(needs_take_over, Ordering::Relaxed);
+        result
+    }
+
+    async fn judge_owner(&self, verdicts: &mut Verdicts) -> Result<Checked, Fault> {
         let owner = self.read_owner().await?;
         let usage = owner.usage;
         if let Some((_, fault)) = verdicts.refused.as_ref().filter(|it| it.0 == usage) {

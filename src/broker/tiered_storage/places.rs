@@ -68,8 +68,9 @@ pub struct OtherCluster {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Sharing {
     #[error(
-        "this cluster runs on copied disks or other machines, and keeps all objects for another {} \
-         (remote.log.storage.move.delay.ms) in case its original returns. If the original is gone for good, run `barnabas tiered take-over`",
+        "a broker runs on a copied disk or another machine. Unless another broker has stayed in its place, \
+         the cluster keeps all objects for another {} (remote.log.storage.move.delay.ms) in case its \
+         original returns. If the original is gone for good, run `barnabas tiered take-over`",
         barnabas_base::units::time(.left.as_secs_f64())
     )]
     Moved { left: Duration },

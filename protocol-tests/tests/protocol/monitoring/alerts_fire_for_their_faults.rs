@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use kafka_protocol::messages::ProduceResponse;
-use protocol_tests::broker::free_port;
+use protocol_tests::broker::{CLUSTER_ID, free_port};
 use protocol_tests::certificates::{self, NewCertificate};
 use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles};
 use protocol_tests::group_steps::SETTINGS;
@@ -24,7 +24,11 @@ use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 
 use super::clients::{HOUR_MS, run_client, start_client, start_member};
 use super::dashboard::Dashboard;
-use crate::remote_operations::{create_blocked_topic, prepare_with_store, write_segments};
+use crate::remote_operations::{
+    create_blocked_topic, create_copied_topic, create_tiered_topic, prepare_with_store,
+    write_segments,
+};
+use crate::tiered::expect_of;
 
 const FIRST_SEGMENT: &str = "00000000000000000000.log";
 
@@ -124,6 +128,23 @@ fn a_store_that_takes_no_copies_fires_and_its_return_resolves() {
     write_segments(&broker, "orders", 2);
     prometheus.expect_alerts(&[("BarnabasUploadsFallingBehind", "wait for their copy")]);
     fs::remove_file(obstacle).unwrap();
+    prometheus.expect_alerts(&[]);
+}
+
+#[test]
+fn a_cluster_that_is_behind_its_store_fires_until_it_takes_it_over() {
+    skip_unless_barnabas!();
+    let mut broker = prepare_with_store(&[]);
+    broker.set_env("CLUSTER_ID", CLUSTER_ID);
+    let prometheus = start_monitored(&mut broker);
+    create_copied_topic(&broker, "orders", 1);
+    prometheus.expect_alerts(&[]);
+    broker.stop();
+    fs::remove_dir_all(broker.log_dir()).unwrap();
+    broker.restart();
+    create_tiered_topic(&broker, "orders", &[]);
+    prometheus.expect_alerts(&[("BarnabasStoreNeedsTakeOver", "has used the store")]);
+    expect_of(&broker, "tiered take-over --execute", 0, &[]);
     prometheus.expect_alerts(&[]);
 }
 

@@ -52,7 +52,7 @@ fn store(broker: &Broker) -> PathBuf {
 }
 
 /// Creates a tiered topic, and returns its folder in the store.
-fn create_tiered_topic(broker: &Broker, topic: &str, options: &[(&str, &str)]) -> PathBuf {
+pub(crate) fn create_tiered_topic(broker: &Broker, topic: &str, options: &[(&str, &str)]) -> PathBuf {
     let mut client = Connection::open(broker);
     let mut all = TIERED.to_vec();
     all.retain(|(name, _)| options.iter().all(|it| it.0 != *name));
@@ -85,7 +85,7 @@ pub(crate) fn write_segments(broker: &Broker, topic: &str, count: i64) {
 }
 
 /// Creates a topic with this many segments that are only in the store. Returns their `.log` objects.
-fn create_copied_topic(broker: &Broker, topic: &str, count: i64) -> Vec<PathBuf> {
+pub(crate) fn create_copied_topic(broker: &Broker, topic: &str, count: i64) -> Vec<PathBuf> {
     let folder = create_tiered_topic(broker, topic, &[]);
     write_segments(broker, topic, count);
     let (mut client, request) = (

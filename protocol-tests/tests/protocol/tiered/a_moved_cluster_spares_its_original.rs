@@ -19,7 +19,7 @@ use super::numbered::{LITTLE_LOCAL, SMALL_SEGMENTS, TIERED, assert_log, write};
 use super::reads::{EARLIEST_LOCAL, wait_for_offset};
 use super::store::{Store, expect_of, settle_mark};
 
-const MOVED: &str = "runs on copied disks or other machines";
+const MOVED: &str = "runs on a copied disk or another machine";
 const SHARED: &str = "have both used the store";
 const TAKE_OVER: &str = "tiered take-over --execute";
 

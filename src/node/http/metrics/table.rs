@@ -353,6 +353,8 @@ metrics! {
         RemoteSegments: Gauge "kafka_server_brokertopicmetrics_remotelogmetadatacount" [topic];
         /// Downloads for consumers that run or wait.
         RemoteReadQueue: Gauge "kafka_log_remote_remotestoragethreadpool_remotelogreadertaskqueuesize";
+        /// 1 if the cluster is behind its store or shares it with a copy, so that it cannot delete there.
+        RemoteNeedsTakeOver: Gauge "barnabas_remote_store_needs_take_over";
     }
     "Schema registry" {
         /// Responses to the clients of this broker, by HTTP status.

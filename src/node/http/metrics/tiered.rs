@@ -62,7 +62,13 @@ impl TieredMetrics {
         total.collect(out, &[]);
         out.add_all(
             &[],
-            &[(Metric::RemoteReadQueue, tiered.pending_downloads().value())],
+            &[
+                (Metric::RemoteReadQueue, tiered.pending_downloads().value()),
+                (
+                    Metric::RemoteNeedsTakeOver,
+                    tiered.needs_take_over().value(),
+                ),
+            ],
         );
 
         out.omit("remote_topics", topics.len().saturating_sub(caps.topics));
