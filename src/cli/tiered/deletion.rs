@@ -14,7 +14,7 @@ pub(super) async fn run(
     execute: bool,
 ) -> Result<Deletion, String> {
     if !report.problems.is_empty() {
-        return Err("nothing is deleted, because the comparison is incomplete".to_owned());
+        return Err("nothing is deleted, because of the problems above".to_owned());
     }
     let mut deletion = plan(report, logs);
     if execute {

@@ -211,7 +211,8 @@ async fn find_problems(
     if let Some(adoption) = plan.iter().find(|it| it.needs_later_epoch) {
         problems.push(format!(
             "the leader epoch of {}-{} is too close to that of its newer records in the store. Stop all \
-             nodes, raise the epochs with `barnabas quorum rebuild`, and start them again; see \
+             nodes, raise the epochs with `barnabas quorum rebuild`, and start them again. A backup that \
+             was restored before needs one more rebuild for each such restore; see \
              docs/operate/backups.md#restore-the-disks",
             adoption.partition.name, adoption.partition.partition
         ));
