@@ -164,11 +164,7 @@ impl TieredStorage {
             Arc::new(move || metadata.borrow().image.clone()),
             REQUEST_TIMEOUT,
         ));
-        let transport = Transport {
-            node: links.node,
-            replicas: links.replicas.clone(),
-            leaders: leaders.clone(),
-        };
+        let transport = Transport::new(links.node, links.replicas.clone(), leaders.clone());
         let cache_dirs = links.replicas.dirs().excerpt_dirs();
         let snapshot_dir = cache_dirs.first().and_then(|it| it.path().parent());
         let (reads, waiting_reads) = mpsc::unbounded_channel();

@@ -52,7 +52,11 @@ fn store(broker: &Broker) -> PathBuf {
 }
 
 /// Creates a tiered topic, and returns its folder in the store.
-pub(crate) fn create_tiered_topic(broker: &Broker, topic: &str, options: &[(&str, &str)]) -> PathBuf {
+pub(crate) fn create_tiered_topic(
+    broker: &Broker,
+    topic: &str,
+    options: &[(&str, &str)],
+) -> PathBuf {
     let mut client = Connection::open(broker);
     let mut all = TIERED.to_vec();
     all.retain(|(name, _)| options.iter().all(|it| it.0 != *name));

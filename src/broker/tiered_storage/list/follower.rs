@@ -26,7 +26,7 @@ const LOGGER: &str = "barnabas::tiered::list::follower";
 
 /// The number of records after which a new snapshot is written.
 const SNAPSHOT_INTERVAL: i64 = 10_000;
-/// A new leader may report an older high watermark for a moment.
+/// A new leader cannot be read for a moment.
 const READ_BACK_DELAYS: [Duration; 4] = [
     Duration::ZERO,
     Duration::from_millis(10),

@@ -1,16 +1,21 @@
 //! Reads and appends at the leader of a partition of the list. A leader on this broker is called
 //! directly, since a broker cannot always reach its own advertised address.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest};
+use parking_lot::Mutex;
 
 use crate::fault::Fault;
 use barnabas_base::{LeaderEpoch, NodeId, TopicId};
+use barnabas_client::LATEST;
+use barnabas_client::names::topic_name;
 use barnabas_coordinator::leaders::{LeaderConnections, append_locally};
 use barnabas_log::fault::WithPath;
 use barnabas_log::read::{LookupResult, ReadRange};
@@ -43,9 +48,11 @@ pub(super) enum Read {
 }
 
 pub(crate) struct Transport {
-    pub(crate) node: NodeId,
-    pub(crate) replicas: Arc<ReplicaManager>,
-    pub(crate) leaders: Arc<LeaderConnections>,
+    node: NodeId,
+    replicas: Arc<ReplicaManager>,
+    leaders: Arc<LeaderConnections>,
+    /// For each partition, the last leader on another broker whose high watermark was found current.
+    current_leaders: Mutex<BTreeMap<i32, (TopicId, LeaderEpoch)>>,
 }
 
 impl Target {
@@ -55,6 +62,19 @@ impl Target {
 }
 
 impl Transport {
+    pub(crate) fn new(
+        node: NodeId,
+        replicas: Arc<ReplicaManager>,
+        leaders: Arc<LeaderConnections>,
+    ) -> Self {
+        Self {
+            node,
+            replicas,
+            leaders,
+            current_leaders: Mutex::default(),
+        }
+    }
+
     fn local(&self, target: &Target) -> Result<Arc<Partition>, Fault> {
         let partition = self.replicas.hosted_partition(target.topic, target.index);
         let leading = partition.and_then(|it| it.check_leader(target.epoch.0).map(|_| it));
@@ -70,6 +90,7 @@ impl Transport {
         last_epoch: Option<i32>,
     ) -> Result<Read, Fault> {
         if target.leader != self.node {
+            self.check_high_watermark(target).await?;
             return self.fetch(target, offset, last_epoch).await;
         }
         let partition = self.local(target)?;
@@ -96,6 +117,32 @@ impl Transport {
             bytes,
             high_watermark,
         })
+    }
+
+    /// A new leader may not know yet that the last records are committed. A fetch from it would end
+    /// before them without a sign, whereas ListOffsets fails (KIP-207).
+    async fn check_high_watermark(&self, target: &Target) -> Result<(), Fault> {
+        let leader = (target.topic, target.epoch);
+        if self.current_leaders.lock().get(&target.index) == Some(&leader) {
+            return Ok(());
+        }
+        let partition = ListOffsetsPartition::default()
+            .with_partition_index(target.index)
+            .with_current_leader_epoch(target.epoch.0)
+            .with_timestamp(LATEST);
+        let topic = ListOffsetsTopic::default()
+            .with_name(topic_name(REMOTE_LOG_METADATA_TOPIC))
+            .with_partitions(vec![partition]);
+        let request = ListOffsetsRequest::default()
+            .with_replica_id((-1).into())
+            .with_topics(vec![topic]);
+        let response = self.leaders.call(target.leader, &request).await;
+        let topics = response.into_iter().flat_map(|it| it.topics);
+        let result = topics.flat_map(|it| it.partitions).next();
+        let result = result.ok_or_else(|| target.fault("it has no leader that responds"))?;
+        ErrorCode::check(result.error_code).map_err(|code| self.refusal(target, code))?;
+        self.current_leaders.lock().insert(target.index, leader);
+        Ok(())
     }
 
     async fn fetch(
