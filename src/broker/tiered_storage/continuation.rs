@@ -30,6 +30,9 @@ const LOGGER: &str = "barnabas::tiered::continuation";
 
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(10);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
+/// The disaster before a rebuild may have left the list without enough replicas, and then nobody adopts
+/// segments either. This outlasts the election of a new leader of the list.
+const WAIT_AFTER_REBUILD: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy)]
 struct LogEnd {
@@ -41,7 +44,6 @@ struct LogEnd {
     /// Whether its records were all deleted, and its election was clean. Such a log has lost nothing,
     /// and no longer shows whether it has replaced the segments beyond it.
     is_emptied: bool,
-    is_unclean: bool,
 }
 
 impl LogEnd {
@@ -63,7 +65,6 @@ impl LogEnd {
             .is_some_and(|it| it.recovery == LeaderRecovery::Recovering);
         Ok(Self {
             is_emptied: last_epoch.is_none() && of_records > 0 && !is_unclean,
-            is_unclean,
             offset,
             of_records,
             last_epoch,
@@ -156,6 +157,7 @@ impl TieredStorage {
         let (Some(epoch), mut delay) = (partition.held_epoch(), RETRY_DELAY_MIN) else {
             return;
         };
+        let deadline = clock::now() + WAIT_AFTER_REBUILD;
         while partition.held_epoch() == Some(epoch) {
             let complete = async {
                 self.continue_log(&partition, epoch).await?;
@@ -165,6 +167,13 @@ impl TieredStorage {
                 Ok(()) => return partition.release(epoch),
                 Err(fault) if fault.is_loss() || matches!(fault, Fault::Hole(_)) => {
                     let consequence = "a leader goes on without newer records in remote storage";
+                    self.report(consequence, &partition.name, &fault);
+                    return partition.release(epoch);
+                }
+                Err(fault @ Fault::List(_))
+                    if partition.is_held_for_rebuild() && clock::now() >= deadline =>
+                {
+                    let consequence = "a leader goes on without looking for adopted segments";
                     self.report(consequence, &partition.name, &fault);
                     return partition.release(epoch);
                 }
@@ -181,19 +190,17 @@ impl TieredStorage {
         }
     }
 
-    /// Whether a leader is held only as a possibly restored one, but has records from after the rebuild.
-    /// It must not wait for the list, which the same disaster may have left without a leader.
+    /// Whether a leader is held only because of a rebuild, but has got records since that.
     async fn has_gone_on_since_rebuild(
         &self,
         partition: &Arc<Partition>,
         epoch: LeaderEpoch,
     ) -> Result<bool, Fault> {
-        let is_held_by_round = self.with_view(partition, |view| view.compared_at.is_some());
-        if is_held_by_round || !partition.may_be_restored(epoch) {
+        if !partition.is_held_for_rebuild() {
             return Ok(false);
         }
         let end = LogEnd::of(partition, &self.metadata().image).await?;
-        Ok(!end.is_unclean && end.last_epoch.is_some_and(|it| !epoch.is_rebuilt_since(it)))
+        Ok(end.last_epoch.is_some_and(|it| !epoch.is_rebuilt_since(it)))
     }
 
     async fn continue_log(
@@ -315,7 +322,6 @@ mod tests {
                     of_records: offset,
                     last_epoch,
                     is_emptied: false,
-                    is_unclean: false,
                 },
                 LeaderEpoch(epoch),
             );
@@ -332,7 +338,6 @@ mod tests {
             of_records: 12,
             last_epoch: None,
             is_emptied: true,
-            is_unclean: false,
         };
         let count = |epoch| candidates(&listed, emptied, LeaderEpoch(epoch)).len();
         assert_eq!([count(5), count(LeaderEpoch::REBUILD_GAP)], [0, 2]);
@@ -352,7 +357,6 @@ mod tests {
                     of_records: 500,
                     last_epoch,
                     is_emptied: false,
-                    is_unclean: false,
                 },
                 of_history,
             )

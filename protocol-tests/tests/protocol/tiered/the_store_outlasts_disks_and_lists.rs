@@ -334,7 +334,7 @@ fn the_successor_of_a_restored_leader_continues_behind_adopted_segments() {
 }
 
 #[test]
-fn a_log_with_records_from_after_a_rebuild_is_served_without_the_list() {
+fn a_rebuilt_cluster_serves_local_records_without_the_list() {
     skip_unless_barnabas!();
     let store = Store::new();
     let options = store.options(&[
@@ -347,6 +347,8 @@ fn a_log_with_records_from_after_a_rebuild_is_served_without_the_list() {
     ]);
     let mut cluster = Cluster::start_three_brokers(&options);
     cluster.create_topic_on("t", &[&[1, 2, 3]], &[SMALL_SEGMENTS, TIERED]);
+    cluster.create_topic_on("idle", &[&[1, 2, 3]], &[TIERED]);
+    cluster.write("idle", &["before the rebuild"]);
     write(&mut cluster.connect(1), 0..3);
     store.wait_for_segments(0..2);
     (1..=4).for_each(|id| cluster.stop(id));
@@ -360,7 +362,14 @@ fn a_log_with_records_from_after_a_rebuild_is_served_without_the_list() {
     cluster.wait_for_partitions("t", |all| others.contains(&all[0].leader));
     let leader = cluster.leader("t", 0);
     cluster.stop(leader);
-    assert_eq!(first_reported_end(&cluster, 6 - first - leader), 4);
+    let last = 6 - first - leader;
+    assert_eq!(first_reported_end(&cluster, last), 4);
+    let gave_up = "without looking for adopted segments";
+    assert!(!cluster.node(last).output().contains(gave_up));
+    cluster.wait_until("the idle topic is served", || {
+        let response = cluster.try_call(last, 7, &list_offsets("idle", 0, -1));
+        response.is_some_and(|it| it.topics[0].partitions[0].offset == 1)
+    });
 }
 
 #[test]

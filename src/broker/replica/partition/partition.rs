@@ -130,6 +130,8 @@ pub struct Partition {
     announced_epoch: AtomicI32,
     /// The epoch in which this leader serves no requests (see `held_leaders`).
     pub(crate) held_epoch: AtomicI32,
+    /// Whether the only reason for that is a rebuild of the quorum.
+    pub(crate) is_held_for_rebuild: AtomicBool,
     /// The current move to another log directory. This lock is taken before the lock of `log`.
     pub(crate) current_move: Mutex<Option<Arc<ReplicaMove>>>,
     reader: LogReader,
@@ -193,6 +195,7 @@ impl Partition {
             transition: Mutex::default(),
             announced_epoch: AtomicI32::new(i32::MIN),
             held_epoch: AtomicI32::new(NOT_HELD),
+            is_held_for_rebuild: AtomicBool::new(false),
             current_move: Mutex::default(),
             leadership: Mutex::new(Leadership::new(node, high_watermark)),
             high_watermark: AtomicI64::new(high_watermark),

@@ -35,12 +35,14 @@ impl Partition {
         // A segment is uploaded only after its transactions have ended.
         let lacks_marker = (log.first_open_txn_offset())
             .is_some_and(|it| log.has_remote_part() && it < log.local_start().0);
-        let is_empty = log.log_start_offset() == log.log_end_offset();
+        let is_incomplete =
+            is_unclean || lacks_marker || log.log_start_offset() == log.log_end_offset();
         let is_held = next.leader == self.local_node
             && log.config().tiering.is_some()
             && next.leader_epoch > self.leader_and_isr().leader_epoch.max(LeaderEpoch(0))
-            && (is_unclean || lacks_marker || is_empty || self.may_be_restored(next.leader_epoch));
+            && (is_incomplete || self.may_be_restored(next.leader_epoch));
         if is_held {
+            (self.is_held_for_rebuild).store(!is_incomplete, Ordering::SeqCst);
             self.held_epoch.store(next.leader_epoch.0, Ordering::SeqCst);
         }
         is_held
@@ -48,7 +50,7 @@ impl Partition {
 
     /// Whether the log may have got only markers since a rebuild of the quorum. An earlier leader may then
     /// have continued behind adopted segments, and failed before this replica has followed it.
-    pub fn may_be_restored(&self, epoch: LeaderEpoch) -> bool {
+    fn may_be_restored(&self, epoch: LeaderEpoch) -> bool {
         let log = self.reader();
         let offset = (log.log_end_offset() - MARKERS_MAX - 1).max(log.log_start_offset());
         (log.epoch_at(offset)).is_some_and(|it| epoch.is_rebuilt_since(it))
@@ -56,6 +58,7 @@ impl Partition {
 
     /// Holds the leader of this epoch, and queues it for [`ReplicaManager::next_held_leaders`].
     pub fn hold(&self, epoch: LeaderEpoch) {
+        self.is_held_for_rebuild.store(false, Ordering::SeqCst);
         if self.held_epoch.fetch_max(epoch.0, Ordering::SeqCst) < epoch.0 {
             self.background.held_leaders.insert(self.key());
         }
@@ -66,6 +69,11 @@ impl Partition {
         let held = Some(self.held_epoch.load(Ordering::SeqCst)).filter(|it| *it != NOT_HELD);
         let is_current = |it: &LeaderEpoch| *it == self.leader_and_isr().leader_epoch;
         (held.map(LeaderEpoch)).filter(|it| is_current(it) && self.check_online().is_ok())
+    }
+
+    /// Whether nothing but a rebuild of the quorum suggests that the held leader lacks records.
+    pub fn is_held_for_rebuild(&self) -> bool {
+        self.is_held_for_rebuild.load(Ordering::SeqCst)
     }
 
     /// Appends the marker of a transaction as the held leader in `epoch`.
