@@ -101,10 +101,7 @@ pub(super) async fn plan(survey: &mut Survey, args: &AdoptArgs) -> Result<Vec<Ad
     (survey.cluster.read_epoch_ends(&mut survey.logs, epochs)).await?;
     let mut plan = Vec::new();
     for (key, found) in found {
-        let mut adoption = plan_partition(survey, key, found).await?;
-        if args.give_up_newer_records {
-            adoption.replaced += std::mem::take(&mut adoption.awaited).len();
-        }
+        let adoption = plan_partition(survey, key, found).await?;
         let left_out = adoption.replaced + adoption.of_other_cluster.len();
         if adoption.has_work() || left_out > 0 {
             plan.push(adoption);
@@ -162,7 +159,8 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
     let is_stored = |it: &&RemoteSegment| !gone.contains(&it.id);
     let stored = Vec::from_iter(listed.map(|it| &**it).filter(is_stored).cloned());
     let unreadable = log.holes(stored.iter());
-    let end = match found.segments.iter().any(|it| it.offsets.end > log.end) {
+    let hidden = Vec::from_iter(stored.iter().filter(|it| log.hidden(it).is_some()).cloned());
+    let end = match (found.segments.iter().chain(&hidden)).any(|it| it.offsets.end > log.end) {
         true => end_of_records(survey, key, &log).await?,
         false => log.end,
     };
@@ -221,8 +219,8 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
     let starts = starts
         .map(|it| it.offsets.start)
         .chain(found.first_incomplete);
-    let hidden = stored.iter().filter(|it| log.hidden(it).is_some()).cloned();
-    let (awaited, passed): (Vec<_>, Vec<_>) = hidden.partition(|it| it.offsets.end > log.end);
+    let (awaited, passed): (Vec<_>, Vec<_>) =
+        (hidden.into_iter()).partition(|it| it.offsets.end > log.end && can_follow(it));
     Ok(Adoption {
         deleted: log.start..starts.fold(kept_from, i64::min),
         needs_later_epoch: !newer.iter().all(is_outdone),

@@ -2,7 +2,7 @@
 //! and the store changes its owner last.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::adoption::{self, Adoption};
 use super::cluster::{ClusterClient, READ_ONLY_OPTION};
@@ -72,9 +72,14 @@ pub(super) async fn run(args: &AdoptArgs, goal: Goal) -> Result<bool, String> {
         print("Nothing was changed. Repeat the command with --execute to carry out this plan.\n");
     } else {
         if has_changes {
-            adopt(&mut survey, &owner, &plan).await?;
+            let patience = list_segments(&mut survey, &owner, &plan).await?;
             let count = plan.iter().map(|it| it.segments.len()).sum();
-            print(&format!("Adopted {}.\n", counted(count, "segment")));
+            match wait_for_leaders(&mut survey.cluster, &plan, patience).await {
+                Ok(()) => print(&format!("Adopted {}.\n", counted(count, "segment"))),
+                // A leader may be unable to continue, as behind a damaged segment.
+                Err(why) if count == 0 && args.give_up_newer_records => print_error(why),
+                Err(why) => return Err(why),
+            }
         }
         if takes_over {
             delete_segments_of_other_cluster(&mut survey, &owner, &plan).await?;
@@ -220,14 +225,18 @@ async fn find_problems(
     Ok(problems)
 }
 
-async fn adopt(survey: &mut Survey, owner: &Owner, plan: &[Adoption]) -> Result<(), String> {
+/// Returns the time that leaders may take to notice them.
+async fn list_segments(
+    survey: &mut Survey,
+    owner: &Owner,
+    plan: &[Adoption],
+) -> Result<Duration, String> {
     let round_ms = survey
         .config
         .remote_log_manager_task_interval_ms
         .unsigned_abs();
     let patience = WORK_TIME + Duration::from_millis(round_ms.min(3_600_000));
     let cluster = &mut survey.cluster;
-    let name = |it: &Adoption| (it.partition.name.clone(), it.partition.partition);
     // The leader of a tiered partition creates the list in its next round.
     let deadline = clock::now() + patience;
     let (_, list_partitions) = loop {
@@ -258,21 +267,30 @@ async fn adopt(survey: &mut Survey, owner: &Owner, plan: &[Adoption]) -> Result<
             cluster.append(index, &Vec::from_iter(records)).await?;
         }
     }
-    let newest = plan.iter().filter_map(|it| Some((name(it), it.newest()?)));
-    wait_for_leaders(cluster, newest.collect(), clock::now() + patience).await
+    Ok(patience)
 }
 
-/// Waits until each log has this segment. The end of a log proves nothing, since producers move it too.
+fn name(adoption: &Adoption) -> Partition {
+    (
+        adoption.partition.name.clone(),
+        adoption.partition.partition,
+    )
+}
+
+/// Waits until each log has its newest segment. The end of a log proves nothing, since producers move it too.
 async fn wait_for_leaders(
     cluster: &mut ClusterClient,
-    mut waiting: BTreeMap<Partition, &RemoteSegment>,
-    deadline: Instant,
+    plan: &[Adoption],
+    patience: Duration,
 ) -> Result<(), String> {
+    let newest = plan.iter().filter_map(|it| Some((name(it), it.newest()?)));
+    let (mut waiting, deadline) = (BTreeMap::from_iter(newest), clock::now() + patience);
     while let Some(((topic, index), segment)) = waiting.first_key_value() {
         if clock::now() >= deadline {
             return Err(format!(
                 "the segments are listed, but the leader of {topic}-{index} has not continued at offset {}. \
-                 Check that no producer has written to it, and see its log",
+                 See its log. If a producer has written to it, restore again, or repeat the command with \
+                 --give-up-newer-records",
                 segment.offsets.end
             ));
         }

@@ -321,7 +321,8 @@ fn the_successor_of_a_restored_leader_continues_behind_adopted_segments() {
 
     let adoption = begin_adoption(cluster.node(3));
     let plan = ["move the end of the log from 10 to 19"];
-    expect_of(cluster.node(3), "tiered adopt", 0, &plan);
+    let repeated = "tiered adopt --give-up-newer-records";
+    expect_of(cluster.node(3), repeated, 0, &plan);
     let leader = cluster.leader("t", 0);
     cluster.stop(leader);
     assert_eq!(first_reported_end(&cluster, 3 - leader), 19);
