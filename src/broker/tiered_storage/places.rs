@@ -62,6 +62,8 @@ pub struct OtherCluster {
     pub since_ms: i64,
     /// Whether both have run since then, which proves that there are two.
     pub has_returned: bool,
+    /// Whether it has replaced an earlier one, for whose sake no broker that has stayed ends the wait.
+    follows_another: bool,
 }
 
 /// Why no object may be deleted.
@@ -148,7 +150,9 @@ impl Places {
     ) -> Self {
         let mut next = self.clone();
         next.other.take_if(|_| self.sharing(wait).is_none());
-        let has_stayed = |it: &mut OtherCluster| !it.has_returned && it.has_broker(node, place);
+        let has_stayed = |it: &mut OtherCluster| {
+            !it.has_returned && !it.follows_another && it.has_broker(node, place)
+        };
         let left = (self.brokers.get(&node)).filter(|it| place.has_moved_from(**it));
         if let Some(mut same) = next.other.take_if(has_stayed) {
             same.brokers.append(&mut next.brokers);
@@ -166,6 +170,7 @@ impl Places {
                     brokers,
                     since_ms: former.found_ms,
                     has_returned: false,
+                    follows_another: next.other.is_some(),
                 });
             } else if next.other.is_none() {
                 // The other brokers would find the same move.
@@ -190,6 +195,7 @@ impl Places {
                 brokers: self.brokers.clone(),
                 since_ms: other.since_ms,
                 has_returned: true,
+                follows_another: false,
             }),
         })
     }
@@ -222,6 +228,7 @@ impl Places {
                 brokers: parse_brokers(&other["brokers"])?,
                 since_ms: other["since_ms"].as_i64()?,
                 has_returned: other["has_returned"].as_bool()?,
+                follows_another: other["follows_another"].as_bool()?,
             }),
         };
         let brokers = parse_brokers(&fields["brokers"])?;
@@ -238,6 +245,7 @@ impl Places {
                 "brokers": brokers_to_json(&other.brokers),
                 "since_ms": other.since_ms,
                 "has_returned": other.has_returned,
+                "follows_another": other.follows_another,
             });
         }
     }
@@ -393,6 +401,15 @@ mod tests {
         story.marks(broker(1, AWAY + 1));
         assert_eq!(story.sharing(), moved(1000));
         assert!(story.returns(broker(1, AWAY)));
+    }
+
+    #[test]
+    fn the_move_of_one_broker_does_not_end_the_wait_of_a_copy() {
+        let mut story = Story::of_three_brokers();
+        (1..=3).for_each(|node| story.marks(broker(node, AWAY)));
+        story.marks(broker(1, AWAY + 1));
+        story.marks(broker(2, AWAY));
+        assert_eq!(story.sharing(), moved(1000));
     }
 
     #[test]
