@@ -214,9 +214,12 @@ impl Places {
         }
     }
 
-    /// Whether a cluster with other files than this broker may need the store.
-    pub fn may_have_another_cluster(&self, node: NodeId, place: Place) -> bool {
-        self.other.is_some() || (self.brokers.get(&node)).is_some_and(|it| it.files != place.files)
+    /// Whether the original of a broker, or a copy of it, may need the store.
+    pub fn may_have_another_cluster(&self, node: NodeId, place: Option<Place>) -> bool {
+        let is_copy = |(own, named): (Place, &Place)| {
+            own.directory == named.directory && own.files != named.files
+        };
+        self.other.is_some() || place.zip(self.brokers.get(&node)).is_some_and(is_copy)
     }
 
     /// Takes them from the fields of an owner object, which may have none.

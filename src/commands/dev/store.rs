@@ -60,10 +60,10 @@ async fn delete_objects(
     let Some(owner) = owner.filter(|it| it.cluster_id == cluster_id) else {
         return Ok(());
     };
-    if place.is_some_and(|it| owner.places.may_have_another_cluster(node, it)) {
-        return Err(
-            "a cluster with a copy of this data, or its original, may need them".to_owned(),
-        );
+    if owner.places.may_have_another_cluster(node, place) {
+        let why = "a cluster with a copy of this data, or its original, may need them. If none does, run \
+            `barnabas tiered take-over`, or the new cluster cannot upload";
+        return Err(why.to_owned());
     }
     let listed = objects.0.list("").await.map_err(|it| it.to_string())?;
     let mut by_topic: BTreeMap<&str, Vec<String>> = BTreeMap::new();
