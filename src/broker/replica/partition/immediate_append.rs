@@ -3,7 +3,8 @@
 
 use std::sync::atomic::Ordering;
 
-use super::partition::{INLINE_BYTES, LeaderAppendError, Partition};
+use super::leader_append::{INLINE_BYTES, LeaderAppendError};
+use super::partition::Partition;
 use barnabas_base::LeaderEpoch;
 use barnabas_log::log::{AppendContext, LogAppendInfo};
 use barnabas_log::producers::{AppendOrigin, TransactionVerification};

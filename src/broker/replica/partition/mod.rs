@@ -1,6 +1,8 @@
 //! One partition that has a replica on this node.
 //!
-//! - `partition`: appends, reads and offsets.
+//! - `partition`: the role, the offsets and the faults of the replica.
+//! - `leader_append`: appends for producers and coordinators.
+//! - `local_reads`: lookups in the log.
 //! - `immediate_append`: appends that need no other thread.
 //! - `disk_access`: on which thread files are used.
 //! - `config`: the configuration of a topic's partitions.
@@ -35,8 +37,10 @@ mod follower_reads;
 pub mod idle_reads;
 mod immediate_append;
 pub mod isr;
+mod leader_append;
 pub mod leader_contact;
 pub(super) mod leadership;
+mod local_reads;
 pub mod parked_fetch;
 #[expect(
     clippy::module_inception,
@@ -57,6 +61,7 @@ mod withdrawal;
 #[cfg(test)]
 mod leadership_test;
 
-pub(super) use self::partition::INLINE_BYTES;
+pub(super) use self::leader_append::INLINE_BYTES;
+pub use self::leader_append::LeaderAppendError;
 pub(crate) use self::partition::Removal;
-pub use self::partition::{FetchIsolation, LeaderAppendError, LogOffsetSnapshot, Partition};
+pub use self::partition::{FetchIsolation, LogOffsetSnapshot, Partition};

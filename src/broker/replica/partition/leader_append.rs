@@ -1,0 +1,294 @@
+//! Validates the batches of producers and coordinators, and appends them to the log of a leader.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::MutexGuard;
+
+use super::isr::LeaderAndIsr;
+use super::leadership::Leadership;
+use super::partition::Partition;
+use crate::fault::PartitionFault;
+use barnabas_base::LeaderEpoch;
+use barnabas_base::invariant::Invariant;
+use barnabas_log::config::LogConfig;
+use barnabas_log::flush_state::FlushDeadline;
+use barnabas_log::log::{AppendContext, AppendError, Log, LogAppendInfo};
+use barnabas_log::producers::{AppendOrigin, TransactionVerification};
+use barnabas_log::rejection::Rejection;
+use barnabas_log::validator::{self, ValidatedBatch, ValidationContext};
+use barnabas_os::clock;
+use barnabas_os::disk_watch::JobError;
+use barnabas_os::two_queues::{Attempt, TimeMeter, short_attempts_max};
+use barnabas_protocol::records::batch;
+
+/// Maximum size of an append on the current thread: it costs as much as a move to the blocking
+/// pool.
+pub(crate) const INLINE_BYTES: usize = 256 << 10;
+
+#[derive(Debug)]
+pub enum LeaderAppendError {
+    /// The batch is invalid. The rejection goes to the client.
+    Rejected(Box<Rejection>),
+    /// This node cannot append to the partition now.
+    Unavailable(PartitionFault),
+}
+
+impl From<PartitionFault> for LeaderAppendError {
+    fn from(fault: PartitionFault) -> Self {
+        Self::Unavailable(fault)
+    }
+}
+
+impl Partition {
+    /// Appends a producer's batch, unless too few replicas are in sync for acks=all.
+    ///
+    /// The batch is validated without a lock. Small batches are written on the current
+    /// thread if the log is not locked, all others on the blocking pool.
+    pub async fn append(
+        self: &Arc<Self>,
+        records: Bytes,
+        verification: TransactionVerification,
+        requires_min_isr: bool,
+    ) -> Result<LogAppendInfo, LeaderAppendError> {
+        self.append_metered(records, verification, requires_min_isr, None)
+            .await
+    }
+
+    /// The same for a producer whose quota counts the time of decompression on other threads.
+    pub async fn append_metered(
+        self: &Arc<Self>,
+        records: Bytes,
+        verification: TransactionVerification,
+        requires_min_isr: bool,
+        meter: Option<Arc<dyn TimeMeter>>,
+    ) -> Result<LogAppendInfo, LeaderAppendError> {
+        let role = self.check_leader(-1)?;
+        let origin = AppendOrigin::Client;
+        self.append_as_leader(role, records, origin, verification, requires_min_isr, meter)
+            .await
+    }
+
+    /// Appends a batch of a coordinator, if this node is still the leader in `epoch` and enough
+    /// replicas are in sync. Returns the offset after the batch.
+    pub async fn append_coordinator_records(
+        self: &Arc<Self>,
+        epoch: LeaderEpoch,
+        records: Bytes,
+        verification: TransactionVerification,
+    ) -> Result<i64, LeaderAppendError> {
+        let role = self.check_leader(epoch.0)?;
+        let origin = AppendOrigin::Coordinator;
+        self.append_as_leader(role, records, origin, verification, true, None)
+            .await
+            .map(|appended| appended.last_offset + 1)
+    }
+
+    /// Appends a batch of a coordinator like `append_coordinator_records`, but returns `None` if
+    /// that has to wait.
+    pub fn try_append_coordinator_records(
+        &self,
+        epoch: LeaderEpoch,
+        records: &Bytes,
+        verification: TransactionVerification,
+    ) -> Option<Result<(), LeaderAppendError>> {
+        let role = match self.check_leader(epoch.0) {
+            Ok(role) => role,
+            Err(fault) => return Some(Err(fault.into())),
+        };
+        if !role.has_min_isr() {
+            return Some(Err(PartitionFault::NotEnoughReplicas.into()));
+        }
+        if records.len() > INLINE_BYTES {
+            return None;
+        }
+        self.write_inline(|log| {
+            let origin = AppendOrigin::Coordinator;
+            let checked = self.validate_batch(records, origin)?;
+            self.append_locked(log, checked, origin, verification, &role)
+                .map(drop)
+        })
+    }
+
+    pub(crate) async fn append_as_leader(
+        self: &Arc<Self>,
+        role: Arc<LeaderAndIsr>,
+        records: Bytes,
+        origin: AppendOrigin,
+        verification: TransactionVerification,
+        requires_min_isr: bool,
+        meter: Option<Arc<dyn TimeMeter>>,
+    ) -> Result<LogAppendInfo, LeaderAppendError> {
+        if requires_min_isr && !role.has_min_isr() {
+            return Err(PartitionFault::NotEnoughReplicas.into());
+        }
+        let mut checked = if batch::is_compressed(&records) {
+            let valid = self.validate_immediately(
+                &records,
+                &self.validation_context(&self.reader().config(), origin),
+            );
+            Some(match valid {
+                Some(batch) => batch.shared_with(&records),
+                None => {
+                    Box::pin(self.validate_on_other_thread(records.clone(), origin, meter)).await?
+                }
+            })
+        } else if records.len() <= INLINE_BYTES {
+            Some(self.validate_batch(&records, origin)?)
+        } else {
+            None
+        };
+        // Recompression can make a small batch large.
+        let is_small = |it: &ValidatedBatch| it.records_len() <= INLINE_BYTES;
+        if checked.as_ref().is_some_and(is_small)
+            && let Some(Some(appended)) = self.write_inline(|log| {
+                Some(self.append_locked(log, checked.take()?, origin, verification, &role))
+            })
+        {
+            return appended;
+        }
+        let this = self.clone();
+        let work = move || {
+            let batch = match checked {
+                Some(batch) => batch,
+                None => this.validate_batch(&records, origin)?,
+            };
+            this.write_locked(|log| this.append_locked(log, batch, origin, verification, &role))?
+        };
+        Box::pin(self.run_blocking_write(work)).await?
+    }
+
+    /// Decompression can take far more time and memory than the batch has bytes, and needs no disk.
+    async fn validate_on_other_thread(
+        self: &Arc<Self>,
+        records: Bytes,
+        origin: AppendOrigin,
+        meter: Option<Arc<dyn TimeMeter>>,
+    ) -> Result<ValidatedBatch, LeaderAppendError> {
+        let this = self.clone();
+        let validated = self.background.validations.run(meter, move |attempt| {
+            let config = this.reader().config();
+            let context = this.validation_context(&config, origin);
+            let share = config.node_bytes / 16 / short_attempts_max() as u64;
+            match attempt {
+                Attempt::Short => {
+                    validator::validate_if_small(&records, &context, share.clamp(2 << 20, 32 << 20))
+                }
+                Attempt::Long => Some(validator::validate_batch(&records, &context)),
+            }
+        });
+        let validated = validated
+            .await
+            .ok_or_else(|| PartitionFault::from(JobError::Panicked))?;
+        validated.map_err(|no| LeaderAppendError::Rejected(Box::new(no)))
+    }
+
+    fn validate_batch(
+        &self,
+        records: &Bytes,
+        origin: AppendOrigin,
+    ) -> Result<ValidatedBatch, LeaderAppendError> {
+        let config = self.reader().config();
+        validator::validate_batch(records, &self.validation_context(&config, origin))
+            .map_err(|no| LeaderAppendError::Rejected(Box::new(no)))
+    }
+
+    pub(super) fn validation_context<'a>(
+        &'a self,
+        config: &'a LogConfig,
+        origin: AppendOrigin,
+    ) -> ValidationContext<'a> {
+        ValidationContext {
+            config,
+            origin,
+            partition: &self.name,
+            now_ms: clock::wall_ms(),
+            log_start_offset: self.reader().log_start_offset(),
+        }
+    }
+
+    /// The leader may change while an append waits for the lock of the log, which the caller holds.
+    pub(super) fn check_append(
+        &self,
+        log: &Log,
+        role: &LeaderAndIsr,
+    ) -> Result<(), PartitionFault> {
+        let epoch = self.leadership().state().leader_epoch;
+        if epoch != role.leader_epoch || self.is_removed() || self.is_outdated(role) {
+            return Err(PartitionFault::NotLeader);
+        }
+        if self.is_offline() {
+            return Err(PartitionFault::Offline);
+        }
+        // The election has removed any greater epoch that the files had.
+        let latest = log.latest_epoch().unwrap_or(epoch);
+        Invariant::EpochsRise
+            .check_order(latest.0.into(), epoch.0.into())
+            .map_err(|violation| self.stop(violation))
+    }
+
+    fn append_locked(
+        &self,
+        mut log: MutexGuard<'_, Log>,
+        batch: ValidatedBatch,
+        origin: AppendOrigin,
+        verification: TransactionVerification,
+        role: &LeaderAndIsr,
+    ) -> Result<LogAppendInfo, LeaderAppendError> {
+        self.check_append(&log, role)?;
+        let context = AppendContext {
+            origin,
+            leader_epoch: role.leader_epoch,
+            now_ms: clock::wall_ms(),
+            verification,
+        };
+        let has_producer = batch.header.has_producer_id();
+        let appended = log.append_validated(batch.borrowed(), context);
+        drop(log);
+        if has_producer {
+            self.schedule_producer_expiry();
+            self.watch_open_transaction();
+        }
+        self.after_appends(&appended);
+        self.append_result(appended, role)
+    }
+
+    pub(super) fn append_result(
+        &self,
+        appended: Result<LogAppendInfo, AppendError>,
+        role: &LeaderAndIsr,
+    ) -> Result<LogAppendInfo, LeaderAppendError> {
+        match appended {
+            // The write has hung until another replica took over, which lacks the batch.
+            Ok(_) if self.is_outdated(role) => Err(PartitionFault::NotLeader.into()),
+            Ok(appended) => Ok(appended),
+            Err(AppendError::Rejected(rejection)) => Err(LeaderAppendError::Rejected(rejection)),
+            Err(AppendError::Fault(fault)) => Err(self.write_failed(fault).into()),
+        }
+    }
+
+    pub(crate) fn after_appends<'a>(&self, appends: impl IntoIterator<Item = &'a LogAppendInfo>) {
+        let mut has_grown = false;
+        for appended in appends {
+            if appended.flush_deadline != FlushDeadline::NoDeadline {
+                self.schedule_required_flush(appended);
+            }
+            if appended.rolled {
+                self.background.request_flush(&self.name);
+            }
+            has_grown |= !appended.is_duplicate;
+        }
+        if !has_grown {
+            return;
+        }
+        self.background.request_checkpoint();
+        self.handle_event(Leadership::appended);
+        self.log_end_waiters().wake_all();
+    }
+
+    /// See [`Log::has_predecessor_of`].
+    pub async fn has_predecessor_of(self: &Arc<Self>, batch: batch::BatchHeader) -> Option<bool> {
+        let found = self.with_log_async(move |log| log.has_predecessor_of(&batch));
+        found.await.unwrap_or(None)
+    }
+}
