@@ -23,7 +23,7 @@ use super::wait_list::WaitList;
 use super::withdrawal::Withdrawal;
 use crate::background_work::BackgroundWork;
 use crate::fault::PartitionFault;
-use crate::replication::held_leaders::NOT_HELD;
+use crate::replication::held_leaders::Hold;
 use crate::traffic::TrafficCounters;
 use barnabas_base::invariant::Invariant;
 use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, TopicId, TopicPartition};
@@ -98,10 +98,7 @@ pub struct Partition {
     pub(crate) transition: Mutex<()>,
     /// The newest leader epoch in the metadata, if a hanging disk has delayed the change of the role.
     announced_epoch: AtomicI32,
-    /// The epoch in which this leader serves no requests (see `held_leaders`).
-    pub(crate) held_epoch: AtomicI32,
-    /// Whether the only reason for that is a rebuild of the quorum.
-    pub(crate) is_held_for_rebuild: AtomicBool,
+    pub(crate) hold: Hold,
     /// The current move to another log directory. This lock is taken before the lock of `log`.
     pub(crate) current_move: Mutex<Option<Arc<ReplicaMove>>>,
     reader: LogReader,
@@ -164,8 +161,7 @@ impl Partition {
             assigned_dir: Mutex::default(),
             transition: Mutex::default(),
             announced_epoch: AtomicI32::new(i32::MIN),
-            held_epoch: AtomicI32::new(NOT_HELD),
-            is_held_for_rebuild: AtomicBool::new(false),
+            hold: Hold::default(),
             current_move: Mutex::default(),
             leadership: Mutex::new(Leadership::new(node, high_watermark)),
             high_watermark: AtomicI64::new(high_watermark),
@@ -506,7 +502,7 @@ impl Partition {
     ) -> Result<Arc<LeaderAndIsr>, PartitionFault> {
         self.check_online()?;
         let role = self.leader_and_isr();
-        let is_held = self.held_epoch.load(Ordering::SeqCst) == role.leader_epoch.0;
+        let is_held = self.hold.epoch() == Some(role.leader_epoch);
         match expected_epoch {
             _ if is_held || self.is_outdated(&role) => Err(PartitionFault::NotLeader),
             epoch if epoch < 0 || epoch == role.leader_epoch.0 => Ok(role),

@@ -4,7 +4,7 @@
 //! every request as if it did not lead yet, until tiered storage has continued or released its log.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -19,11 +19,33 @@ use barnabas_log::remote_part::History;
 use barnabas_metadata::image::topics::{self, LeaderRecovery};
 use barnabas_protocol::follower_fetch::FollowerPosition;
 
-/// The value of `held_epoch` while nothing is held.
-pub(crate) const NOT_HELD: i32 = i32::MIN;
+const NOT_HELD: i32 = i32::MIN;
 
 /// The most markers at the end of a log that give way to the records in remote storage.
 pub const MARKERS_MAX: i64 = 10_000;
+
+/// The epoch in which a leader serves no requests, and the reason.
+pub(crate) struct Hold {
+    epoch: AtomicI32,
+    /// Whether the only reason is a rebuild of the quorum.
+    is_for_rebuild: AtomicBool,
+}
+
+impl Default for Hold {
+    fn default() -> Self {
+        Self {
+            epoch: AtomicI32::new(NOT_HELD),
+            is_for_rebuild: AtomicBool::new(false),
+        }
+    }
+}
+
+impl Hold {
+    pub(crate) fn epoch(&self) -> Option<LeaderEpoch> {
+        let epoch = self.epoch.load(Ordering::SeqCst);
+        (epoch != NOT_HELD).then_some(LeaderEpoch(epoch))
+    }
+}
 
 impl Partition {
     /// Holds a leader that is about to be elected uncleanly, or with an incomplete log. The caller
@@ -42,8 +64,8 @@ impl Partition {
             && next.leader_epoch > self.leader_and_isr().leader_epoch.max(LeaderEpoch(0))
             && (is_incomplete || self.may_be_restored(next.leader_epoch));
         if is_held {
-            (self.is_held_for_rebuild).store(!is_incomplete, Ordering::SeqCst);
-            self.held_epoch.store(next.leader_epoch.0, Ordering::SeqCst);
+            (self.hold.is_for_rebuild).store(!is_incomplete, Ordering::SeqCst);
+            self.hold.epoch.store(next.leader_epoch.0, Ordering::SeqCst);
         }
         is_held
     }
@@ -58,22 +80,21 @@ impl Partition {
 
     /// Holds the leader of this epoch, and queues it for [`ReplicaManager::next_held_leaders`].
     pub fn hold(&self, epoch: LeaderEpoch) {
-        self.is_held_for_rebuild.store(false, Ordering::SeqCst);
-        if self.held_epoch.fetch_max(epoch.0, Ordering::SeqCst) < epoch.0 {
+        self.hold.is_for_rebuild.store(false, Ordering::SeqCst);
+        if self.hold.epoch.fetch_max(epoch.0, Ordering::SeqCst) < epoch.0 {
             self.background.held_leaders.insert(self.key());
         }
     }
 
     /// The current epoch, if this node leads in it but is held.
     pub fn held_epoch(&self) -> Option<LeaderEpoch> {
-        let held = Some(self.held_epoch.load(Ordering::SeqCst)).filter(|it| *it != NOT_HELD);
         let is_current = |it: &LeaderEpoch| *it == self.leader_and_isr().leader_epoch;
-        (held.map(LeaderEpoch)).filter(|it| is_current(it) && self.check_online().is_ok())
+        (self.hold.epoch()).filter(|it| is_current(it) && self.check_online().is_ok())
     }
 
     /// Whether nothing but a rebuild of the quorum suggests that the held leader lacks records.
     pub fn is_held_for_rebuild(&self) -> bool {
-        self.is_held_for_rebuild.load(Ordering::SeqCst)
+        self.hold.is_for_rebuild.load(Ordering::SeqCst)
     }
 
     /// Appends the marker of a transaction as the held leader in `epoch`.
@@ -98,7 +119,7 @@ impl Partition {
 
     pub fn release(&self, epoch: LeaderEpoch) {
         let order = Ordering::SeqCst;
-        let _ = (self.held_epoch).compare_exchange(epoch.0, NOT_HELD, order, order);
+        let _ = (self.hold.epoch).compare_exchange(epoch.0, NOT_HELD, order, order);
         self.wake_all();
     }
 }
