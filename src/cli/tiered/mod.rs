@@ -5,11 +5,15 @@
 //! - `report`: the result of a comparison as text and as JSON
 //! - `deletion`: decides which unlisted objects may go, and deletes them
 //! - `adoption`: decides which unlisted segments belong to the logs
-//! - `takeover`: lists those segments, and makes the cluster the owner of the store
+//! - `listing`: lists those segments, and waits for the logs to continue
+//! - `ownership`: makes the cluster the owner of the store
+//! - `takeover`: prints and checks the plan of these steps, and takes them in order
 
 mod adoption;
 mod cluster;
 mod deletion;
+mod listing;
+mod ownership;
 mod report;
 mod survey;
 mod takeover;

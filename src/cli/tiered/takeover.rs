@@ -1,29 +1,17 @@
 //! `barnabas tiered adopt` and `take-over`: print the plan, and carry it out. Each step can be repeated,
 //! and the store changes its owner last.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
 use super::adoption::{self, Adoption};
-use super::cluster::{ClusterClient, READ_ONLY_OPTION};
+use super::cluster::READ_ONLY_OPTION;
+use super::listing::{list_segments, wait_for_leaders};
+use super::ownership::{delete_segments_of_other_cluster, keys_of_other_cluster, take_over};
 use super::report::Presence;
 use super::survey::Survey;
 use super::{AdoptArgs, print};
-use barnabas_admin::Partition;
-use barnabas_base::NodeId;
 use barnabas_base::units::{counted, time};
-use barnabas_os::{clock, random};
-use barnabas_tiered_storage::list::APPEND_RECORDS_MAX;
-use barnabas_tiered_storage::list::record::{Origin, list_partition_of};
-use barnabas_tiered_storage::list::state::RemoteSegment;
-use barnabas_tiered_storage::objects;
-use barnabas_tiered_storage::owner::{MARK_PARTITION, Mark, Owner, Usage, mark_record};
+use barnabas_os::clock;
+use barnabas_tiered_storage::owner::{Owner, Usage};
 use barnabas_tool_support::output::print_error;
-
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
-const REPLACE_ATTEMPTS: usize = 20;
-/// The time that brokers get for their work, besides the wait for their next round.
-const WORK_TIME: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Goal {
@@ -223,172 +211,4 @@ async fn find_problems(
         ));
     }
     Ok(problems)
-}
-
-/// Returns the time that leaders may take to notice them.
-async fn list_segments(
-    survey: &mut Survey,
-    owner: &Owner,
-    plan: &[Adoption],
-) -> Result<Duration, String> {
-    let round_ms = survey
-        .config
-        .remote_log_manager_task_interval_ms
-        .unsigned_abs();
-    let patience = WORK_TIME + Duration::from_millis(round_ms.min(3_600_000));
-    let cluster = &mut survey.cluster;
-    // The leader of a tiered partition creates the list in its next round.
-    let deadline = clock::now() + patience;
-    let (_, list_partitions) = loop {
-        match cluster.find_list().await? {
-            Some(list) => break list,
-            None if clock::now() < deadline => clock::sleep(POLL_INTERVAL).await,
-            None => {
-                return Err(
-                    "the brokers do not create the list of segments; see their logs".to_owned(),
-                );
-            }
-        }
-    };
-    // A leader continues only if the store has all records that it gives up.
-    let starts = plan.iter().filter(|it| !it.deleted.is_empty());
-    (cluster.delete_records(&starts.map(|it| (name(it), it.deleted.end)).collect())).await?;
-    let origin = Origin {
-        store: owner.store_id,
-        metadata_offset: cluster.metadata_offset().await?,
-    };
-    for adoption in plan {
-        let index = list_partition_of(adoption.partition.key(), list_partitions);
-        // With the newest segments last, a leader may continue in steps, but never over a hole.
-        for segments in adoption.segments.chunks(APPEND_RECORDS_MAX / 2) {
-            let records = segments
-                .iter()
-                .flat_map(|it| it.adoption(&adoption.partition, origin));
-            cluster.append(index, &Vec::from_iter(records)).await?;
-        }
-    }
-    Ok(patience)
-}
-
-fn name(adoption: &Adoption) -> Partition {
-    (
-        adoption.partition.name.clone(),
-        adoption.partition.partition,
-    )
-}
-
-/// Waits until each log has its newest segment. The end of a log proves nothing, since producers move it too.
-async fn wait_for_leaders(
-    cluster: &mut ClusterClient,
-    plan: &[Adoption],
-    patience: Duration,
-) -> Result<(), String> {
-    let newest = plan.iter().filter_map(|it| Some((name(it), it.newest()?)));
-    let (mut waiting, deadline) = (BTreeMap::from_iter(newest), clock::now() + patience);
-    while let Some(((topic, index), segment)) = waiting.first_key_value() {
-        if clock::now() >= deadline {
-            return Err(format!(
-                "the segments are listed, but the leader of {topic}-{index} has not continued at offset {}. \
-                 See its log. If a producer has written to it, restore again, or repeat the command with \
-                 --give-up-newer-records",
-                segment.offsets.end
-            ));
-        }
-        clock::sleep(POLL_INTERVAL).await;
-        let ends = (cluster.ends(&Vec::from_iter(waiting.keys().cloned()))).await?;
-        let has_end = |key: &Partition, it: &RemoteSegment| ends.get(key) >= Some(&it.offsets.end);
-        // Records from before Kafka 0.11 have no epoch.
-        waiting.retain(|key, it| !(has_end(key, it) && it.epochs.is_empty()));
-        let reached = waiting.iter().filter(|(key, it)| has_end(key, it));
-        let epochs = BTreeMap::from_iter(reached.map(|(key, it)| (key.clone(), it.last_epoch())));
-        if epochs.is_empty() {
-            continue;
-        }
-        for (partition, (epoch, end)) in cluster.epoch_ends(&epochs).await? {
-            let segment = waiting.remove(&partition);
-            if segment.is_some_and(|it| epoch != it.last_epoch() || end < it.offsets.end) {
-                return Err(format!(
-                    "{}-{} has got other records during the adoption, so the newer ones in the store \
-                     cannot return. Restore again with stopped producers",
-                    partition.0, partition.1
-                ));
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Manifests come first, so that none describes a segment whose records are gone.
-fn keys_of_other_cluster(plan: &[Adoption]) -> Vec<String> {
-    let mut keys = Vec::new();
-    for suffix in objects::SUFFIXES.into_iter().rev() {
-        for adoption in plan {
-            let segments = adoption.of_other_cluster.iter();
-            keys.extend(segments.map(|it| objects::key(&adoption.partition, it, suffix)));
-        }
-    }
-    keys
-}
-
-/// A later restore would otherwise adopt them as records of this cluster.
-async fn delete_segments_of_other_cluster(
-    survey: &mut Survey,
-    former: &Owner,
-    plan: &[Adoption],
-) -> Result<(), String> {
-    let keys = keys_of_other_cluster(plan);
-    if !keys.is_empty() {
-        read_owner_again(survey, former).await?;
-        let deleted = survey.objects.delete(keys).await;
-        deleted.map_err(|why| format!("only some objects may be deleted: {why}"))?;
-    }
-    Ok(())
-}
-
-async fn take_over(survey: &mut Survey, former: &Owner) -> Result<(), String> {
-    let usage = match survey.cluster.find_list().await? {
-        None => Usage::Unused,
-        Some((list, _)) => {
-            let id = random::random_uuid();
-            let record = mark_record(list, id, NodeId(-1), "");
-            Usage::Marked(Mark {
-                list,
-                offset: survey.cluster.append(MARK_PARTITION, &[record]).await?,
-                id,
-                written_ms: clock::wall_ms(),
-            })
-        }
-    };
-    // The brokers of this cluster may renew their mark meanwhile.
-    for _ in 0..REPLACE_ATTEMPTS {
-        let current = read_owner_again(survey, former).await?;
-        let has_mark = |it| survey.list.has_mark(it);
-        let places = (current.places).after_take_over(current.usage.mark(), &has_mark);
-        let replaced = current.replace(&survey.objects, usage, places).await;
-        if replaced.map_err(|why| format!("{} cannot be taken over: {why}", survey.store))? {
-            return Ok(());
-        }
-        clock::sleep(POLL_INTERVAL).await;
-    }
-    Err(format!(
-        "{} cannot be taken over, because its owner object keeps changing; repeat the command",
-        survey.store
-    ))
-}
-
-/// Fails if another cluster has written to the store since the survey.
-async fn read_owner_again(survey: &mut Survey, former: &Owner) -> Result<Owner, String> {
-    let store = &survey.store;
-    let current = Owner::read(&survey.objects).await;
-    let current = current.map_err(|why| format!("{store} cannot be read: {why}"))?;
-    let current = (current.filter(|it| it.store_id == former.store_id))
-        .ok_or_else(|| format!("{store} is no longer the store of the plan; check its mount"))?;
-    survey.cluster.read_list(&mut survey.list).await?;
-    let is_known = |it: Mark| survey.list.has_mark(it) || former.marks().any(|old| old == it);
-    if !current.marks().all(is_known) {
-        return Err(format!(
-            "the other cluster still writes to {store}: stop it first"
-        ));
-    }
-    Ok(current)
 }

@@ -1,0 +1,111 @@
+//! Carries out an adoption: adds the segments to the list, and waits until the logs continue behind them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::adoption::Adoption;
+use super::cluster::ClusterClient;
+use super::survey::Survey;
+use barnabas_admin::Partition;
+use barnabas_os::clock;
+use barnabas_tiered_storage::list::APPEND_RECORDS_MAX;
+use barnabas_tiered_storage::list::record::{Origin, list_partition_of};
+use barnabas_tiered_storage::list::state::RemoteSegment;
+use barnabas_tiered_storage::owner::Owner;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The time that brokers get for their work, besides the wait for their next round.
+const WORK_TIME: Duration = Duration::from_secs(60);
+
+/// Returns the time that leaders may take to notice them.
+pub(super) async fn list_segments(
+    survey: &mut Survey,
+    owner: &Owner,
+    plan: &[Adoption],
+) -> Result<Duration, String> {
+    let round_ms = survey
+        .config
+        .remote_log_manager_task_interval_ms
+        .unsigned_abs();
+    let patience = WORK_TIME + Duration::from_millis(round_ms.min(3_600_000));
+    let cluster = &mut survey.cluster;
+    // The leader of a tiered partition creates the list in its next round.
+    let deadline = clock::now() + patience;
+    let (_, list_partitions) = loop {
+        match cluster.find_list().await? {
+            Some(list) => break list,
+            None if clock::now() < deadline => clock::sleep(POLL_INTERVAL).await,
+            None => {
+                return Err(
+                    "the brokers do not create the list of segments; see their logs".to_owned(),
+                );
+            }
+        }
+    };
+    // A leader continues only if the store has all records that it gives up.
+    let starts = plan.iter().filter(|it| !it.deleted.is_empty());
+    (cluster.delete_records(&starts.map(|it| (name(it), it.deleted.end)).collect())).await?;
+    let origin = Origin {
+        store: owner.store_id,
+        metadata_offset: cluster.metadata_offset().await?,
+    };
+    for adoption in plan {
+        let index = list_partition_of(adoption.partition.key(), list_partitions);
+        // With the newest segments last, a leader may continue in steps, but never over a hole.
+        for segments in adoption.segments.chunks(APPEND_RECORDS_MAX / 2) {
+            let records = segments
+                .iter()
+                .flat_map(|it| it.adoption(&adoption.partition, origin));
+            cluster.append(index, &Vec::from_iter(records)).await?;
+        }
+    }
+    Ok(patience)
+}
+
+fn name(adoption: &Adoption) -> Partition {
+    (
+        adoption.partition.name.clone(),
+        adoption.partition.partition,
+    )
+}
+
+/// Waits until each log has its newest segment. The end of a log proves nothing, since producers move it too.
+pub(super) async fn wait_for_leaders(
+    cluster: &mut ClusterClient,
+    plan: &[Adoption],
+    patience: Duration,
+) -> Result<(), String> {
+    let newest = plan.iter().filter_map(|it| Some((name(it), it.newest()?)));
+    let (mut waiting, deadline) = (BTreeMap::from_iter(newest), clock::now() + patience);
+    while let Some(((topic, index), segment)) = waiting.first_key_value() {
+        if clock::now() >= deadline {
+            return Err(format!(
+                "the segments are listed, but the leader of {topic}-{index} has not continued at offset {}. \
+                 See its log. If a producer has written to it, restore again, or repeat the command with \
+                 --give-up-newer-records",
+                segment.offsets.end
+            ));
+        }
+        clock::sleep(POLL_INTERVAL).await;
+        let ends = (cluster.ends(&Vec::from_iter(waiting.keys().cloned()))).await?;
+        let has_end = |key: &Partition, it: &RemoteSegment| ends.get(key) >= Some(&it.offsets.end);
+        // Records from before Kafka 0.11 have no epoch.
+        waiting.retain(|key, it| !(has_end(key, it) && it.epochs.is_empty()));
+        let reached = waiting.iter().filter(|(key, it)| has_end(key, it));
+        let epochs = BTreeMap::from_iter(reached.map(|(key, it)| (key.clone(), it.last_epoch())));
+        if epochs.is_empty() {
+            continue;
+        }
+        for (partition, (epoch, end)) in cluster.epoch_ends(&epochs).await? {
+            let segment = waiting.remove(&partition);
+            if segment.is_some_and(|it| epoch != it.last_epoch() || end < it.offsets.end) {
+                return Err(format!(
+                    "{}-{} has got other records during the adoption, so the newer ones in the store \
+                     cannot return. Restore again with stopped producers",
+                    partition.0, partition.1
+                ));
+            }
+        }
+    }
+    Ok(())
+}

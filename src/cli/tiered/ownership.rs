@@ -1,0 +1,88 @@
+//! Makes the cluster the owner of the store, and removes what a copy of it has uploaded.
+
+use std::time::Duration;
+
+use super::adoption::Adoption;
+use super::survey::Survey;
+use barnabas_base::NodeId;
+use barnabas_os::{clock, random};
+use barnabas_tiered_storage::objects;
+use barnabas_tiered_storage::owner::{MARK_PARTITION, Mark, Owner, Usage, mark_record};
+
+const REPLACE_ATTEMPTS: usize = 20;
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// Manifests come first, so that none describes a segment whose records are gone.
+pub(super) fn keys_of_other_cluster(plan: &[Adoption]) -> Vec<String> {
+    let mut keys = Vec::new();
+    for suffix in objects::SUFFIXES.into_iter().rev() {
+        for adoption in plan {
+            let segments = adoption.of_other_cluster.iter();
+            keys.extend(segments.map(|it| objects::key(&adoption.partition, it, suffix)));
+        }
+    }
+    keys
+}
+
+/// A later restore would otherwise adopt them as records of this cluster.
+pub(super) async fn delete_segments_of_other_cluster(
+    survey: &mut Survey,
+    former: &Owner,
+    plan: &[Adoption],
+) -> Result<(), String> {
+    let keys = keys_of_other_cluster(plan);
+    if !keys.is_empty() {
+        read_owner_again(survey, former).await?;
+        let deleted = survey.objects.delete(keys).await;
+        deleted.map_err(|why| format!("only some objects may be deleted: {why}"))?;
+    }
+    Ok(())
+}
+
+pub(super) async fn take_over(survey: &mut Survey, former: &Owner) -> Result<(), String> {
+    let usage = match survey.cluster.find_list().await? {
+        None => Usage::Unused,
+        Some((list, _)) => {
+            let id = random::random_uuid();
+            let record = mark_record(list, id, NodeId(-1), "");
+            Usage::Marked(Mark {
+                list,
+                offset: survey.cluster.append(MARK_PARTITION, &[record]).await?,
+                id,
+                written_ms: clock::wall_ms(),
+            })
+        }
+    };
+    // The brokers of this cluster may renew their mark meanwhile.
+    for _ in 0..REPLACE_ATTEMPTS {
+        let current = read_owner_again(survey, former).await?;
+        let has_mark = |it| survey.list.has_mark(it);
+        let places = (current.places).after_take_over(current.usage.mark(), &has_mark);
+        let replaced = current.replace(&survey.objects, usage, places).await;
+        if replaced.map_err(|why| format!("{} cannot be taken over: {why}", survey.store))? {
+            return Ok(());
+        }
+        clock::sleep(RETRY_DELAY).await;
+    }
+    Err(format!(
+        "{} cannot be taken over, because its owner object keeps changing; repeat the command",
+        survey.store
+    ))
+}
+
+/// Fails if another cluster has written to the store since the survey.
+async fn read_owner_again(survey: &mut Survey, former: &Owner) -> Result<Owner, String> {
+    let store = &survey.store;
+    let current = Owner::read(&survey.objects).await;
+    let current = current.map_err(|why| format!("{store} cannot be read: {why}"))?;
+    let current = (current.filter(|it| it.store_id == former.store_id))
+        .ok_or_else(|| format!("{store} is no longer the store of the plan; check its mount"))?;
+    survey.cluster.read_list(&mut survey.list).await?;
+    let is_known = |it: Mark| survey.list.has_mark(it) || former.marks().any(|old| old == it);
+    if !current.marks().all(is_known) {
+        return Err(format!(
+            "the other cluster still writes to {store}: stop it first"
+        ));
+    }
+    Ok(current)
+}
