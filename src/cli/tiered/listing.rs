@@ -12,6 +12,7 @@ use barnabas_tiered_storage::list::APPEND_RECORDS_MAX;
 use barnabas_tiered_storage::list::record::{Origin, list_partition_of};
 use barnabas_tiered_storage::list::state::RemoteSegment;
 use barnabas_tiered_storage::owner::Owner;
+use barnabas_tool_support::output::print_error;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The time that brokers get for their work, besides the wait for their next round.
@@ -69,23 +70,17 @@ fn name(adoption: &Adoption) -> Partition {
     )
 }
 
-/// Waits until each log has its newest segment. The end of a log proves nothing, since producers move it too.
+/// Waits until each log has its newest segment, and returns the number of those that cannot get it. The
+/// end of a log proves nothing, since producers move it too.
 pub(super) async fn wait_for_leaders(
     cluster: &mut ClusterClient,
     plan: &[Adoption],
     patience: Duration,
-) -> Result<(), String> {
+) -> Result<usize, String> {
     let newest = plan.iter().filter_map(|it| Some((name(it), it.newest()?)));
     let (mut waiting, deadline) = (BTreeMap::from_iter(newest), clock::now() + patience);
-    while let Some(((topic, index), segment)) = waiting.first_key_value() {
-        if clock::now() >= deadline {
-            return Err(format!(
-                "the segments are listed, but the leader of {topic}-{index} has not continued at offset {}. \
-                 See its log. If a producer has written to it, restore again, or repeat the command with \
-                 --give-up-newer-records",
-                segment.offsets.end
-            ));
-        }
+    let mut overtaken = 0;
+    while !waiting.is_empty() && clock::now() < deadline {
         clock::sleep(POLL_INTERVAL).await;
         let ends = (cluster.ends(&Vec::from_iter(waiting.keys().cloned()))).await?;
         let has_end = |key: &Partition, it: &RemoteSegment| ends.get(key) >= Some(&it.offsets.end);
@@ -99,13 +94,21 @@ pub(super) async fn wait_for_leaders(
         for (partition, (epoch, end)) in cluster.epoch_ends(&epochs).await? {
             let segment = waiting.remove(&partition);
             if segment.is_some_and(|it| epoch != it.last_epoch() || end < it.offsets.end) {
-                return Err(format!(
+                overtaken += 1;
+                print_error(format_args!(
                     "{}-{} has got other records during the adoption, so the newer ones in the store \
-                     cannot return. Restore again with stopped producers",
+                     cannot return",
                     partition.0, partition.1
                 ));
             }
         }
     }
-    Ok(())
+    for ((topic, index), segment) in &waiting {
+        print_error(format_args!(
+            "the segments are listed, but the leader of {topic}-{index} has not continued at offset {}; \
+             see its log",
+            segment.offsets.end
+        ));
+    }
+    Ok(overtaken + waiting.len())
 }

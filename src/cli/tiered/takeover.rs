@@ -62,11 +62,18 @@ pub(super) async fn run(args: &AdoptArgs, goal: Goal) -> Result<bool, String> {
         if has_changes {
             let patience = list_segments(&mut survey, &owner, &plan).await?;
             let count = plan.iter().map(|it| it.segments.len()).sum();
-            match wait_for_leaders(&mut survey.cluster, &plan, patience).await {
-                Ok(()) => print(&format!("Adopted {}.\n", counted(count, "segment"))),
+            let failed = wait_for_leaders(&mut survey.cluster, &plan, patience).await?;
+            let logs = counted(failed, "log");
+            if failed == 0 {
+                print(&format!("Adopted {}.\n", counted(count, "segment")));
+            } else if count == 0 && args.give_up_newer_records {
                 // A leader may be unable to continue, as behind a damaged segment.
-                Err(why) if count == 0 && args.give_up_newer_records => print_error(why),
-                Err(why) => return Err(why),
+                print(&format!("Gave up the newer records of {logs}.\n"));
+            } else {
+                return Err(format!(
+                    "the adoption has failed for {logs}. Restore again with stopped producers, or repeat \
+                     the command with --give-up-newer-records"
+                ));
             }
         }
         if takes_over {

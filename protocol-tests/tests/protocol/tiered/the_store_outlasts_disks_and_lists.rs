@@ -7,7 +7,7 @@ use protocol_tests::cluster::Cluster;
 use protocol_tests::log_dirs::{copy_dir, utf8};
 use protocol_tests::process::{RunningProgram, run};
 use protocol_tests::replicas::UNCLEAN;
-use protocol_tests::topics::{delete_records, delete_topic};
+use protocol_tests::topics::{create_topic, delete_records, delete_topic};
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
 use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::wire::{Connection, fetch, list_offsets};
@@ -15,10 +15,10 @@ use protocol_tests::{Broker, skip_unless_barnabas};
 
 use super::numbered::{
     LITTLE_LOCAL, SMALL_SEGMENTS, TIERED, assert_log, create, create_with_remote_part, set_options,
-    write,
+    value, write,
 };
 use super::reads::{EARLIEST_LOCAL, LATEST_TIERED, fetch_some, wait_for_offset};
-use super::store::{Store, command_of, expect_of, stop_rounds};
+use super::store::{Store, command_of, expect_of, let_rounds_pass, stop_rounds};
 
 const GOOD: &[&str] = &["No finished segment is missing"];
 const REBUILD: &str = "quorum rebuild --execute";
@@ -389,6 +389,52 @@ fn an_adoption_that_producers_overtake_reports_no_success() {
     let again = "tiered take-over --execute";
     expect_of(&node, again, 1, &["leave 9 segments out"]);
     expect_of(&node, &format!("{again} --give-up-newer-records"), 0, &[]);
+}
+
+#[test]
+fn an_adoption_that_gives_up_one_log_waits_for_the_others() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut node = store.start_node(&[]);
+    let mut client = Connection::open(&node);
+    create_topic(&mut client, "other", &[SMALL_SEGMENTS, TIERED]);
+    client.produce("other", -1, &[&value(0)]);
+    create_with_remote_part(&mut client);
+    let backup = back_up(&mut node);
+    let mut client = Connection::open(&node);
+    write(&mut client, 10..20);
+    for offset in 1..4 {
+        client.produce("other", -1, &[&value(offset)]);
+    }
+    wait_until("both logs are uploaded", || store.segments().len() == 22);
+    node.stop();
+    copy_dir(&backup, &node.log_dir());
+    expect_of(&node, REBUILD, 0, &[]);
+    stop_rounds(&mut node);
+    node.restart();
+    let first = begin_adoption(&node);
+    wait_until("both logs are listed", || {
+        let mut plan = command_of(&node, "tiered adopt");
+        !run("adopt", &mut plan, b"", LIMIT)
+            .text()
+            .contains(": adopt")
+    });
+    drop(first);
+
+    let mut command = command_of(&node, "tiered adopt --execute --give-up-newer-records");
+    let repeated = RunningProgram::start("tiered adopt", &mut command);
+    repeated.wait_for_line(0, |it| it.contains("t-0: move the end"), LIMIT);
+    write(&mut Connection::open(&node), 10..20);
+    repeated.wait_for_line(0, |it| it.contains("t-0 has got other records"), LIMIT);
+    let_rounds_pass();
+    assert!(repeated.exit().is_none(), "{}", repeated.output());
+    // A new leader looks at the list.
+    node.stop();
+    node.restart();
+    let (status, output) = (repeated.wait_for_exit(LIMIT), repeated.output());
+    let has_given_up = output.contains("Gave up the newer records of 1 log.");
+    assert!(status.success() && has_given_up, "{output}");
+    assert_eq!(Connection::open(&node).end_offset("other", 0), 3);
 }
 
 #[test]
