@@ -355,21 +355,25 @@ impl ClusterClient {
         Ok(untiered)
     }
 
-    /// Whether a broker must not change the store. It may have that option from elsewhere than its file.
-    pub(super) async fn has_read_only_broker(&mut self) -> Result<bool, String> {
+    /// The values of an option at all brokers, which may have it from elsewhere than their file.
+    pub(super) async fn broker_values(&mut self, option: &str) -> Result<Vec<String>, String> {
         let broker = |id: i32| Resource::new(ResourceType::Broker, id.to_string());
         let brokers = Vec::from_iter(self.admin.node_ids().into_iter().map(broker));
-        let described = self
-            .admin
-            .describe_configs(&brokers, Keys::Only(&[READ_ONLY_OPTION]))
-            .await;
+        let described = (self.admin.describe_configs(&brokers, Keys::Only(&[option]))).await;
         let described =
             described.map_err(|why| format!("the brokers cannot be described: {why}"))?;
-        let mut is_read_only = false;
+        let mut values = Vec::new();
         for entries in described {
             match entries {
+                // An option that Kafka lacks is described only if it is set.
                 Ok(entries) => {
-                    is_read_only |= entries.iter().any(|it| it.value.as_deref() == Some("true"))
+                    values.extend((entries.into_iter().find_map(|it| it.value)).or_else(|| {
+                        Some(
+                            barnabas_config::broker::find_option(option)?
+                                .default_text()?
+                                .to_owned(),
+                        )
+                    }))
                 }
                 // A comparison never needed this permission.
                 Err(why) if why.code == ErrorCode::ClusterAuthorizationFailed => {}
@@ -381,7 +385,7 @@ impl ClusterClient {
                 }
             }
         }
-        Ok(is_read_only)
+        Ok(values)
     }
 
     /// An offset that the metadata has reached.

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Places;
-use super::cluster::{ClusterClient, Logs};
+use super::cluster::{ClusterClient, Logs, READ_ONLY_OPTION};
 use super::report::{Presence, TopicReport};
 use crate::cli::settings::{self, StartArgs};
 use barnabas_config::BrokerConfig;
@@ -16,6 +16,8 @@ use barnabas_tiered_storage::objects::Objects;
 use barnabas_tiered_storage::owner::{OWNER_KEY, Owner};
 use barnabas_tiered_storage::places::{Sharing, Wait};
 use barnabas_tiered_storage::store;
+
+const MOVE_DELAY_OPTION: &str = "remote.log.storage.move.delay.ms";
 
 pub(super) struct Survey {
     pub(super) config: BrokerConfig,
@@ -38,7 +40,8 @@ pub(super) struct Survey {
 
 impl Survey {
     pub(super) async fn is_read_only(&mut self) -> Result<bool, String> {
-        Ok(self.config.remote_log_storage_read_only || self.cluster.has_read_only_broker().await?)
+        Ok(self.config.remote_log_storage_read_only
+            || (self.cluster.broker_values(READ_ONLY_OPTION).await?).contains(&"true".to_owned()))
     }
 
     /// Why the cluster deletes nothing, although it is not behind the store.
@@ -55,7 +58,7 @@ impl Survey {
     }
 
     pub(super) async fn take(places: &Places) -> Result<Self, String> {
-        let config = settings::load_config(&StartArgs {
+        let mut config = settings::load_config(&StartArgs {
             config: places.config.clone(),
             overrides: places.overrides.clone(),
             ..StartArgs::default()
@@ -70,6 +73,13 @@ impl Survey {
         let mut cluster = ClusterClient::connect(places, &config).await?;
         let owner = Owner::read(&objects).await;
         let owner = owner.map_err(|why| format!("{location} cannot be read: {why}"))?;
+        if owner.as_ref().is_some_and(|it| it.places.other.is_some()) {
+            // The wait after a move lasts as long as any broker keeps it.
+            let delays = cluster.broker_values(MOVE_DELAY_OPTION).await?;
+            if let Some(longest) = delays.iter().filter_map(|it| it.parse().ok()).max() {
+                config.remote_log_storage_move_delay_ms = longest;
+            }
+        }
         let mut problems = Vec::new();
         match &owner {
             Some(owner) if owner.cluster_id != cluster.id => {

@@ -54,6 +54,8 @@ fn a_moved_node_uploads_at_once_and_deletes_after_the_delay() {
     expect_of(&moved, "tiered compare", 0, &[MOVED]);
     let deletion = "tiered compare --delete-unlisted --execute";
     expect_of(&moved, deletion, 1, &[MOVED, "nothing is deleted"]);
+    let impatient = format!("{deletion} --override remote.log.storage.move.delay.ms=0");
+    expect_of(&moved, &impatient, 1, &[MOVED, "nothing is deleted"]);
     moved.stop();
     moved.set_option("remote.log.storage.move.delay.ms", "1000");
     moved.restart();
