@@ -9,13 +9,14 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use tokio::sync::Semaphore;
 
 use crate::cover::Cover;
 use crate::fault::Fault;
 use crate::list::follower::Freshness;
 use crate::list::state::{PartitionSegments, RemoteSegment};
 use crate::storage::{TieredStorage, name_of};
-use barnabas_base::logging::warn;
+use barnabas_base::logging::{info, warn};
 use barnabas_base::{LeaderEpoch, ProducerId};
 use barnabas_coordinator::entry::Producer;
 use barnabas_coordinator::marker_batch;
@@ -30,9 +31,9 @@ const LOGGER: &str = "barnabas::tiered::continuation";
 
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(10);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
-/// The disaster before a rebuild may have left the list without enough replicas, and then nobody adopts
-/// segments either. This outlasts the election of a new leader of the list.
-const WAIT_AFTER_REBUILD: Duration = Duration::from_secs(30);
+/// The wait for the list before the store is searched instead, which takes a request for each segment.
+const WAIT_FOR_LIST: Duration = Duration::from_secs(10);
+const SEARCHES_AT_ONCE: usize = 8;
 
 #[derive(Clone, Copy)]
 struct LogEnd {
@@ -141,41 +142,51 @@ impl TieredStorage {
     }
 
     pub(crate) async fn continue_held_logs(&self) {
+        let searches = Semaphore::new(SEARCHES_AT_ONCE);
         let mut running = FuturesUnordered::new();
         loop {
             tokio::select! {
                 biased;
                 Some(()) = running.next() => {}
                 held = self.links.replicas.next_held_leaders() => {
-                    running.extend(held.into_iter().map(|it| self.continue_or_release(it)));
+                    let held = held.into_iter();
+                    running.extend(held.map(|it| self.continue_or_release(it, &searches)));
                 }
             }
         }
     }
 
-    async fn continue_or_release(&self, partition: Arc<Partition>) {
-        let (Some(epoch), mut delay) = (partition.held_epoch(), RETRY_DELAY_MIN) else {
+    async fn continue_or_release(&self, partition: Arc<Partition>, searches: &Semaphore) {
+        let Some(epoch) = partition.held_epoch() else {
             return;
         };
-        let deadline = clock::now() + WAIT_AFTER_REBUILD;
+        // The disaster before a rebuild may have left the list without enough replicas.
+        let is_complete = Box::pin(self.is_complete_by_store(&partition, searches));
+        tokio::select! {
+            biased;
+            () = self.complete_log(&partition, epoch) => {}
+            true = is_complete, if partition.is_held_for_rebuild() => {
+                info!(partition = %partition.name, "a leader goes on without the list of segments, because the store has no newer records");
+            }
+        }
+        if partition.held_epoch() == Some(epoch) {
+            partition.release(epoch);
+        }
+    }
+
+    /// Returns when the log has all that it can get, or is no longer held in this epoch.
+    async fn complete_log(&self, partition: &Arc<Partition>, epoch: LeaderEpoch) {
+        let mut delay = RETRY_DELAY_MIN;
         while partition.held_epoch() == Some(epoch) {
             let complete = async {
-                self.continue_log(&partition, epoch).await?;
-                self.end_lost_transactions(&partition, epoch).await
+                self.continue_log(partition, epoch).await?;
+                self.end_lost_transactions(partition, epoch).await
             };
             match Box::pin(complete).await {
-                Ok(()) => return partition.release(epoch),
+                Ok(()) => return,
                 Err(fault) if fault.is_loss() || matches!(fault, Fault::Hole(_)) => {
                     let consequence = "a leader goes on without newer records in remote storage";
-                    self.report(consequence, &partition.name, &fault);
-                    return partition.release(epoch);
-                }
-                Err(fault @ Fault::List(_))
-                    if partition.is_held_for_rebuild() && clock::now() >= deadline =>
-                {
-                    let consequence = "a leader goes on without looking for adopted segments";
-                    self.report(consequence, &partition.name, &fault);
-                    return partition.release(epoch);
+                    return self.report(consequence, &partition.name, &fault);
                 }
                 // The list has no leader for a moment after a start or a failure.
                 Err(fault) if delay == RETRY_DELAY_MAX => {
@@ -187,6 +198,31 @@ impl TieredStorage {
             }
             clock::sleep(delay).await;
             delay = RETRY_DELAY_MAX.min(delay * 2);
+        }
+    }
+
+    /// Whether the store has no record beyond the log, so that none can have been adopted.
+    async fn is_complete_by_store(&self, partition: &Partition, searches: &Semaphore) -> bool {
+        let end = partition.reader().log_end_offset();
+        loop {
+            clock::sleep(WAIT_FOR_LIST).await;
+            let _turn = searches.acquire().await;
+            let search = async {
+                // All objects seem to be missing while a directory is not mounted.
+                self.read_owner().await?;
+                (self.objects.has_records_from(&name_of(partition), end)).await
+            };
+            match search.await {
+                Ok(true) => {
+                    warn!(partition = %partition.name, end, "a leader waits for the list of segments, because the store has newer records");
+                    return false;
+                }
+                Ok(false) => return true,
+                Err(fault) => {
+                    let consequence = "a leader cannot look for newer records in the store";
+                    self.report(consequence, &partition.name, &fault);
+                }
+            }
         }
     }
 

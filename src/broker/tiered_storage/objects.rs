@@ -254,6 +254,29 @@ impl Objects {
         Ok(parse_manifest(key, &bytes))
     }
 
+    /// Whether a complete segment of the partition has records at or after an offset.
+    pub(crate) async fn has_records_from(
+        &self,
+        partition: &TopicIdPartitionEntry,
+        offset: i64,
+    ) -> Result<bool, Fault> {
+        let mut listed = self.list(&folder(partition)).await?;
+        listed.retain(|(key, _)| key.ends_with(MANIFEST));
+        listed.sort_unstable();
+        // The segments of different leaders overlap, so the last one need not end last.
+        for (key, _) in listed.iter().rev() {
+            match self.manifest(key).await {
+                Ok(Some(segment)) if segment.offsets.end <= offset => {}
+                Ok(None) if parse_key(key).is_none() => {}
+                // A damaged manifest may have been adopted while it was intact.
+                Ok(_) => return Ok(true),
+                Err(fault) if fault.is_loss() => {}
+                Err(fault) => return Err(fault),
+            }
+        }
+        Ok(false)
+    }
+
     /// The first batch of a segment with records from an offset on.
     pub async fn batch_at(
         &self,

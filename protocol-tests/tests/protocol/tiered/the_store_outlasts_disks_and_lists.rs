@@ -22,6 +22,14 @@ use super::store::{Store, command_of, expect_of, let_rounds_pass, stop_rounds};
 
 const GOOD: &[&str] = &["No finished segment is missing"];
 const REBUILD: &str = "quorum rebuild --execute";
+const LIST_ON_ONE_BROKER: &[(&str, &str)] = &[
+    (
+        "rlmm.config.remote.log.metadata.topic.replication.factor",
+        "1",
+    ),
+    ("rlmm.config.remote.log.metadata.topic.min.isr", "1"),
+    ("rlmm.config.remote.log.metadata.topic.num.partitions", "1"),
+];
 
 /// The first end offset that a broker reports as the leader.
 #[track_caller]
@@ -338,15 +346,7 @@ fn the_successor_of_a_restored_leader_continues_behind_adopted_segments() {
 fn a_rebuilt_cluster_serves_local_records_without_the_list() {
     skip_unless_barnabas!();
     let store = Store::new();
-    let options = store.options(&[
-        (
-            "rlmm.config.remote.log.metadata.topic.replication.factor",
-            "1",
-        ),
-        ("rlmm.config.remote.log.metadata.topic.min.isr", "1"),
-        ("rlmm.config.remote.log.metadata.topic.num.partitions", "1"),
-    ]);
-    let mut cluster = Cluster::start_three_brokers(&options);
+    let mut cluster = Cluster::start_three_brokers(&store.options(LIST_ON_ONE_BROKER));
     cluster.create_topic_on("t", &[&[1, 2, 3]], &[SMALL_SEGMENTS, TIERED]);
     cluster.create_topic_on("idle", &[&[1, 2, 3]], &[TIERED]);
     cluster.write("idle", &["before the rebuild"]);
@@ -365,12 +365,54 @@ fn a_rebuilt_cluster_serves_local_records_without_the_list() {
     cluster.stop(leader);
     let last = 6 - first - leader;
     assert_eq!(first_reported_end(&cluster, last), 4);
-    let gave_up = "without looking for adopted segments";
+    let gave_up = "goes on without the list of segments";
     assert!(!cluster.node(last).output().contains(gave_up));
     cluster.wait_until("the idle topic is served", || {
         let response = cluster.try_call(last, 7, &list_offsets("idle", 0, -1));
         response.is_some_and(|it| it.topics[0].partitions[0].offset == 1)
     });
+}
+
+#[test]
+fn a_restored_leader_waits_for_the_list_while_the_store_has_newer_records() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut cluster = Cluster::start_three_brokers(&store.options(LIST_ON_ONE_BROKER));
+    cluster.create_topic_on("t", &[&[1, 2, 3]], &[SMALL_SEGMENTS, TIERED]);
+    write(&mut cluster.connect(1), 0..10);
+    store.wait_for_segments(0..9);
+    let backup = |node: &Broker| node.directory().join("backup");
+    (1..=4).for_each(|id| cluster.stop(id));
+    (1..=4).for_each(|id| copy_dir(&cluster.node(id).log_dir(), &backup(cluster.node(id))));
+    cluster.start_all();
+    cluster.wait_until_in_sync("t");
+    write(&mut cluster.connect(cluster.leader("t", 0)), 10..20);
+    store.wait_for_segments(0..19);
+    for id in 1..=4 {
+        cluster.stop(id);
+        let node = cluster.node_mut(id);
+        copy_dir(&backup(node), &node.log_dir());
+        stop_rounds(node);
+    }
+    expect_of(cluster.node(4), REBUILD, 0, &[]);
+    cluster.start_all();
+    cluster.wait_until_in_sync("t");
+    let with_list = cluster.leader("__remote_log_metadata", 0);
+    let _adoption = begin_adoption(cluster.node(with_list));
+
+    cluster.kill(with_list);
+    let others = cluster.running_brokers();
+    cluster.wait_for_partitions("t", |all| others.contains(&all[0].leader));
+    let leader = cluster.leader("t", 0);
+    cluster.stop(leader);
+    let last = 6 - with_list - leader;
+    cluster
+        .node(last)
+        .wait_for_log("the store has newer records");
+    let response = cluster.try_call(last, 7, &list_offsets("t", 0, -1));
+    assert_ne!(response.unwrap().topics[0].partitions[0].error_code, 0);
+    cluster.restart(with_list);
+    assert_eq!(first_reported_end(&cluster, last), 19);
 }
 
 #[test]
