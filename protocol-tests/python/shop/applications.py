@@ -20,6 +20,7 @@ from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerialize
 INTERVAL_SECONDS = 0.2
 ORDERS_OF_A_SCHEMA = 10
 DEADLOCK_SECONDS = 20
+FLUSH_SECONDS = 10
 # src/shop/checker.rs has the same number.
 ARTICLES = 10
 
@@ -63,7 +64,8 @@ class Application:
                 producer.produce(topic, value, str(key), on_delivery=functools.partial(self.on_delivery, number))
                 producer.poll(0)
         finally:
-            producer.flush()
+            # After a fatal error, some records never get their report.
+            producer.flush(FLUSH_SECONDS)
 
     def valid(self, messages):
         for message in messages:

@@ -167,6 +167,8 @@ fn rebuild_quorum(shop: &mut Shop) {
         fs::remove_dir_all(shop.machines.cluster.node(id).log_dir()).unwrap();
     }
     shop.machines.rebuild_quorum(survivor, &nodes);
+    // The last step of the procedure: a retry of a write that has waited for the lost replicas may be fatal.
+    shop.applications.restart(&shop.machines);
     assert_members(shop);
 }
 

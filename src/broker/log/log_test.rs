@@ -252,6 +252,27 @@ fn a_retry_is_answered_with_its_first_offset() {
     }
 }
 
+/// A snapshot has only the last batch of each producer, as in `ProducerStateManager.writeSnapshot`.
+#[test]
+fn after_a_clean_stop_only_a_retry_of_the_last_batch_is_recognized() {
+    let dir = TempDir::new();
+    let mut log = open_crashed(dir.path(), LogConfig::default());
+    let [first, last] = [0, 2].map(|sequence| producer_batch(7, sequence, 2, false));
+    append(&mut log, &first);
+    append(&mut log, &last);
+    log.close().unwrap();
+    let config = LogConfig {
+        producer_id_expiration_ms: NOW,
+        ..LogConfig::default()
+    };
+    let mut log = reopen(dir.path(), config, true, 4);
+    assert!(append(&mut log, &last).is_duplicate);
+    assert_eq!(
+        refused(&mut log, &first),
+        ErrorCode::OutOfOrderSequenceNumber
+    );
+}
+
 #[test]
 fn a_deleted_segment_is_not_taken_for_one_without_aborted_transactions() {
     let dir = TempDir::new();
