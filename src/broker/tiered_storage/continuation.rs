@@ -160,29 +160,38 @@ impl TieredStorage {
         let Some(epoch) = partition.held_epoch() else {
             return;
         };
-        // The disaster before a rebuild may have left the list without enough replicas.
-        let is_complete = Box::pin(self.is_complete_by_store(&partition, searches));
-        tokio::select! {
-            biased;
-            () = self.complete_log(&partition, epoch) => {}
-            true = is_complete, if partition.is_held_for_rebuild() => {
-                info!(partition = %partition.name, "a leader goes on without the list of segments, because the store has no newer records");
-            }
+        // The disaster before a rebuild may have left the list without enough replicas. A list that can be
+        // read decides alone, since it also shows whether this is the right store.
+        let is_complete = partition.is_held_for_rebuild()
+            && tokio::select! {
+                biased;
+                () = self.retry_while_held(&partition, epoch, || self.read_list_if_needed(&partition, epoch)) => false,
+                true = Box::pin(self.is_complete_by_store(&partition, searches)) => true,
+            };
+        if is_complete {
+            info!(partition = %partition.name, "a leader goes on without the list of segments, because the store has no newer records");
+        } else {
+            let complete = || async {
+                self.continue_log(&partition, epoch).await?;
+                self.end_lost_transactions(&partition, epoch).await
+            };
+            self.retry_while_held(&partition, epoch, complete).await;
         }
         if partition.held_epoch() == Some(epoch) {
             partition.release(epoch);
         }
     }
 
-    /// Returns when the log has all that it can get, or is no longer held in this epoch.
-    async fn complete_log(&self, partition: &Arc<Partition>, epoch: LeaderEpoch) {
+    /// Returns when the step has succeeded or never can, or the leader is no longer held in this epoch.
+    async fn retry_while_held<F: Future<Output = Result<(), Fault>>>(
+        &self,
+        partition: &Partition,
+        epoch: LeaderEpoch,
+        step: impl Fn() -> F,
+    ) {
         let mut delay = RETRY_DELAY_MIN;
         while partition.held_epoch() == Some(epoch) {
-            let complete = async {
-                self.continue_log(partition, epoch).await?;
-                self.end_lost_transactions(partition, epoch).await
-            };
-            match Box::pin(complete).await {
+            match Box::pin(step()).await {
                 Ok(()) => return,
                 Err(fault) if fault.is_loss() || matches!(fault, Fault::Hole(_)) => {
                     let consequence = "a leader goes on without newer records in remote storage";
@@ -201,6 +210,18 @@ impl TieredStorage {
         }
     }
 
+    async fn read_list_if_needed(
+        &self,
+        partition: &Arc<Partition>,
+        epoch: LeaderEpoch,
+    ) -> Result<(), Fault> {
+        if !self.has_gone_on_since_rebuild(partition, epoch).await? {
+            let freshness = Freshness::After(clock::now());
+            self.list.read_for(partition.key(), freshness).await?;
+        }
+        Ok(())
+    }
+
     /// Whether the store has no record beyond the log, so that none can have been adopted.
     async fn is_complete_by_store(&self, partition: &Partition, searches: &Semaphore) -> bool {
         let end = partition.reader().log_end_offset();
@@ -210,14 +231,14 @@ impl TieredStorage {
             let search = async {
                 // All objects seem to be missing while a directory is not mounted.
                 self.read_owner().await?;
-                (self.objects.has_records_from(&name_of(partition), end)).await
+                (self.objects.find_records_from(&name_of(partition), end)).await
             };
             match search.await {
-                Ok(true) => {
-                    warn!(partition = %partition.name, end, "a leader waits for the list of segments, because the store has newer records");
+                Ok(Some(manifest)) => {
+                    warn!(partition = %partition.name, end, manifest, "a leader waits for the list of segments, because the store has newer records or a damaged manifest");
                     return false;
                 }
-                Ok(false) => return true,
+                Ok(None) => return true,
                 Err(fault) => {
                     let consequence = "a leader cannot look for newer records in the store";
                     self.report(consequence, &partition.name, &fault);

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt, TryStreamExt};
+use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use serde_json::{Value, json};
 
 use crate::fault::Fault;
@@ -44,6 +44,7 @@ pub const MANIFEST_BYTES_MAX: u64 = 1 << 20;
 const INDEXES_BYTES_MAX: u64 = 1 << 30;
 /// The parts of one object that are on their way at once.
 const PARTS_AT_ONCE: usize = 4;
+const MANIFESTS_AT_ONCE: usize = 8;
 
 /// The folder with all objects of a partition.
 pub fn folder(partition: &TopicIdPartitionEntry) -> String {
@@ -254,27 +255,35 @@ impl Objects {
         Ok(parse_manifest(key, &bytes))
     }
 
-    /// Whether a complete segment of the partition has records at or after an offset.
-    pub(crate) async fn has_records_from(
+    /// The key of a manifest of the partition whose segment has, or may have, records from an offset on.
+    pub(crate) async fn find_records_from(
         &self,
         partition: &TopicIdPartitionEntry,
         offset: i64,
-    ) -> Result<bool, Fault> {
+    ) -> Result<Option<String>, Fault> {
         let mut listed = self.list(&folder(partition)).await?;
-        listed.retain(|(key, _)| key.ends_with(MANIFEST));
+        listed.retain(|(key, _)| key.ends_with(MANIFEST) && parse_key(key).is_some());
         listed.sort_unstable();
         // The segments of different leaders overlap, so the last one need not end last.
-        for (key, _) in listed.iter().rev() {
-            match self.manifest(key).await {
-                Ok(Some(segment)) if segment.offsets.end <= offset => {}
-                Ok(None) if parse_key(key).is_none() => {}
+        let reads = listed.into_iter().rev().map(|(key, size)| async move {
+            match size {
+                0 => (Ok(None), key),
+                _ => (self.manifest(&key).await, key),
+            }
+        });
+        let mut reads = pin!(stream::iter(reads).buffered(MANIFESTS_AT_ONCE));
+        let mut is_last = true;
+        while let Some((read, key)) = reads.next().await {
+            match read {
+                Ok(Some(segment)) if segment.offsets.end <= offset => is_last = false,
+                Ok(None) if !is_last => {}
                 // A damaged manifest may have been adopted while it was intact.
-                Ok(_) => return Ok(true),
+                Ok(_) => return Ok(Some(key)),
                 Err(fault) if fault.is_loss() => {}
                 Err(fault) => return Err(fault),
             }
         }
-        Ok(false)
+        Ok(None)
     }
 
     /// The first batch of a segment with records from an offset on.
