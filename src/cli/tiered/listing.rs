@@ -14,6 +14,7 @@ use barnabas_tiered_storage::list::state::RemoteSegment;
 use barnabas_tiered_storage::owner::Owner;
 use barnabas_tool_support::output::print_error;
 
+const ROUND_OPTION: &str = "remote.log.manager.task.interval.ms";
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The time that brokers get for their work, besides the wait for their next round.
 const WORK_TIME: Duration = Duration::from_secs(60);
@@ -24,10 +25,10 @@ pub(super) async fn list_segments(
     owner: &Owner,
     plan: &[Adoption],
 ) -> Result<Duration, String> {
-    let round_ms = survey
-        .config
-        .remote_log_manager_task_interval_ms
-        .unsigned_abs();
+    let rounds = survey.cluster.broker_values(ROUND_OPTION).await?;
+    let of_file = survey.config.remote_log_manager_task_interval_ms;
+    let round_ms =
+        (rounds.iter().filter_map(|it| it.parse().ok())).fold(of_file.unsigned_abs(), u64::max);
     let patience = WORK_TIME + Duration::from_millis(round_ms.min(3_600_000));
     let cluster = &mut survey.cluster;
     // The leader of a tiered partition creates the list in its next round.
@@ -79,10 +80,10 @@ pub(super) async fn wait_for_leaders(
 ) -> Result<usize, String> {
     let newest = plan.iter().filter_map(|it| Some((name(it), it.newest()?)));
     let (mut waiting, deadline) = (BTreeMap::from_iter(newest), clock::now() + patience);
-    let mut overtaken = 0;
+    let (mut overtaken, mut ends) = (0, BTreeMap::new());
     while !waiting.is_empty() && clock::now() < deadline {
         clock::sleep(POLL_INTERVAL).await;
-        let ends = (cluster.ends(&Vec::from_iter(waiting.keys().cloned()))).await?;
+        ends = (cluster.ends(&Vec::from_iter(waiting.keys().cloned()))).await?;
         let has_end = |key: &Partition, it: &RemoteSegment| ends.get(key) >= Some(&it.offsets.end);
         // Records from before Kafka 0.11 have no epoch.
         waiting.retain(|key, it| !(has_end(key, it) && it.epochs.is_empty()));
@@ -102,6 +103,13 @@ pub(super) async fn wait_for_leaders(
                 ));
             }
         }
+    }
+    // Such a log may still continue, so nothing can be given up for it.
+    if let Some((topic, index)) = waiting.keys().find(|it| !ends.contains_key(it)) {
+        return Err(format!(
+            "the segments are listed, but {topic}-{index} has no leader that serves it. See the logs of its \
+             brokers, and repeat the command"
+        ));
     }
     for ((topic, index), segment) in &waiting {
         print_error(format_args!(
