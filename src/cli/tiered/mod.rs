@@ -138,6 +138,12 @@ async fn compare(args: &CompareArgs) -> Result<bool, String> {
         }
         sharing => problems.extend(sharing.map(|it| it.to_string())),
     }
+    if args.delete_unlisted && survey.is_wait_unknown {
+        problems.push(
+            "the cluster has moved, so a deletion needs the permission DescribeConfigs on the cluster"
+                .to_owned(),
+        );
+    }
     if args.execute && survey.is_read_only().await? {
         problems.push(format!("{READ_ONLY_OPTION} is true"));
     }

@@ -31,6 +31,8 @@ pub(super) struct Survey {
     pub(super) has_list: bool,
     /// Whether another cluster with the same id has used the store last.
     pub(super) is_behind: bool,
+    /// Whether the cluster has moved, and the client may not read how long its brokers wait after that.
+    pub(super) is_wait_unknown: bool,
     pub(super) logs: Logs,
     pub(super) topics: Vec<TopicReport>,
     pub(super) other_objects: Vec<String>,
@@ -73,11 +75,13 @@ impl Survey {
         let mut cluster = ClusterClient::connect(places, &config).await?;
         let owner = Owner::read(&objects).await;
         let owner = owner.map_err(|why| format!("{location} cannot be read: {why}"))?;
+        let mut is_wait_unknown = false;
         if owner.as_ref().is_some_and(|it| it.places.other.is_some()) {
             // The wait after a move lasts as long as any broker keeps it.
             let delays = cluster.broker_values(MOVE_DELAY_OPTION).await?;
-            if let Some(longest) = delays.iter().filter_map(|it| it.parse().ok()).max() {
-                config.remote_log_storage_move_delay_ms = longest;
+            match delays.iter().filter_map(|it| it.parse().ok()).max() {
+                Some(longest) => config.remote_log_storage_move_delay_ms = longest,
+                None => is_wait_unknown = true,
             }
         }
         let mut problems = Vec::new();
@@ -145,6 +149,7 @@ impl Survey {
             list,
             has_list,
             is_behind,
+            is_wait_unknown,
             logs,
             topics,
             other_objects: comparison.other_objects,
