@@ -8,7 +8,7 @@ use super::cluster::{ClusterClient, Logs, READ_ONLY_OPTION};
 use super::report::{Presence, TopicReport};
 use crate::cli::settings::{self, StartArgs};
 use barnabas_config::BrokerConfig;
-use barnabas_config::remote_store::URL_OPTION;
+use barnabas_config::remote_store::{StoreLocation, URL_OPTION};
 use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 use barnabas_tiered_storage::comparison::{Sizes, WholeList, compare};
 use barnabas_tiered_storage::list::state::RemoteSegment;
@@ -44,6 +44,27 @@ impl Survey {
     pub(super) async fn is_read_only(&mut self) -> Result<bool, String> {
         Ok(self.config.remote_log_storage_read_only
             || (self.cluster.broker_values(READ_ONLY_OPTION).await?).contains(&"true".to_owned()))
+    }
+
+    /// Describes the store of a broker, if it is another. A copy of a store has the same owner, so only the
+    /// URL tells them apart.
+    pub(super) async fn other_store_of_brokers(
+        &mut self,
+        places: &Places,
+    ) -> Result<Option<String>, String> {
+        if places.overrides.iter().any(|(name, _)| name == URL_OPTION) {
+            return Ok(None);
+        }
+        let urls = self.cluster.broker_values(URL_OPTION).await?;
+        let stores = urls.iter().filter_map(|it| StoreLocation::parse(it).ok());
+        let other = stores.map(|it| it.to_string()).find(|it| *it != self.store);
+        Ok(other.map(|other| {
+            format!(
+                "a broker uses {other}, and not {0}. Pass its file as --config, or confirm that both are one \
+                 store with --override {URL_OPTION}={0}",
+                self.store
+            )
+        }))
     }
 
     /// Why the cluster deletes nothing, although it is not behind the store.

@@ -34,6 +34,7 @@ pub(super) async fn run(args: &AdoptArgs, goal: Goal) -> Result<bool, String> {
         print(&describe_owner(&survey, &owner));
     }
     let mut problems = find_problems(&mut survey, &owner, &plan, goal).await?;
+    problems.extend(survey.other_store_of_brokers(&args.places).await?);
     if !args.give_up_newer_records && plan.iter().any(|it| it.replaced > 0) {
         problems.push(
             "a log has got records since the restore, so newer ones in the store cannot return. Restore \

@@ -434,6 +434,26 @@ fn an_adoption_that_producers_overtake_reports_no_success() {
 }
 
 #[test]
+fn a_copy_of_the_store_is_not_taken_over_for_brokers_that_use_the_original() {
+    skip_unless_barnabas!();
+    let (store, copy) = (Store::new(), Store::new());
+    let mut node = restored_node(&store);
+    expect_of(&node, REBUILD, 0, &[]);
+    node.restart();
+    copy_dir(&store.path(), &copy.path());
+    node.set_option(
+        "remote.log.storage.url",
+        &format!("file://{}", utf8(&copy.path())),
+    );
+    expect_of(
+        &node,
+        "tiered take-over --execute",
+        1,
+        &["a broker uses", utf8(&store.path())],
+    );
+}
+
+#[test]
 fn an_adoption_that_gives_up_one_log_waits_for_the_others() {
     skip_unless_barnabas!();
     let store = Store::new();
