@@ -32,6 +32,8 @@ pub(super) struct Adoption {
     pub(super) awaited: Vec<RemoteSegment>,
     /// The segments, listed or not, at whose offsets the log has other records.
     pub(super) replaced: usize,
+    /// The unlisted ones of these that hold no record of the log.
+    pub(super) abandoned: Vec<RemoteSegment>,
     /// The unlisted segments of a cluster that shares the store, unless the log should get them.
     pub(super) of_other_cluster: Vec<RemoteSegment>,
     /// The offsets at the start of the log whose records have left the store.
@@ -165,7 +167,7 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
         false => log.end,
     };
 
-    let (mut segments, mut replaced, mut last_batch) = (Vec::new(), 0, None);
+    let (mut segments, mut replaced, mut last_batch) = (Vec::new(), Vec::new(), None);
     for segment in found
         .segments
         .into_iter()
@@ -192,7 +194,7 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
         }
         match belongs {
             true => segments.push(segment),
-            false => replaced += 1,
+            false => replaced.push(segment),
         }
     }
     // A log that has gone on by itself cannot continue behind the store as well.
@@ -200,7 +202,10 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
         let end_of_epoch = log.epoch_ends.get(&segment.last_epoch());
         last_batch != Some(false) && end_of_epoch.is_none_or(|it| it.1 >= end)
     };
-    replaced += (segments.extract_if(.., |it| it.offsets.end > end && !can_follow(it))).count();
+    replaced.extend(segments.extract_if(.., |it| it.offsets.end > end && !can_follow(it)));
+    let replaced_count = replaced.len();
+    let overlaps = |a: &Range<i64>, b: &Range<i64>| a.start < b.end && b.start < a.end;
+    replaced.retain(|it| !unreadable.iter().any(|hole| overlaps(hole, &it.offsets)));
     segments.sort_by_key(|it| (it.offsets.start, it.offsets.end));
 
     let newer = Vec::from_iter(segments.iter().filter(|it| it.offsets.end > log.end));
@@ -228,7 +233,8 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
         log,
         segments,
         awaited,
-        replaced: replaced + passed.len(),
+        replaced: replaced_count + passed.len(),
+        abandoned: replaced,
         of_other_cluster: found.of_other_cluster,
     })
 }

@@ -91,8 +91,8 @@ pub(super) struct CompareArgs {
 pub(super) struct AdoptArgs {
     #[command(flatten)]
     places: Places,
-    /// Go on although a log has got records of its own in the place of newer ones in the store. If a
-    /// copy of the cluster shares the store, take-over deletes the segments that the copy has uploaded.
+    /// Go on although a log has got records of its own in the place of newer ones in the store. take-over
+    /// deletes their unlisted segments, and those that a copy of the cluster has uploaded to a shared store.
     #[arg(long)]
     give_up_newer_records: bool,
     /// Adopt the segments that a copy of the cluster has uploaded to a shared store, as after a restore.

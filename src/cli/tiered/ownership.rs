@@ -1,4 +1,4 @@
-//! Makes the cluster the owner of the store, and removes what a copy of it has uploaded.
+//! Makes the cluster the owner of the store, and removes the segments that the operator gives up.
 
 use std::time::Duration;
 
@@ -13,11 +13,11 @@ const REPLACE_ATTEMPTS: usize = 20;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Manifests come first, so that none describes a segment whose records are gone.
-pub(super) fn keys_of_other_cluster(plan: &[Adoption]) -> Vec<String> {
+fn keys_to_give_up(plan: &[Adoption]) -> Vec<String> {
     let mut keys = Vec::new();
     for suffix in objects::SUFFIXES.into_iter().rev() {
         for adoption in plan {
-            let segments = adoption.of_other_cluster.iter();
+            let segments = adoption.of_other_cluster.iter().chain(&adoption.abandoned);
             keys.extend(segments.map(|it| objects::key(&adoption.partition, it, suffix)));
         }
     }
@@ -25,12 +25,12 @@ pub(super) fn keys_of_other_cluster(plan: &[Adoption]) -> Vec<String> {
 }
 
 /// A later restore would otherwise adopt them as records of this cluster.
-pub(super) async fn delete_segments_of_other_cluster(
+pub(super) async fn delete_given_up_segments(
     survey: &mut Survey,
     former: &Owner,
     plan: &[Adoption],
 ) -> Result<(), String> {
-    let keys = keys_of_other_cluster(plan);
+    let keys = keys_to_give_up(plan);
     if !keys.is_empty() {
         read_owner_again(survey, former).await?;
         let deleted = survey.objects.delete(keys).await;

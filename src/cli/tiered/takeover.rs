@@ -4,7 +4,7 @@
 use super::adoption::{self, Adoption};
 use super::cluster::READ_ONLY_OPTION;
 use super::listing::{list_segments, wait_for_leaders};
-use super::ownership::{delete_segments_of_other_cluster, keys_of_other_cluster, take_over};
+use super::ownership::{delete_given_up_segments, take_over};
 use super::report::Presence;
 use super::survey::Survey;
 use super::{AdoptArgs, print};
@@ -42,7 +42,10 @@ pub(super) async fn run(args: &AdoptArgs, goal: Goal) -> Result<bool, String> {
                 .to_owned(),
         );
     }
-    if takes_over && !args.give_up_newer_records && !keys_of_other_cluster(&plan).is_empty() {
+    if takes_over
+        && !args.give_up_newer_records
+        && plan.iter().any(|it| !it.of_other_cluster.is_empty())
+    {
         problems.push(
             "the other cluster may have the only copy of its newer records in the store. If it is the one \
              to keep, take the store over for that cluster. Otherwise add --give-up-newer-records, or \
@@ -78,7 +81,7 @@ pub(super) async fn run(args: &AdoptArgs, goal: Goal) -> Result<bool, String> {
             }
         }
         if takes_over {
-            delete_segments_of_other_cluster(&mut survey, &owner, &plan).await?;
+            delete_given_up_segments(&mut survey, &owner, &plan).await?;
             take_over(&mut survey, &owner).await?;
             print(&format!("This cluster owns {} now.\n", survey.store));
         }
@@ -118,6 +121,10 @@ fn describe(adoption: &Adoption, goal: Goal) -> String {
         lines.push(format!(
             "leave {count} out, because the log has gone on with other records"
         ));
+    }
+    if !adoption.abandoned.is_empty() && goal == Goal::TakeOver {
+        let count = counted(adoption.abandoned.len(), "segment");
+        lines.push(format!("delete {count} of these from the store"));
     }
     if !adoption.of_other_cluster.is_empty() {
         let verb = if goal == Goal::TakeOver {

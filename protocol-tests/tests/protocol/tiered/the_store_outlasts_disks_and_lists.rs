@@ -515,7 +515,7 @@ fn records_that_a_restored_log_has_got_are_not_replaced_by_those_in_the_store() 
         &node,
         "tiered take-over --execute",
         1,
-        &["leave 9 segments out"],
+        &["leave 9 segments out", "delete 9 segments of these"],
     );
     expect_of(
         &node,
@@ -524,6 +524,7 @@ fn records_that_a_restored_log_has_got_are_not_replaced_by_those_in_the_store() 
         &[],
     );
     wait_for_offset(&mut client, EARLIEST_LOCAL, 12);
+    expect_of(&node, "tiered compare", 0, GOOD);
     for (offset, value) in (10..).zip(&values) {
         let records = fetch_some(&mut client, &fetch("t", offset))
             .records
