@@ -11,7 +11,7 @@ use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::layer::Context;
 
 use super::line::{Format, Line, Value};
-use super::summaries::{Summaries, subject_of};
+use super::summaries::Summaries;
 use barnabas_os::stderr::ImpatientStderr;
 use barnabas_os::{clock, node_threads};
 
@@ -74,16 +74,13 @@ impl NodeOutput {
     }
 
     /// Returns whether a line is written, after the summaries that precede it.
-    fn admit(&self, line: &Line) -> bool {
-        if line.level > Level::INFO
-            || subject_of(line).is_none()
-            || (self.0.has_debug_level)(line.logger)
-        {
+    fn admit(&self, line: &Line, place: &str) -> bool {
+        if line.level > Level::INFO || (self.0.has_debug_level)(line.logger) {
             return true;
         }
         let (mut pending, now) = (self.0.pending.lock(), clock::now());
         self.write_all(&pending.summaries.take_due(now));
-        let is_written = pending.summaries.admit(line, now);
+        let is_written = pending.summaries.admit(line, place, now);
         if !is_written && !pending.has_thread {
             // The log exists before the async runtime and after it. Without a thread, a later line
             // or the end of the process writes the summary.
@@ -145,7 +142,7 @@ impl<S: Subscriber> Layer<S> for NodeOutput {
             let id = Value::Literal(node.id.to_string());
             line.fields.push(("on_node", id));
         }
-        if self.admit(&line) {
+        if self.admit(&line, event.metadata().name()) {
             self.write_all(&[line]);
         }
     }

@@ -1,9 +1,10 @@
-//! Replaces a flood of lines about single partitions, topics, groups, files or causes with a summary.
+//! Replaces a flood of lines with a summary, so that no client can fill the log.
 //!
-//! A line is about such a subject if it has one of the fields in [`SUBJECTS`]. Of the lines with one
-//! message, the first ones of a period are written. The others are counted, and one line at the end of
-//! the period has their number and a few names. Lines with the field `data_at_risk` occur only once, so
-//! their summaries have all names.
+//! Of the lines of one kind, the first ones of a period are written. The others are counted, and one line at
+//! the end of the period has their number and a few names. Lines about a subject, which have one of the fields
+//! in [`SUBJECTS`], are of one kind if they have the same message; all others if they come from the same place
+//! in the code. Lines with the field `data_at_risk` occur only once, so their summaries have all names. The
+//! audit log has summaries of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -12,6 +13,7 @@ use tracing::Level;
 
 use super::line::{Line, Value};
 use barnabas_base::examples::{Examples, complete_lists};
+use barnabas_security::audit;
 
 const PERIOD: Duration = Duration::from_secs(5);
 
@@ -29,12 +31,16 @@ const SUBJECTS: [(&str, usize); 7] = [
     ("cause", 100),
 ];
 
+/// The lines of a period that are written for a place in the code whose lines have no subject.
+const OTHER_LINES_MAX: usize = 100;
+
 /// The current period of each kind of line.
 #[derive(Debug, Default)]
 pub(super) struct Summaries(BTreeMap<(Level, &'static str, String), Period>);
 
 #[derive(Debug)]
 struct Period {
+    message: String,
     end: Instant,
     written: usize,
     omitted: Examples,
@@ -43,7 +49,7 @@ struct Period {
 }
 
 /// The subject of a line, and the number of such lines that a period admits.
-pub(super) fn subject_of(line: &Line) -> Option<(&str, usize)> {
+fn subject_of(line: &Line) -> Option<(&str, usize)> {
     SUBJECTS.iter().find_map(|(subject, lines_max)| {
         let (_, value) = line.fields.iter().find(|(name, _)| name == subject)?;
         Some((value.as_str(), *lines_max))
@@ -52,12 +58,19 @@ pub(super) fn subject_of(line: &Line) -> Option<(&str, usize)> {
 
 impl Summaries {
     /// Returns whether a line is written. The periods that have ended must have been taken.
-    pub(super) fn admit(&mut self, line: &Line, now: Instant) -> bool {
-        let Some((subject, lines_max)) = subject_of(line) else {
-            return true;
+    pub(super) fn admit(&mut self, line: &Line, place: &str, now: Instant) -> bool {
+        let (kind, subject, lines_max) = match subject_of(line) {
+            Some((subject, lines_max)) => (&*line.message, subject, lines_max),
+            None if line.logger == audit::LOGGER => return true,
+            None => {
+                let peer = line.fields.iter().find(|(name, _)| *name == "peer");
+                let first = peer.or_else(|| line.fields.first());
+                (place, first.map_or("", |it| it.1.as_str()), OTHER_LINES_MAX)
+            }
         };
-        let kind = (line.level, line.logger, line.message.clone());
+        let kind = (line.level, line.logger, kind.to_owned());
         let period = self.0.entry(kind).or_insert_with(|| Period {
+            message: line.message.clone(),
             end: now + PERIOD,
             written: 0,
             omitted: Examples::default(),
@@ -85,7 +98,8 @@ impl Summaries {
         let ended = self.0.extract_if(.., |_, period| period.end <= now);
         let ended = ended.filter(|(_, period)| period.omitted.count() > 0);
         let mut summaries = Vec::new();
-        for ((level, logger, message), period) in ended {
+        for ((level, logger, _), period) in ended {
+            let message = &period.message;
             let lists = match period.at_risk.is_empty() {
                 true => vec![period.omitted.to_string()],
                 false => complete_lists(&period.at_risk),
@@ -127,9 +141,9 @@ mod tests {
     fn ten_thousand_partitions_give_ten_lines_and_a_summary() {
         let (mut summaries, now) = (Summaries::default(), clock::now());
         let moved = |index| line("moved", "partition", index);
-        let written = (0..10_000).filter(|index| summaries.admit(&moved(*index), now));
+        let written = (0..10_000).filter(|index| summaries.admit(&moved(*index), "", now));
         assert_eq!(written.count(), 10);
-        assert!(summaries.admit(&line("another message", "partition", 0), now));
+        assert!(summaries.admit(&line("another message", "partition", 0), "", now));
         assert_eq!(summaries.next_due(), Some(now + PERIOD));
         assert_eq!(summaries.take_due(now + PERIOD / 2), []);
 
@@ -139,7 +153,7 @@ mod tests {
         let expected = format!("[T] INFO summary: moved omitted=9990 names=\"{names}\" (a)\n");
         assert_eq!(due, [expected]);
         assert!(summaries.0.is_empty(), "nothing is kept of an ended period");
-        assert!(summaries.admit(&moved(0), now + PERIOD));
+        assert!(summaries.admit(&moved(0), "", now + PERIOD));
     }
 
     #[test]
@@ -149,7 +163,7 @@ mod tests {
             let mut lost = line("lost", "partition", index);
             lost.fields
                 .push(("data_at_risk", Value::Literal("true".to_owned())));
-            assert_eq!(summaries.admit(&lost, now), index < 10);
+            assert_eq!(summaries.admit(&lost, "", now), index < 10);
         }
         let lines = summaries.take_all(now);
         let names = lines
@@ -159,10 +173,24 @@ mod tests {
     }
 
     #[test]
-    fn few_lines_and_lines_without_a_subject_need_no_timer() {
+    fn few_lines_and_those_of_the_audit_log_need_no_timer() {
         let (mut summaries, now) = (Summaries::default(), clock::now());
-        assert!((0..1000).all(|index| summaries.admit(&line("closed", "peer", index), now)));
-        assert!((0..50).all(|index| summaries.admit(&line("begins", "group", index), now)));
+        let change = |index| Line {
+            logger: audit::LOGGER,
+            ..line("created", "resource", index)
+        };
+        assert!((0..1000).all(|index| summaries.admit(&change(index), "", now)));
+        assert!((0..50).all(|index| summaries.admit(&line("begins", "group", index), "", now)));
         assert_eq!(summaries.next_due(), None);
+    }
+
+    #[test]
+    fn lines_without_a_subject_are_limited_whatever_their_text() {
+        let (mut summaries, now) = (Summaries::default(), clock::now());
+        let asked = |index| line(&format!("asked for {index}"), "peer", index);
+        let written = (0..1000).filter(|index| summaries.admit(&asked(*index), "here", now));
+        assert_eq!(written.count(), 100);
+        assert!(summaries.admit(&asked(0), "there", now));
+        assert_eq!(summaries.take_all(now)[0].fields[0].1.as_str(), "900");
     }
 }
