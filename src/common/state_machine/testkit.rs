@@ -120,6 +120,11 @@ impl<M: Machine> Scenario<M> {
         self.advance_to(end);
     }
 
+    /// Sets the wall clock back, while the monotonic one goes on.
+    pub fn steps_back_ms(&mut self, millis: i64) {
+        self.now.wall_ms -= millis;
+    }
+
     /// Sets the jumps of the clock, which let no timer expire.
     pub fn jumps(&mut self, since_ms: fn(i64) -> i64) {
         self.now.jumps_since_ms = since_ms;

@@ -584,6 +584,10 @@ impl GroupScenario {
             .collect()
     }
 
+    pub(super) fn steps_back_ms(&mut self, millis: i64) {
+        self.scenario.steps_back_ms(millis);
+    }
+
     pub(super) fn sleeps(&mut self, span: Duration) {
         self.scenario.sleeps(span);
     }

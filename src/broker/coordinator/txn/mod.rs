@@ -61,6 +61,9 @@ pub struct TxnMachine {
     waiting: BTreeMap<Arc<str>, Vec<RequestId>>,
     /// The partitions that delay a prepared transaction, once its others have their marker.
     unmarked: BTreeMap<Arc<str>, Vec<TopicPartition>>,
+    /// The start of each open transaction, and the first check that has seen it. That bounds its age if the
+    /// wall clock steps back.
+    first_checks: BTreeMap<Arc<str>, (i64, Instant)>,
     timers: Timers<Deadline>,
     /// The markers of the transactions that an earlier coordinator has prepared.
     inherited: Vec<WriteMarkers>,
@@ -88,6 +91,7 @@ impl TxnMachine {
             ids: BTreeMap::new(),
             waiting: BTreeMap::new(),
             unmarked: BTreeMap::new(),
+            first_checks: BTreeMap::new(),
             timers: Timers::default(),
             inherited: Vec::new(),
         }
@@ -216,15 +220,19 @@ impl TxnMachine {
     }
 
     fn abort_timed_out(&mut self, step: &mut Step) {
-        let open = self
-            .ids
-            .iter()
-            .filter(|(_, it)| it.stored.state == TxnState::Ongoing);
-        let has_open = open.clone().next().is_some();
-        let late = open
-            .filter(|(_, it)| step.now.age_ms(it.stored.started_ms) > it.stored.timeout_ms.into());
-        let late = late.map(|(id, _)| id.clone()).collect();
-        if has_open {
+        let (earlier, mut late) = (std::mem::take(&mut self.first_checks), Vec::new());
+        for (id, TxnMetadata { stored }) in &self.ids {
+            if stored.state != TxnState::Ongoing {
+                continue;
+            }
+            let same = earlier.get(id).filter(|it| it.0 == stored.started_ms);
+            let first_check = same.map_or(step.now.instant, |it| it.1);
+            let seen_ms = (step.now.instant - first_check).as_millis();
+            let age_ms = (step.now.age_ms(stored.started_ms)).max(seen_ms.try_into().unwrap_or(0));
+            late.extend((age_ms > stored.timeout_ms.into()).then(|| id.clone()));
+            (self.first_checks).insert(id.clone(), (stored.started_ms, first_check));
+        }
+        if !self.first_checks.is_empty() {
             self.schedule_checks(step.now);
         }
         self.abort_each(step, late);

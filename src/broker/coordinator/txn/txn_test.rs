@@ -402,6 +402,17 @@ fn an_unused_id_expires_and_leaves_no_timer() {
 }
 
 #[test]
+fn a_transaction_times_out_although_the_wall_clock_has_stepped_back() {
+    let (mut story, ann) = story(2);
+    story.adds(ann, 0, ByLeader).unwrap();
+    story.steps_back_ms(3_600_000);
+    story.sleeps(secs(30));
+    assert_eq!(story.state(), Some("Ongoing"));
+    story.sleeps(secs(11));
+    assert_eq!(story.marks().marker.commit, ABORT);
+}
+
+#[test]
 fn jumps_of_the_clock_count_for_the_timeout_and_the_expiry() {
     let (mut story, ann) = story(2);
     story.adds(ann, 0, ByLeader).unwrap();

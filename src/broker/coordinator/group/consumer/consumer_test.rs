@@ -540,6 +540,19 @@ fn new_topics_match_a_regex_within_ten_seconds() {
 }
 
 #[test]
+fn a_new_topic_matches_a_regex_although_the_wall_clock_has_stepped_back() {
+    let mut group = new_group();
+    group.sends_heartbeat(join_by_regex("ann", "t.*"));
+    group.resolves_regexes();
+    group.consumer_heartbeats("ann", 1);
+    group.steps_back_ms(3_600_000);
+    group.grow_topic("t2", 1);
+    group.consumer_heartbeats("ann", 2);
+    assert!(group.resolves_regexes());
+    assert_eq!(group.consumer_heartbeats("ann", 2), "3 = t:0,1,2,3 t2:0");
+}
+
+#[test]
 fn an_unused_regex_is_removed() {
     let mut group = new_group();
     group.grow_topic("u", 1);

@@ -410,11 +410,13 @@ fn regexes_to_resolve(group: &ConsumerGroup, inputs: &DecisionInputs<'_>) -> Opt
     if inputs.known.is_resolving {
         return None;
     }
+    // A negative age shows that the wall clock has stepped back, and counts as old.
+    let age_ms = |at_ms| inputs.now.wall_ms.saturating_sub(at_ms);
     let all = || group.subscribed_regexes().cloned();
     let new: Vec<_> = all().filter(|p| !group.regexes.contains_key(p)).collect();
     if !new.is_empty() {
         let last = inputs.known.resolved.map(|(_, at_ms)| at_ms);
-        let is_soon = |at_ms: i64| inputs.now.wall_ms.saturating_sub(at_ms) < NEW_REGEX_INTERVAL_MS;
+        let is_soon = |at_ms| (0..NEW_REGEX_INTERVAL_MS).contains(&age_ms(at_ms));
         return (!last.is_some_and(is_soon)).then_some(new);
     }
     let written = group.regexes.values();
@@ -422,9 +424,9 @@ fn regexes_to_resolve(group: &ConsumerGroup, inputs: &DecisionInputs<'_>) -> Opt
         .map(|resolved| (resolved.version, resolved.timestamp_ms))
         .chain(inputs.known.resolved)
         .max()?;
-    let age_ms = inputs.now.wall_ms.saturating_sub(at_ms);
-    let is_stale = version < inputs.view.version && age_ms > REGEX_REFRESH_INTERVAL_MS;
-    (is_stale || age_ms > inputs.config.regex_refresh_ms).then(|| all().collect())
+    let is_older = |limit_ms| !(0..=limit_ms).contains(&age_ms(at_ms));
+    let is_stale = version < inputs.view.version && is_older(REGEX_REFRESH_INTERVAL_MS);
+    (is_stale || age_ms(at_ms) > inputs.config.regex_refresh_ms).then(|| all().collect())
 }
 
 /// Computes a new target assignment if one is due, and moves the member one step towards its
