@@ -254,7 +254,7 @@ fn check_records(
 fn inflated_bytes_max(header: &BatchHeader, context: &ValidationContext<'_>) -> u64 {
     let config = context.config;
     if config.compact || required_compression(header, context).is_some() {
-        loaded_bytes_max(config)
+        loaded_bytes_max(context)
     } else if config.node_bytes / 4 <= ZSTD_WINDOW_BYTES_MAX {
         config.node_bytes / 4
     } else {
@@ -263,8 +263,17 @@ fn inflated_bytes_max(header: &BatchHeader, context: &ValidationContext<'_>) -> 
 }
 
 /// Recompression and compaction keep up to four copies of all records of a batch.
-fn loaded_bytes_max(config: &LogConfig) -> u64 {
-    config.inflated_bytes_max.min(config.node_bytes / 16)
+fn loaded_bytes_max(context: &ValidationContext<'_>) -> u64 {
+    let config = context.config;
+    let of_node = match context.origin {
+        // A coordinator has had these records in memory already.
+        AppendOrigin::Coordinator => u64::MAX,
+        // A topic that allows a large batch allows it compressed as well.
+        AppendOrigin::Client | AppendOrigin::Replication => {
+            (config.max_message_bytes as u64).clamp(config.node_bytes / 16, config.node_bytes / 8)
+        }
+    };
+    config.inflated_bytes_max.min(of_node)
 }
 
 /// The invalid records of a batch, collected while all records are checked.
@@ -446,7 +455,7 @@ fn recompress(
         log_append_time_ms = context.now_ms;
         builder = builder.log_append_time(context.now_ms);
     }
-    let records = Records::decompress(batch, loaded_bytes_max(context.config))
+    let records = Records::decompress(batch, loaded_bytes_max(context))
         .map_err(|bad| context.unreadable(bad))?;
     for (delta, record) in (0i32..).zip(records.iter()) {
         let record = record.map_err(|bad| context.unreadable(bad))?;

@@ -323,6 +323,35 @@ fn large_decompressed_batches_are_rejected_if_they_are_loaded_into_memory() {
 }
 
 #[test]
+fn a_small_node_loads_what_the_topic_allows_and_all_records_of_a_coordinator() {
+    let mut builder = builder().compression(Compression::from(Codec::Zstd));
+    builder.append(NOW, Some(b"k"), Some(&vec![0; 2_000_000]), &[]);
+    let bytes = Bytes::from(builder.build().unwrap());
+    for (node_mb, max_message_mb, origin, is_valid) in [
+        (20, 1, AppendOrigin::Client, false),
+        (20, 3, AppendOrigin::Client, true),
+        (10, 3, AppendOrigin::Client, false),
+        (10, 1, AppendOrigin::Coordinator, true),
+    ] {
+        let config = LogConfig {
+            compact: true,
+            node_bytes: node_mb * 1_000_000,
+            max_message_bytes: max_message_mb * 1_000_000,
+            ..default()
+        };
+        let context = ValidationContext {
+            origin,
+            ..context(&config)
+        };
+        assert_eq!(
+            validate_batch(&bytes, &context).is_ok(),
+            is_valid,
+            "{node_mb} {max_message_mb}"
+        );
+    }
+}
+
+#[test]
 fn batches_are_recompressed_with_the_codec_of_the_topic() {
     let config = |codec| LogConfig {
         compression: Some(Compression::from(codec)),
