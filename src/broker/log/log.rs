@@ -36,6 +36,9 @@ use barnabas_protocol::records::batch::{Batch, BatchHeader};
 use barnabas_protocol::records::control::ControlRecord;
 use barnabas_protocol::records::record::Records;
 
+/// By default, Java's producer retries a batch for two minutes, and librdkafka for five.
+const SILENCE_MIN_MS: i64 = 30 * 60_000;
+
 /// The largest size of a control batch that is parsed as a transaction marker.
 const MARKER_BYTES_MAX: u64 = 1 << 16;
 
@@ -255,6 +258,18 @@ impl Log {
             .remove_idle_since(now_ms.saturating_sub(after_ms), aged);
         let oldest_ms = self.producers.oldest_idle_timestamp(aged)?;
         Some(oldest_ms.saturating_add(after_ms))
+    }
+
+    /// Notes the progress of the log, for [`Self::forget_silent_producers`].
+    pub fn check_producers(&mut self, now_ms: i64) {
+        let (end, deadline) = (self.log_end_offset(), now_ms - SILENCE_MIN_MS);
+        self.producers.record_check((now_ms, end), deadline);
+    }
+
+    /// Removes the producers whose last write is so long ago that none of them still retries it. One
+    /// that returns goes on with its next sequence, as after its expiry.
+    pub fn forget_silent_producers(&mut self, now_ms: i64) {
+        self.producers.remove_silent_since(now_ms - SILENCE_MIN_MS);
     }
 
     /// Starts to verify that the transaction of a batch includes this partition. Returns `None`

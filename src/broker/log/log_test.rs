@@ -274,6 +274,29 @@ fn after_a_clean_stop_only_a_retry_of_the_last_batch_is_recognized() {
 }
 
 #[test]
+fn only_producers_that_were_silent_for_half_an_hour_are_forgotten_early() {
+    const MINUTE: i64 = 60_000;
+    let dir = TempDir::new();
+    let mut log = open_crashed(dir.path(), LogConfig::default());
+    let remembered_at = |log: &mut Log, minute| {
+        log.check_producers(NOW + minute * MINUTE);
+        log.forget_silent_producers(NOW + minute * MINUTE);
+        let mut ids = Vec::from_iter(log.active_producers().iter().map(|it| it.producer_id));
+        ids.sort_unstable();
+        ids
+    };
+    // All records have timestamps from 1970, and producer 3 has an open transaction.
+    (1..=3).for_each(|id| _ = append(&mut log, &producer_batch(id, 0, 1, id == 3)));
+    assert_eq!(remembered_at(&mut log, 0), [1, 2, 3]);
+    append(&mut log, &producer_batch(2, 1, 1, false));
+    assert_eq!(remembered_at(&mut log, 29), [1, 2, 3]);
+    assert_eq!(remembered_at(&mut log, 30), [2, 3]);
+    assert_eq!(remembered_at(&mut log, 58), [2, 3]);
+    assert_eq!(remembered_at(&mut log, 59), [3]);
+    assert!(!append(&mut log, &producer_batch(1, 1, 1, false)).is_duplicate);
+}
+
+#[test]
 fn a_deleted_segment_is_not_taken_for_one_without_aborted_transactions() {
     let dir = TempDir::new();
     let config = LogConfig {

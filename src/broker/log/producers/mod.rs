@@ -237,6 +237,8 @@ pub(crate) struct Producers {
     open_txns: BTreeMap<i64, i64>,
     verifications: FastMap<i64, Verification>,
     next_guard: u64,
+    /// The times of recent checks with the log end offset at each, oldest first.
+    checks: Vec<(i64, i64)>,
 }
 
 impl Producers {
@@ -365,6 +367,31 @@ impl Producers {
             .retain(|_, one| one.idle_since(aged).is_none_or(|ms| ms > deadline));
         self.verifications
             .retain(|_, one| aged(one.timestamp, None) > deadline);
+        if self.by_id.len() < self.by_id.capacity() / 4 {
+            self.by_id.shrink_to_fit();
+        }
+    }
+
+    /// Notes where the log ends now, and keeps one earlier note that is at least as old as `deadline`.
+    pub(crate) fn record_check(&mut self, (now_ms, log_end): (i64, i64), deadline: i64) {
+        let old = self.checks.partition_point(|it| it.0 <= deadline);
+        self.checks.drain(..old.saturating_sub(1));
+        let spacing = (now_ms - deadline) / 8;
+        if (self.checks.last()).is_none_or(|it| it.0 + spacing <= now_ms) {
+            self.checks.push((now_ms, log_end));
+        }
+    }
+
+    /// Removes the producers that have written nothing since `deadline`. The timestamp of a record proves
+    /// nothing, since a client may copy old ones, so the offsets of earlier checks decide.
+    pub(crate) fn remove_silent_since(&mut self, deadline: i64) {
+        let old = self.checks.iter().take_while(|it| it.0 <= deadline);
+        let below = old.last().map_or(i64::MIN, |it| it.1);
+        self.remove_idle_since(deadline, |broker_ms, offset: Option<i64>| match offset {
+            Some(offset) if offset < below => i64::MIN,
+            Some(_) => i64::MAX,
+            None => broker_ms,
+        });
     }
 
     /// The time of the last activity of the producer or verification that expires next.

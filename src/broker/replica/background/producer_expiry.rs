@@ -1,8 +1,8 @@
 //! Removes the state of producers that have not written for `producer.id.expiration.ms`. Checks are
 //! at least `producer.id.expiration.check.interval.ms` apart (UnifiedLog.producerExpireCheck).
 //!
-//! A timer per partition expires together with its first producer. Partitions without producer
-//! state have no timer.
+//! A node that is short of memory also forgets producers that have been silent for half an hour, so that
+//! finished jobs make room for living clients. Partitions without producer state have no timer.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,14 +11,23 @@ use crate::changed_partitions::WallClockMs;
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
 use crate::partition::config::duration_from_ms;
-use barnabas_os::clock;
 use barnabas_os::tasks::Tasks;
+use barnabas_os::{clock, memory};
+
+/// The longest time between two checks of a partition with producers. They show since when each is silent.
+const CHECK_INTERVAL_MAX_MS: i64 = 10 * 60_000;
 
 impl Partition {
-    /// Returns the wall-clock time in milliseconds at which the next producer expires.
+    /// Returns the wall-clock time in milliseconds of the next check.
     pub(super) fn expire_producers(&self, now_ms: WallClockMs) -> Option<WallClockMs> {
         self.with_log(|log| {
+            log.check_producers(now_ms);
+            let node_bytes = usize::try_from(log.config().node_bytes).unwrap_or(usize::MAX);
+            if memory::is_scarce(memory::used(), node_bytes) {
+                log.forget_silent_producers(now_ms);
+            }
             let next_ms = log.expire_producers(now_ms);
+            let next_ms = next_ms.map(|it| it.min(now_ms + CHECK_INTERVAL_MAX_MS));
             // The flag changes while the log is locked, so that the next append schedules the
             // expiry again.
             self.is_producer_expiry_scheduled
@@ -51,6 +60,31 @@ mod tests {
     use barnabas_log::rejection::{ProducerFault, RejectionReason};
     use barnabas_log::testkit::{batch, producer_batch};
     use barnabas_os::testkit::TempDir;
+
+    #[tokio::test]
+    async fn only_a_node_that_is_short_of_memory_forgets_silent_producers() {
+        // Other systems report no memory.
+        let has_measurement = memory::measure() > 0;
+        for (node_bytes, left) in [(u64::MAX, 1), (1, usize::from(!has_measurement))] {
+            let dir = TempDir::new();
+            let config = LogConfig {
+                node_bytes,
+                timestamp_before_max_ms: i64::MAX,
+                ..LogConfig::default()
+            };
+            let partition = leader(&dir, config);
+            let records = producer_batch(7, 0, 1, false);
+            (partition
+                .append(records, TransactionVerification::NotRequired, true)
+                .await)
+                .unwrap();
+            let mut next_ms = Some(2000);
+            for _ in 0..4 {
+                next_ms = partition.expire_producers(next_ms.unwrap());
+            }
+            assert_eq!(partition.with_log(|log| log.active_producers()).len(), left);
+        }
+    }
 
     #[tokio::test]
     async fn expiry_is_scheduled_only_while_there_are_producers() {
