@@ -111,6 +111,11 @@ impl BrokerConfig {
             .map(Cow::Owned)
     }
 
+    /// Whether an option was set, even if to its default.
+    pub fn is_set(&self, name: &str) -> bool {
+        self.given.get(name).is_some()
+    }
+
     /// The value of an option as text; `None` if it is null or secret, or if the name is unknown.
     pub fn value_text(&self, name: &str) -> Option<String> {
         let key = key::find(BROKER_KEYS, name).filter(|key| !key.is_sensitive())?;

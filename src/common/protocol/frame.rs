@@ -81,9 +81,19 @@ impl FrameBuffer {
         let is_produce = size > COPIED_FRAME_BYTES_MAX && bytes.starts_with(&PRODUCE_API_KEY);
         if is_produce || size > SHARED_BUFFER_FRAME_BYTES_MAX {
             self.buffer.advance(SIZE_LEN);
-            return self.buffer.split_to(size).freeze();
+            let frame = self.buffer.split_to(size).freeze();
+            if self.buffer.capacity() == 0 {
+                // An empty rest would keep the memory of the frame.
+                self.buffer = BytesMut::new();
+            }
+            return frame;
         }
-        let frame = Bytes::copy_from_slice(bytes);
+        self.copy_frame(size)
+    }
+
+    /// Like [`Self::remove_frame`], but the frame never keeps the read buffer in memory.
+    pub fn copy_frame(&mut self, size: usize) -> Bytes {
+        let frame = Bytes::copy_from_slice(&self.buffer[SIZE_LEN..SIZE_LEN + size]);
         self.discard(SIZE_LEN + size);
         frame
     }
@@ -134,7 +144,7 @@ impl FrameBuffer {
         if self.missing_large_frame_bytes().is_some() || self.buffer.capacity() == len {
             return None;
         }
-        Some(self.move_to_exact_buffer())
+        Some(self.move_to_buffer_of(len))
     }
 
     /// The memory of the buffer, from the next frame on.
@@ -142,17 +152,25 @@ impl FrameBuffer {
         self.buffer.capacity()
     }
 
-    /// Like [`Self::release_buffer`], also for a large frame, if the buffer has room for several reads.
-    pub fn shrink(&mut self) -> Option<BytesMut> {
-        (self.buffer.capacity() > 2 * READ_BYTES_MAX).then(|| self.move_to_exact_buffer())
+    /// The memory that stays after [`Self::release_buffer`].
+    pub fn kept_bytes(&self) -> usize {
+        match self.missing_large_frame_bytes() {
+            Some(_) => self.buffer.capacity(),
+            None => self.buffer.len(),
+        }
     }
 
-    fn move_to_exact_buffer(&mut self) -> BytesMut {
-        let kept = if self.buffer.is_empty() {
-            BytesMut::new()
-        } else {
-            BytesMut::from(&self.buffer[..])
-        };
+    /// Moves an incomplete large frame to a buffer for exactly so many of its bytes, or for those that have
+    /// arrived. Returns the former buffer, if it was another.
+    pub fn fit_large_frame(&mut self, bytes: usize) -> Option<BytesMut> {
+        let capacity = self.buffer.len().max(SIZE_LEN + bytes);
+        (self.missing_large_frame_bytes().is_some() && self.buffer.capacity() != capacity)
+            .then(|| self.move_to_buffer_of(capacity))
+    }
+
+    fn move_to_buffer_of(&mut self, capacity: usize) -> BytesMut {
+        let mut kept = BytesMut::with_capacity(capacity);
+        kept.extend_from_slice(&self.buffer);
         let mut buffer = std::mem::replace(&mut self.buffer, kept);
         buffer.clear();
         buffer
@@ -300,6 +318,21 @@ mod tests {
         let frame = frames.next_frame(size).unwrap().unwrap();
         assert!(read.contains(&frame.as_ptr()));
         assert!(frame == bytes);
+    }
+
+    #[test]
+    fn a_frame_in_a_fitting_buffer_leaves_nothing_behind() {
+        let mut frames = FrameBuffer::default();
+        frames.replace_buffer(BytesMut::with_capacity(1 << 20));
+        frames
+            .writable_space()
+            .put_slice(&100_000_u32.to_be_bytes());
+        assert_eq!(frames.kept_bytes(), 1 << 20);
+        assert!(frames.fit_large_frame(100_000).is_some());
+        assert!(frames.fit_large_frame(100_000).is_none());
+        assert_eq!(frames.kept_bytes(), 100_004);
+        frames.writable_space().put_slice(&[0; 100_000]);
+        assert!(frames.remove_frame(100_000).is_unique());
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use super::frame::SIZE_LEN;
 use super::header::RequestPrefix;
 use super::text::STRING_BYTES_MAX;
 use barnabas_base::varint;
@@ -25,6 +26,27 @@ pub(super) fn first_request(
     let prefix = RequestPrefix::parse(frame)?;
     let is_known = prefix.api_key == api_key && versions.contains(&prefix.api_version);
     is_known.then(|| (prefix, &frame[RequestPrefix::LEN..]))
+}
+
+/// The beginning of a request whose frame may be incomplete.
+pub struct RequestStart<'a> {
+    pub prefix: RequestPrefix,
+    pub client_id: Option<&'a str>,
+    pub(super) rest: &'a [u8],
+}
+
+impl<'a> RequestStart<'a> {
+    /// `received` begins with the size of the frame.
+    pub fn read(received: &'a [u8]) -> Option<Self> {
+        let frame = received.get(SIZE_LEN..)?;
+        let prefix = RequestPrefix::parse(frame)?;
+        let mut fields = Fields::new(&frame[RequestPrefix::LEN..], false);
+        Some(Self {
+            prefix,
+            client_id: fields.string()?,
+            rest: fields.rest,
+        })
+    }
 }
 
 /// Each method returns `None` if the field does not have the simple form.

@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 use super::frame::SIZE_LEN;
 use super::header::RequestPrefix;
 use super::produce::{FLEXIBLE_SINCE, TOPIC_IDS_SINCE};
-use super::simple_fields::{Fields, RequestedTopic, first_request};
+use super::simple_fields::{Fields, RequestStart, RequestedTopic, first_request};
 
 /// The versions whose fields this file knows.
 const VERSIONS: RangeInclusive<i16> = 3..=13;
@@ -91,6 +91,20 @@ impl<'a> ProduceTarget<'a> {
     }
 }
 
+/// The first partition of any Produce request, which is known long before its records have arrived.
+pub fn first_partition<'a>(start: &RequestStart<'a>) -> Option<(RequestedTopic<'a>, i32)> {
+    let version = start.prefix.api_version;
+    (start.prefix.api_key == PRODUCE_KEY && VERSIONS.contains(&version)).then_some(())?;
+    let mut fields = Fields::new(start.rest, version >= FLEXIBLE_SINCE);
+    fields.no_tags()?;
+    let _transactional_id = fields.string()?;
+    let _acks_and_timeout: [u8; 6] = fields.array()?;
+    fields.length().filter(|topics| *topics > 0)?;
+    let topic = fields.topic(version >= TOPIC_IDS_SINCE)?;
+    fields.length().filter(|partitions| *partitions > 0)?;
+    Some((topic, i32::from_be_bytes(fields.array()?)))
+}
+
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
@@ -144,6 +158,19 @@ mod tests {
                 assert_eq!(records_in(&received), [(1, &b"a"[..]), (2, b"bc")]);
             }
             assert_eq!(records_in(&frame(version, 3, &transactional)), []);
+        }
+    }
+
+    #[test]
+    fn the_first_partition_is_known_before_the_frame_is_complete() {
+        for version in VERSIONS {
+            let mut request = request_for(version, 7, &[0; 100]);
+            request.topic_data.extend_from_within(..);
+            let request = request.with_transactional_id(Some(Default::default()));
+            let bytes = frame(version, 1, &request);
+            let index_in = |len| Some(first_partition(&RequestStart::read(&bytes[..len])?)?.1);
+            let found = Vec::from_iter((0..100).map(index_in));
+            assert!(found.is_sorted() && found[99] == Some(7), "{found:?}");
         }
     }
 

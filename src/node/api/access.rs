@@ -11,7 +11,7 @@
 
 use kafka_protocol::messages::GroupId;
 
-use super::context::NodeContext;
+use super::context::{NodeContext, NodeServices};
 use barnabas_coordinator::group::requests::TopicFilter;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::{AclIndex, Operation, Requester, Resource};
@@ -26,6 +26,17 @@ const OPERATIONS_OMITTED: i32 = i32::MIN;
 const NOT_LOADED: ErrorCode = ErrorCode::UnknownServerError;
 const NOT_LOADED_MESSAGE: &str =
     "This controller has not loaded the ACLs yet, and serves only the principals in super.users.";
+
+impl NodeServices {
+    /// Whether a client has the permission of a node. The decision is not logged.
+    pub(crate) fn may_act_as_node(&self, session: &Session) -> bool {
+        self.authorizer.as_deref().is_none_or(|authorizer| {
+            let action = action(session, Operation::ClusterAction, Resource::Cluster);
+            let acls = &self.metadata.borrow().image.acls;
+            authorizer.decide(Some(acls), action).is_ok()
+        })
+    }
+}
 
 impl NodeContext {
     /// Whether the client may execute an operation. Without an authorizer it may execute all. A

@@ -1,30 +1,22 @@
-//! Starts a request once the memory that it will need is free, whatever its API.
+//! Starts a large request once the memory that it will need is free, whatever its API.
 
-use std::sync::Arc;
-use std::time::Duration;
-
-use futures_util::FutureExt;
-
-use super::activity::RequestWatcher;
 use super::context::NodeContext;
 use super::serve::ReplyFuture;
-use barnabas_net::memory_pool::MemoryPool;
+use barnabas_net::memory_account::{Holder, Purpose};
 use barnabas_net::{CloseConnection, EncodedReply};
-use barnabas_os::clock;
 use barnabas_os::per_worker::WorkerRef;
 
 /// A request that needs no more than this starts at once.
-pub(crate) const UNCOUNTED_BYTES: usize = 64 << 10;
-/// The usual `request.timeout.ms`, after which nobody waits for the response.
-const WAIT_MAX: Duration = Duration::from_secs(30);
+pub(crate) const UNRESERVED_BYTES: usize = 64 << 10;
 
 /// The memory that a large request needs.
 pub(crate) struct Demand {
-    pub(crate) pool: Arc<MemoryPool>,
+    pub(crate) holder: Holder,
     pub(crate) bytes: usize,
 }
 
-/// Keeps the memory until the response is encoded. From then on, its connection counts the response.
+/// Keeps the memory until the handler returns. From then on, the connection counts the response, or what
+/// the request keeps while it waits.
 #[inline]
 pub(crate) fn admit(
     demand: Option<Demand>,
@@ -38,42 +30,29 @@ pub(crate) fn admit(
 }
 
 async fn admit_large(
-    Demand { pool, bytes }: Demand,
+    Demand { holder, bytes }: Demand,
     mut context: NodeContext,
     start: Box<dyn FnOnce(NodeContext) -> ReplyFuture + Send>,
 ) -> Result<EncodedReply, CloseConnection> {
-    let mut reservation = pool.try_reserve(bytes, &context.session);
-    if reservation.is_none() {
-        reservation = tokio::select! {
-            biased;
-            () = context.node.shutdown.stopped() => None,
-            reservation = pool.reserve(bytes, &context.session) => Some(reservation),
-            () = clock::sleep(WAIT_MAX) => None,
-        };
+    // The allocator needs more than the sum of the sizes, and returns memory late.
+    let bytes = bytes + bytes / 2;
+    let mut reservation = context.node.budgets.memory.reservation(holder);
+    if !reservation.try_grow(bytes, Purpose::Execution) {
+        let grown = reservation.grow(bytes, &context.session, || Purpose::Execution);
+        if context
+            .node
+            .shutdown
+            .until_stopped(Box::pin(grown))
+            .await
+            .is_none()
+        {
+            return Err(CloseConnection {
+                cause: "the node stops while the request waits for memory".to_owned(),
+                client_id: context.client_id,
+            });
+        }
         // The client may have lost a permission meanwhile.
         context.metadata = WorkerRef::new(context.node.metadata.borrow().clone());
     }
-    if reservation.is_none() {
-        let api = context.api_name;
-        let cause = format!(
-            "the {api} request needs {bytes} bytes of memory, which other requests keep (node.memory.bytes)"
-        );
-        if let Some(watcher) = RequestWatcher::begin(&context) {
-            watcher.record_close(&cause);
-        }
-        return Err(CloseConnection {
-            cause,
-            client_id: context.client_id,
-        });
-    }
-    Ok(match start(context).await? {
-        EncodedReply::Pending {
-            response,
-            allows_pipelining,
-        } => EncodedReply::Pending {
-            response: Box::pin(response.inspect(move |_| drop(reservation))),
-            allows_pipelining,
-        },
-        ended @ (EncodedReply::Now(_) | EncodedReply::NoResponse) => ended,
-    })
+    start(context).await
 }

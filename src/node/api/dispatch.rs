@@ -8,7 +8,7 @@ use tracing::{Level, enabled};
 
 use super::activity;
 use super::admin::loggers::REQUEST_LOG_TARGET;
-use super::admission::{Demand, UNCOUNTED_BYTES, admit};
+use super::admission::{Demand, UNRESERVED_BYTES, admit};
 use super::context::{NodeContext, NodeServices, RequestContext};
 use super::controller::{ControllerContext, ControllerServices, RequestOrigin};
 use super::data::simple_fetch::fetch_immediately;
@@ -20,6 +20,7 @@ use super::throttle::ClientThrottle;
 use super::versions;
 use super::workers::{BrokerHandles, WorkerServices};
 use barnabas_base::logging::debug;
+use barnabas_net::memory_account::Holder;
 use barnabas_net::{CloseConnection, EncodedReply, Received, Replies};
 use barnabas_os::per_worker::WorkerRef;
 use barnabas_protocol::header::{self, RequestPrefix};
@@ -315,7 +316,7 @@ fn check_body(
         body,
         ctx.node.budgets.limits.one_request_of_node,
     )?;
-    let demand = (estimate.bytes > UNCOUNTED_BYTES).then(|| demand(ctx, api, body, estimate));
+    let demand = (estimate.bytes > UNRESERVED_BYTES).then(|| demand(ctx, api, body, estimate));
     Ok((estimate.bytes, demand.transpose()?))
 }
 
@@ -331,15 +332,16 @@ fn demand(
         && (estimate.has_known_tags || (ctx.version < 15 && matches!(body, [0..0x80, ..])));
     let is_of_node = (is_of_follower || api.is_between_nodes(ctx.session.kind, ctx.version))
         && ctx.may_quietly(Operation::ClusterAction, Resource::Cluster);
-    let pool = match is_of_node {
-        true => &ctx.node.budgets.of_nodes,
-        false if estimate.bytes > ctx.node.budgets.limits.one_request => {
+    let budgets = &ctx.node.budgets;
+    let holder = match is_of_node {
+        true => Holder::NODES,
+        false if estimate.bytes > budgets.limits.one_request => {
             return Err(BadRequest::TooCostly);
         }
-        false => &ctx.node.budgets.of_clients,
+        false => budgets.memory.holder_of(&ctx.session),
     };
     Ok(Demand {
-        pool: pool.clone(),
+        holder,
         bytes: estimate.bytes,
     })
 }

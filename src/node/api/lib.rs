@@ -29,6 +29,7 @@
 //! - `summary`: what a request has cost.
 //! - `stats`: counts requests for metrics.
 //! - `activity`: clients, refusals and rebalances, for the console.
+//! - `route`: how soon a request gets memory while that is tight.
 //! - `response_errors`: where responses have their error codes.
 //! - `context`: the parts of the broker that handlers use.
 //! - `workers`: references to them for each thread.
@@ -64,6 +65,7 @@ mod local_client;
 mod private;
 mod refusals;
 mod response_errors;
+mod route;
 mod security;
 mod serve;
 mod service;

@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
     GetTelemetrySubscriptionsRequest, HeartbeatRequest, LeaveGroupRequest,
     ListConfigResourcesRequest, ListGroupsRequest, ListTransactionsRequest, OffsetDeleteRequest,
     PushTelemetryRequest, RemoveRaftVoterRequest, RenewDelegationTokenRequest,
-    SaslAuthenticateRequest, SaslHandshakeRequest, ShareGroupHeartbeatRequest, SyncGroupRequest,
+    SaslAuthenticateRequest, SaslHandshakeRequest, ShareGroupHeartbeatRequest,
     UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
 use kafka_protocol::protocol::Request;
@@ -62,7 +62,6 @@ refusals! {
     SaslAuthenticateRequest with error_message;
     SaslHandshakeRequest;
     ShareGroupHeartbeatRequest with specific_error_message;
-    SyncGroupRequest;
     UnregisterBrokerRequest with error_message;
     UpdateFeaturesRequest with error_message;
 }

@@ -63,6 +63,12 @@ pub(crate) trait Refuse {
     fn is_replication(&self) -> bool {
         false
     }
+
+    /// The memory that the request keeps while its response is pending, if that is less than it needs
+    /// for its execution.
+    fn kept_bytes(&self) -> Option<usize> {
+        None
+    }
 }
 
 /// A request whose header was decoded; the body is checked, but not decoded yet.
@@ -107,6 +113,9 @@ where
     let reply = match decoded {
         Ok(request) => {
             execution.summary.is_replication = request.is_replication();
+            if let Some(bytes) = request.kept_bytes() {
+                execution.kept_bytes = bytes.try_into().unwrap_or(u32::MAX);
+            }
             let mut handling = pin!(handler(context.into(), request.clone()));
             let handled = poll_fn(|cx| execution.poll(handling.as_mut(), cx)).await;
             handled.unwrap_or_else(|refusal| refuse(&*request, version, &refusal))
@@ -136,6 +145,7 @@ pub(crate) struct Execution {
     version: i16,
     correlation_id: i32,
     response_bytes_max: u32,
+    kept_bytes: u32,
     client_id: Option<StrBytes>,
     throttle: Option<Arc<ClientThrottle>>,
     meter: Option<RequestMeter>,
@@ -171,6 +181,7 @@ impl Execution {
             version: context.version,
             correlation_id: call.correlation_id,
             response_bytes_max: context.node.budgets.limits.one_response,
+            kept_bytes: context.estimated_bytes,
             client_id: context.client_id.clone(),
             throttle: context.throttle.clone(),
             summary: RequestSummary {
@@ -205,6 +216,7 @@ impl Execution {
         };
         self.waits();
         Ok(EncodedReply::Pending {
+            kept_bytes: self.kept_bytes,
             response: Box::pin(async move {
                 let response = poll_fn(|cx| self.poll(response.as_mut(), cx)).await;
                 self.end(Some(&mut Some(response)))

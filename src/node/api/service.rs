@@ -11,11 +11,13 @@ use super::definition::{Api, Interceptor, find_api};
 use super::dispatch::{
     call_broker, call_broker_immediately, call_controlled_broker, call_controller,
 };
+use super::route::find_route;
 use super::serve::{self, ReplyFuture};
 use super::workers::BrokerHandles;
 use barnabas_client::LocalController;
 use barnabas_net::activity::Activity;
-use barnabas_net::{Received, Replies, Service};
+use barnabas_net::memory_account::MemoryAccount;
+use barnabas_net::{Received, Replies, Route, Service};
 use barnabas_protocol::chunk::Chunks;
 use barnabas_protocol::error::Refusal;
 use barnabas_protocol::header::{self, RequestPrefix};
@@ -55,6 +57,11 @@ impl ApiDispatcher {
         Self { apis, role }
     }
 
+    /// The memory of the requests of this role.
+    pub fn memory(&self) -> Arc<MemoryAccount> {
+        self.node().budgets.memory.clone()
+    }
+
     fn node(&self) -> &NodeServices {
         match &self.role {
             Role::Broker(broker) | Role::ControlledBroker(broker, _) => &broker.services().node,
@@ -74,6 +81,14 @@ impl Service for ApiDispatcher {
 
     fn activity(&self) -> Option<&Activity> {
         Some(&self.node().activity)
+    }
+
+    fn route(&self, session: &Arc<Session>, received: &[u8]) -> Route {
+        let broker = match &self.role {
+            Role::Broker(it) | Role::ControlledBroker(it, _) => Some(&**it.services().broker),
+            Role::Controller(_) => None,
+        };
+        find_route(self.apis, (self.node(), broker), session, received)
     }
 
     fn call(&self, session: &Arc<Session>, frame: Bytes) -> ReplyFuture {

@@ -1,5 +1,5 @@
 //! The limits that all connections of a node share: `queued.max.request.bytes`,
-//! `queued.max.requests`, and the pools for large frames, responses and logins.
+//! `queued.max.requests`, and the memory of requests and of logins.
 //!
 //! A connection reserves all bytes of a request frame at once, and may do so while any are free.
 //! The last reservation can exceed the budget, so even the largest frame fits the smallest budget
@@ -10,8 +10,10 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
+use super::frame_memory::FrameMemory;
+use super::login_memory::LoginMemory;
+use super::memory_account::MemoryAccount;
 use super::memory_limits::MemoryLimits;
-use super::memory_pool::{MemoryPool, Reservation};
 use barnabas_os::per_worker;
 
 /// The memory and the number of requests that the connections of a node may use together.
@@ -22,9 +24,8 @@ pub struct RequestBudget {
     bytes_returned: Notify,
     /// `None` if there are enough for all workers: a permit is held only while a worker executes.
     request_permits: Option<Semaphore>,
-    pub(super) frames: Arc<MemoryPool>,
-    pub(super) responses: Arc<MemoryPool>,
-    pub(super) logins: Arc<MemoryPool>,
+    pub(super) memory: Arc<MemoryAccount>,
+    pub(super) logins: LoginMemory,
 }
 
 /// The bytes that a request frame occupies in the budget; dropping this value frees them.
@@ -33,20 +34,24 @@ pub(super) struct ReservedBytes {
     /// `None` without a limit.
     budget: Option<Arc<RequestBudget>>,
     bytes: i64,
-    /// Set once much of a large frame has arrived.
-    pub(super) in_pool: Option<Reservation>,
+    /// Set for a frame that arrives in parts, and for all while memory is tight.
+    pub(super) memory: Option<Box<FrameMemory>>,
 }
 
 impl RequestBudget {
     /// Creates a budget; `max_bytes` of 0 or less means no limit.
-    pub fn new(max_bytes: i64, max_requests: i32, memory: MemoryLimits) -> Arc<Self> {
+    pub fn new(
+        max_bytes: i64,
+        max_requests: i32,
+        limits: MemoryLimits,
+        memory: Arc<MemoryAccount>,
+    ) -> Arc<Self> {
         let requests = usize::try_from(max_requests).unwrap_or(1).max(1);
         Arc::new(Self {
             free_bytes: (max_bytes > 0).then(|| AtomicI64::new(max_bytes)),
             bytes_returned: Notify::new(),
-            frames: MemoryPool::new("a frame", memory.frames),
-            responses: MemoryPool::new("unsent responses", memory.responses),
-            logins: MemoryPool::new("a login", memory.logins),
+            memory,
+            logins: LoginMemory::new(limits.logins),
             request_permits: (requests < per_worker::worker_count())
                 .then(|| Semaphore::new(requests)),
         })
@@ -64,7 +69,7 @@ impl RequestBudget {
         Some(ReservedBytes {
             budget: self.free_bytes.is_some().then(|| Arc::clone(self)),
             bytes: frame_bytes,
-            in_pool: None,
+            memory: None,
         })
     }
 
@@ -91,6 +96,13 @@ impl RequestBudget {
     }
 }
 
+impl ReservedBytes {
+    /// The bytes that the frame has in the account of memory.
+    pub(super) fn in_account(&self) -> usize {
+        (self.memory.as_ref()).map_or(0, |it| it.reservation.bytes())
+    }
+}
+
 impl Drop for ReservedBytes {
     fn drop(&mut self) {
         if let Some(budget) = &self.budget
@@ -110,7 +122,12 @@ mod tests {
 
     #[tokio::test]
     async fn the_last_reservation_may_exceed_the_budget_and_the_next_waits() {
-        let budget = RequestBudget::new(100, 1, MemoryLimits::within(1 << 30));
+        let budget = RequestBudget::new(
+            100,
+            1,
+            MemoryLimits::within(1 << 30),
+            MemoryAccount::new(1 << 30),
+        );
         let small = budget.try_reserve(99).unwrap();
         let large = budget.try_reserve(5000).unwrap();
         assert!(budget.try_reserve(1).is_none());
@@ -126,7 +143,12 @@ mod tests {
     #[tokio::test]
     async fn without_a_limit_every_reservation_succeeds() {
         for none in [-1, 0] {
-            let budget = RequestBudget::new(none, 1, MemoryLimits::within(1 << 30));
+            let budget = RequestBudget::new(
+                none,
+                1,
+                MemoryLimits::within(1 << 30),
+                MemoryAccount::new(1 << 30),
+            );
             let _first = budget.try_reserve(usize::MAX >> 1).unwrap();
             let _second = budget.try_reserve(usize::MAX >> 1).unwrap();
             budget.wait_for_free_bytes().await;

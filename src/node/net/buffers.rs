@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use bytes::BytesMut;
 
 /// The size of a read buffer. Larger frames need a buffer of their own.
-const BUFFER_BYTES: usize = 512 << 10;
+pub(super) const BUFFER_BYTES: usize = 512 << 10;
 
 thread_local! {
     static SPARE_BUFFER: RefCell<Option<BytesMut>> = const { RefCell::new(None) };

@@ -8,12 +8,12 @@ use std::collections::VecDeque;
 use std::io;
 use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use tokio::task::coop;
 
 use super::activity::RefusedClient;
@@ -21,12 +21,13 @@ use super::authenticate::{
     self, Admission, Authentication, LimitedSession, Login, LoginFailure, Renewal,
 };
 use super::budget::{RequestBudget, ReservedBytes};
-use super::buffers::return_read_buffer;
 use super::failed_login::{FailedLogin, Stage};
+use super::frame_memory::{ArrivingFrame, SMALL_FRAME_BYTES, UNCOUNTED_BYTES, take_frame};
 use super::handshake::{self, HandshakeError};
-use super::memory_pool::Reservation;
-use super::receive::{Socket, describe_bad_frame, read_available, release_buffer};
+use super::memory_account::KeptMemory;
+use super::receive::{Socket, describe_bad_frame, fit_buffer, read_available, release_buffer};
 use super::registry::ConnectionGuard;
+use super::stall::{StallWatch, close_stalled};
 use super::stats::ListenerStats;
 use super::transport::Transport;
 use super::{CloseConnection, EncodedReply, Received, Service};
@@ -38,7 +39,7 @@ use barnabas_os::net::TcpStream;
 use barnabas_os::tasks::Tasks;
 use barnabas_os::{clock, wake_ups};
 use barnabas_protocol::chunk::{Chunk, Chunks};
-use barnabas_protocol::frame::{BadFrame, FrameBuffer};
+use barnabas_protocol::frame::{BadFrame, FrameBuffer, SIZE_LEN};
 use barnabas_security::session::Session;
 
 const LOGGER: &str = "barnabas::net::connection";
@@ -47,10 +48,10 @@ const LOGGER: &str = "barnabas::net::connection";
 /// Without this limit, many small requests could fill the memory with large responses.
 const UNSENT_BYTES_MAX: usize = 1 << 20;
 
-/// A connection may keep this much of a frame, and of responses, outside the pools of the node.
-const UNCOUNTED_BYTES: usize = 128 << 10;
+/// The memory of any waiting request, besides its content.
+const WAITING_REQUEST_BYTES: usize = 2 << 10;
 
-const FRAME_LIMITS: &str = "socket.request.max.bytes, and 1/8 of node.memory.bytes";
+const FRAME_LIMITS: &str = "socket.request.max.bytes, within node.memory.bytes";
 
 /// Consecutive responses up to this size are copied into one buffer and sent together.
 const SMALL_RESPONSE_BYTES: usize = 1 << 10;
@@ -76,6 +77,8 @@ enum EndReason {
     ClosedByServer(CloseConnection),
     /// The client has failed to log in, or its session has expired. That is logged already.
     NotAuthenticated,
+    /// The client has stopped reading in the middle of a response, so no further one can be sent.
+    Stalled(CloseConnection),
     /// The node is stopping and has sent all pending responses.
     ServerStopped,
 }
@@ -198,7 +201,9 @@ pub(super) async fn serve_connection(
     session: Arc<Session>,
     context: Arc<ListenerContext>,
 ) {
+    let account = &context.budget.memory;
     let mut connection = Connection {
+        kept: KeptMemory::new(account.clone(), account.holder_of(&session)),
         guard,
         transport: Transport::Plain,
         session,
@@ -215,6 +220,9 @@ pub(super) async fn serve_connection(
     if is_secured && !Box::pin(connection.identify_client()).await {
         return;
     }
+    if is_secured {
+        connection.kept.holder = connection.kept.account().holder_of(&connection.session);
+    }
     connection.guard.set_session(&connection.session);
     loop {
         if let Err(end) = connection.process_events().await {
@@ -224,6 +232,7 @@ pub(super) async fn serve_connection(
                 EndReason::ServerStopped => connection.guard.set_watches_exit(false),
                 EndReason::Disconnected(_)
                 | EndReason::ClosedByServer(_)
+                | EndReason::Stalled(_)
                 | EndReason::NotAuthenticated => connection.guard.deny_exit(),
             }
             if connection.owes_responses() || matches!(end, EndReason::NotAuthenticated) {
@@ -238,7 +247,8 @@ pub(super) async fn serve_connection(
 fn log_end(session: &Session, end: &EndReason) {
     let Session { listener, peer, .. } = session;
     match end {
-        EndReason::ClosedByServer(CloseConnection { cause, client_id }) => {
+        EndReason::ClosedByServer(CloseConnection { cause, client_id })
+        | EndReason::Stalled(CloseConnection { cause, client_id }) => {
             let client = client_id.as_ref().map_or("unknown", |id| id.as_str());
             warn!(%listener, %peer, client, cause, "connection closed");
         }
@@ -270,13 +280,17 @@ struct Connection {
     responses: VecDeque<EncodedReply>,
     /// The total size in memory of the ready responses that are not sent yet.
     unsent_bytes: usize,
+    /// All that the connection holds without a reservation, as of its last wait.
+    kept: KeptMemory,
 }
 
 /// A request whose handler waits, for example for the controller. It keeps its bytes in the budget,
 /// but does not count for `queued.max.requests`: requests that it waits for may need a permit.
 struct ExecutingRequest {
     reply: BoxFuture<'static, Result<EncodedReply, CloseConnection>>,
-    _reserved: ReservedBytes,
+    reserved: ReservedBytes,
+    /// The memory of its frame, which may be the whole read buffer.
+    frame_bytes: usize,
 }
 
 enum NextFrame {
@@ -306,7 +320,7 @@ impl Connection {
             }
             EndReason::NotAuthenticated => {}
             // A client that only connects and leaves has not failed to log in.
-            EndReason::Disconnected(_) | EndReason::ServerStopped => {
+            EndReason::Disconnected(_) | EndReason::Stalled(_) | EndReason::ServerStopped => {
                 log_end(&self.session, &end);
                 return false;
             }
@@ -439,10 +453,10 @@ impl Connection {
         if self.responses.is_empty() {
             self.responses.shrink_to(IDLE_QUEUE_CAPACITY);
         }
+        self.count_kept(0);
         if self.session.read_pause.is_set() && !self.owes_responses() {
             return Box::pin(self.pause_reading()).await;
         }
-        let _unsent = self.charge_unsent(0);
         if let Some(size) = refused {
             release_buffer(&mut self.frames);
             return Box::pin(self.wait_for_budget(size)).await;
@@ -463,34 +477,18 @@ impl Connection {
         let Some(mut reserved) = taken.or_else(|| self.context.budget.try_reserve(size)) else {
             return Ok(NextFrame::OverBudget(size));
         };
-        let Some(frame) = self.frames.complete_frame(size) else {
-            if size > UNCOUNTED_BYTES && reserved.in_pool.is_none() {
-                // A size alone takes nothing from other connections.
-                let is_under_way = self.frames.received().len() > UNCOUNTED_BYTES / 2;
-                if is_under_way {
-                    let bytes = size.max(self.frames.capacity());
-                    reserved.in_pool = self.context.budget.frames.try_reserve(bytes, &self.session);
-                }
-                if reserved.in_pool.is_none() {
-                    if let Some(buffer) = self.frames.shrink() {
-                        return_read_buffer(buffer);
-                    }
-                    self.reserved_bytes = Some(reserved);
-                    return Ok(match is_under_way {
-                        true => NextFrame::OverBudget(size),
-                        false => NextFrame::Incomplete,
-                    });
-                }
+        let is_complete = self.frames.has_frame(size);
+        if !is_complete || self.kept.account().is_tight() {
+            let has_memory = self.reserve_frame(size, &mut reserved);
+            if !is_complete || !has_memory {
+                self.reserved_bytes = Some(reserved);
+                return Ok(match has_memory {
+                    true => NextFrame::Incomplete,
+                    false => NextFrame::OverBudget(size),
+                });
             }
-            if let Some(in_pool) = &mut reserved.in_pool
-                && self.frames.received().len() > size / 2
-            {
-                in_pool.extend_once();
-            }
-            self.frames.reserve_for(size);
-            self.reserved_bytes = Some(reserved);
-            return Ok(NextFrame::Incomplete);
-        };
+        }
+        let frame = self.frames.complete_frame(size).unwrap_or_default();
         Ok(
             match self.session_limit.as_ref().map(|it| it.admit(frame)) {
                 None | Some(Admission::Execute) => NextFrame::Complete(size, reserved),
@@ -499,6 +497,26 @@ impl Connection {
                 }
             },
         )
+    }
+
+    /// Gets the memory for the next read of a frame, or for its execution. Returns false if that has to wait.
+    fn reserve_frame(&mut self, size: usize, reserved: &mut ReservedBytes) -> bool {
+        let frame = ArrivingFrame {
+            service: &*self.context.service,
+            session: &self.session,
+            received: self.frames.received(),
+            size,
+        };
+        let is_complete = self.frames.has_frame(size);
+        // A size alone takes nothing from other connections.
+        let is_under_way = is_complete || frame.received.len() >= SIZE_LEN + SMALL_FRAME_BYTES;
+        let has_memory = !is_under_way || frame.try_reserve(&mut reserved.memory, &self.kept);
+        if !is_under_way || !has_memory || self.kept.account().is_tight() {
+            fit_buffer(&mut self.frames, reserved.in_account());
+        } else if !is_complete {
+            self.frames.reserve_for(size);
+        }
+        has_memory
     }
 
     /// Executes the next request as far as possible without waiting, and perhaps some after it.
@@ -515,7 +533,7 @@ impl Connection {
         {
             return Ok(count);
         }
-        let frame = self.frames.remove_frame(size);
+        let (frame, frame_bytes) = take_frame(&mut self.frames, size, self.kept.account());
         let mut reply = self.context.service.call(&self.session, frame);
         let finished = (&mut reply).now_or_never();
         drop(permit);
@@ -524,7 +542,8 @@ impl Connection {
             None => {
                 self.executing = Some(Box::new(ExecutingRequest {
                     reply,
-                    _reserved: taken,
+                    reserved: taken,
+                    frame_bytes,
                 }))
             }
         }
@@ -549,11 +568,29 @@ impl Connection {
         push_reply(&mut self.responses, &mut self.unsent_bytes, reply);
     }
 
-    /// Counts the queued responses and `more` bytes while the connection waits.
-    fn charge_unsent(&self, more: usize) -> Option<Reservation> {
-        let bytes = self.unsent_bytes + more;
-        (bytes > UNCOUNTED_BYTES && self.session.end.is_protected.get().is_none())
-            .then(|| self.context.budget.responses.charge(bytes, &self.session))
+    /// Counts what the connection keeps during its next wait, and `more` bytes. Returns all that it holds.
+    fn count_kept(&mut self, more: usize) -> usize {
+        let mut reserved = self
+            .reserved_bytes
+            .as_ref()
+            .map_or(0, ReservedBytes::in_account);
+        let input = self
+            .frames
+            .kept_bytes()
+            .saturating_sub(reserved + UNCOUNTED_BYTES);
+        let mut kept = input + self.unsent_bytes + more;
+        if let Some(request) = &self.executing {
+            let of_frame = request.reserved.in_account();
+            kept += WAITING_REQUEST_BYTES + request.frame_bytes.saturating_sub(of_frame);
+            reserved += of_frame;
+        }
+        for reply in &self.responses {
+            if let EncodedReply::Pending { kept_bytes, .. } = reply {
+                kept += WAITING_REQUEST_BYTES + *kept_bytes as usize;
+            }
+        }
+        self.kept.set(kept);
+        kept + reserved
     }
 
     fn owes_responses(&self) -> bool {
@@ -614,7 +651,8 @@ impl Connection {
     /// Sends all chunks, however slowly the client reads. Once the node stops, the client has only
     /// [`FINAL_WRITE_TIMEOUT`] left.
     async fn write_until_stopped(&mut self, mut chunks: Chunks) -> Result<(), EndReason> {
-        let _unsent = self.charge_unsent(bytes_in_memory(&chunks));
+        let held = self.count_kept(bytes_in_memory(&chunks));
+        let (account, has_handler) = (&self.context.budget.memory, self.executing.is_some());
         let (guard, tasks) = (&self.guard, &self.context.tasks);
         let stop_timeout = async {
             tasks.stopped().await;
@@ -622,24 +660,27 @@ impl Connection {
         };
         // A waiting handler may hold what other connections need, so it must not wait for this client.
         let finish_handler = async {
-            let mut _unsent = None;
             if let Some(request) = &mut self.executing {
                 let reply = (&mut request.reply).await;
-                if let Ok(EncodedReply::Now(chunks)) = &reply
-                    && bytes_in_memory(chunks) > UNCOUNTED_BYTES
-                {
-                    _unsent = Some(
-                        self.context
-                            .budget
-                            .responses
-                            .charge(bytes_in_memory(chunks), &self.session),
-                    );
+                if let Ok(EncodedReply::Now(chunks)) = &reply {
+                    self.kept.add(bytes_in_memory(chunks));
                 }
                 request.reply = Box::pin(std::future::ready(reply));
             }
             std::future::pending().await
         };
-        let progress = || guard.record_activity();
+        let has_progressed = AtomicBool::new(false);
+        let progress = || {
+            has_progressed.store(true, Ordering::Relaxed);
+            guard.record_activity();
+        };
+        // A response that the handler adds is not known yet.
+        let may_stall = (held > UNCOUNTED_BYTES || has_handler)
+            && self.session.end.is_protected.get().is_none();
+        let stall = async {
+            StallWatch::default().wait(account, &has_progressed).await;
+            close_stalled(account, held, "unsent responses")
+        };
         let began = clock::stopwatch_nanos();
         tokio::select! {
             biased;
@@ -648,6 +689,7 @@ impl Connection {
                 Ok(written?)
             }
             () = stop_timeout => Err(EndReason::ServerStopped),
+            close = stall, if may_stall => Err(EndReason::Stalled(close)),
             never = finish_handler => never,
         }
     }
@@ -660,6 +702,20 @@ impl Connection {
         let reads_ahead = !may_read
             && self.session.end.is_input_watched()
             && self.frames.received().len() < READ_AHEAD_BYTES;
+        let account = self.kept.account();
+        let memory = self
+            .reserved_bytes
+            .as_mut()
+            .and_then(|it| it.memory.as_mut());
+        let reserved = memory.as_ref().map_or(0, |it| it.reservation.bytes());
+        // The account may fill up during the wait.
+        let limit = move |received| match account.is_tight() {
+            true => reserved.saturating_sub(received) + SIZE_LEN + SMALL_FRAME_BYTES,
+            false => usize::MAX,
+        };
+        let may_stall = may_read && self.session.end.is_protected.get().is_none();
+        let stall = (memory.filter(|_| may_stall))
+            .map(|it| Box::pin(it.watch.wait(account, &it.has_progressed)));
         tokio::select! {
             biased;
             response = first_pending(&mut self.responses) => {
@@ -670,6 +726,7 @@ impl Connection {
                 self.guard.stream(),
                 &mut self.transport,
                 &mut self.frames,
+                limit,
             ), if may_read || reads_ahead => {
                 if read? == 0 {
                     self.session.end.report_end_of_input();
@@ -678,7 +735,13 @@ impl Connection {
                         return Err(EndReason::Disconnected(None));
                     }
                 }
+                if let Some(memory) = self.reserved_bytes.as_mut().and_then(|it| it.memory.as_mut()) {
+                    *memory.has_progressed.get_mut() = true;
+                }
                 self.guard.record_activity();
+            }
+            Some(()) = OptionFuture::from(stall) => {
+                return Err(close_stalled(self.kept.account(), reserved, "a frame").into());
             }
             () = self.context.tasks.stopped(), if !stopping => {}
         }
@@ -688,10 +751,24 @@ impl Connection {
     /// Waits until the request budget has free bytes or a response is ready, without reading.
     async fn wait_for_budget(&mut self, size: usize) -> Result<(), EndReason> {
         let budget = &self.context.budget;
+        let frame = ArrivingFrame {
+            service: &*self.context.service,
+            session: &self.session,
+            received: self.frames.received(),
+            size,
+        };
         let available = async {
-            match &mut self.reserved_bytes {
-                Some(reserved) => {
-                    reserved.in_pool = Some(budget.frames.reserve(size, &self.session).await)
+            match self
+                .reserved_bytes
+                .as_mut()
+                .and_then(|it| it.memory.as_mut())
+            {
+                Some(memory) => {
+                    let purpose = || frame.purpose();
+                    (memory
+                        .reservation
+                        .grow(memory.wanted, frame.session, purpose))
+                    .await
                 }
                 None => budget.wait_for_free_bytes().await,
             }
@@ -726,7 +803,9 @@ impl Connection {
         let is_refused = match end {
             EndReason::ClosedByServer(_) | EndReason::NotAuthenticated => true,
             EndReason::Disconnected(None) => false,
-            EndReason::Disconnected(Some(_)) | EndReason::ServerStopped => return,
+            EndReason::Disconnected(Some(_)) | EndReason::Stalled(_) | EndReason::ServerStopped => {
+                return;
+            }
         };
         release_buffer(&mut self.frames);
         (self.frames, self.reserved_bytes) = (FrameBuffer::default(), None);
@@ -737,7 +816,7 @@ impl Connection {
                 Ok(false) => {}
                 Err(end) => return log_end(&self.session, &end),
             }
-            let _unsent = self.charge_unsent(0);
+            self.count_kept(0);
             let completed = tokio::select! {
                 biased;
                 response = first_pending(&mut self.responses) => {
@@ -754,6 +833,7 @@ impl Connection {
                 }
             }
         }
+        self.kept.set(0);
         if is_refused {
             self.transport.announce_end(self.guard.stream());
             close_after_client(self.guard.stream(), &self.context.tasks).await;

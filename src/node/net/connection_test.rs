@@ -4,6 +4,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::*;
 use crate::activity::Activity;
 use crate::limits::ConnectionLimits;
+use crate::memory_account::MemoryAccount;
 use crate::memory_limits::MemoryLimits;
 use crate::registry::{AcceptingListener, Connections};
 use barnabas_os::net::connected_sockets;
@@ -30,6 +31,7 @@ impl Service for EchoService {
         let later = |answer| EncodedReply::Pending {
             response: answer,
             allows_pipelining: true,
+            kept_bytes: 0,
         };
         if frame == "wait" {
             return Box::pin(async {
@@ -161,7 +163,12 @@ async fn register_in(
 pub(crate) fn listener_context() -> Arc<ListenerContext> {
     Arc::new(ListenerContext {
         service: Arc::new(EchoService),
-        budget: RequestBudget::new(-1, 1, MemoryLimits::within(1 << 30)),
+        budget: RequestBudget::new(
+            -1,
+            1,
+            MemoryLimits::within(1 << 30),
+            MemoryAccount::new(1 << 30),
+        ),
         queued_responses_max: 64,
         tasks: Tasks::new(),
         tls: None,

@@ -10,9 +10,12 @@
 //! - `authenticate`: the SASL login of a connection.
 //! - `failed_login`: counts and logs a failed authentication, also for the HTTP ports.
 //! - `receive`: reads frames.
-//! - `budget`: the memory and the number of requests that all connections share.
-//! - `memory_limits`: the shares in the memory of a node.
-//! - `memory_pool`: hands out one such share.
+//! - `budget`: the limits of Kafka's options that all connections share.
+//! - `memory_limits`: the most memory for one frame, request or response.
+//! - `memory_account`: counts the memory of all requests and responses, and queues those that need more.
+//! - `frame_memory`: reserves it for a frame.
+//! - `stall`: notices a client that keeps it without progress.
+//! - `login_memory`: the memory of unfinished logins.
 //! - `buffers`: one read buffer for each thread.
 //! - `transport`: sends and receives with or without TLS.
 //! - `writer`: sends responses, also from files.
@@ -29,14 +32,17 @@ pub mod budget;
 mod buffers;
 mod connection;
 pub mod failed_login;
+mod frame_memory;
 mod handshake;
 mod limits;
 pub mod listener;
+mod login_memory;
+pub mod memory_account;
 pub mod memory_limits;
-pub mod memory_pool;
 mod receive;
 pub mod registry;
 mod send;
+mod stall;
 pub mod stats;
 mod tls;
 mod tls_buffer;
@@ -71,6 +77,12 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
+    /// Where a request goes, as far as the first bytes of its frame show. This is asked only while
+    /// memory is tight.
+    fn route(&self, _: &Arc<Session>, _received: &[u8]) -> Route {
+        Route::Usual
+    }
+
     /// Executes one request. The connection's next request starts only after this future completes.
     /// While it waits, responses to earlier requests are sent.
     /// A slow response is returned as [`EncodedReply::Pending`] and may finish later.
@@ -88,6 +100,18 @@ pub trait Service: Send + Sync + 'static {
 
     /// The error response to a request, without executing it; `None` if it has no response.
     fn refuse(&self, frame: Bytes, refusal: &Refusal) -> Option<Chunks>;
+}
+
+/// What decides how soon a request gets memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Route {
+    Usual,
+    /// Another node replicates, or takes part in the quorum.
+    OfNode,
+    /// A write to a directory whose disk is slow.
+    ToSlowDisk,
+    /// Any other request while a disk is slow.
+    BesideSlowDisk,
 }
 
 /// The bytes that have arrived on a connection, starting with the size of a frame.
@@ -111,6 +135,8 @@ pub enum EncodedReply {
     Pending {
         response: BoxFuture<'static, Result<Chunks, CloseConnection>>,
         allows_pipelining: bool,
+        /// The memory that the request keeps meanwhile.
+        kept_bytes: u32,
     },
     /// The client expects no response (a Produce request with acks=0).
     NoResponse,

@@ -1,4 +1,4 @@
-//! Divides the memory of a node among the things that clients can make it keep. docs/reference/limits.md has the table.
+//! The most memory that one frame, request or response may take. docs/reference/limits.md has the table.
 
 use barnabas_config::BrokerConfig;
 use barnabas_os::memory;
@@ -7,6 +7,8 @@ use barnabas_protocol::layout::DEFAULT_BYTES_MAX;
 const REQUEST_BYTES_MIN: usize = 1 << 20;
 /// A commit of 600,000 partitions fits.
 const DEFAULT_REQUEST_BYTES_MAX: usize = DEFAULT_BYTES_MAX / 2;
+/// The room in a request for all that is not its largest batch.
+const BATCH_OVERHEAD_BYTES: usize = 1 << 20;
 const LOGINS_BYTES: usize = 8 << 20;
 /// So many of the largest messages of logins fit.
 const LOGIN_MESSAGES: usize = 16;
@@ -15,26 +17,25 @@ const LOGIN_MESSAGES: usize = 16;
 #[derive(Clone, Copy, Debug)]
 pub struct MemoryLimits {
     pub one_frame: usize,
-    pub(crate) frames: usize,
     pub one_request: usize,
     /// A follower cannot shorten its Fetch, so no option lowers this limit.
     pub one_request_of_node: usize,
-    pub requests: usize,
     pub one_response: u32,
-    pub(crate) responses: usize,
     pub(crate) logins: usize,
     pub fetch_sessions: usize,
 }
 
 impl MemoryLimits {
     pub fn of(config: &BrokerConfig) -> Self {
-        let mut limits = Self::within(memory::of_node(config.node_memory_bytes));
-        limits.one_frame = limits
-            .one_frame
-            .min(config.socket_request_max_bytes.try_into().unwrap_or(0));
+        let node = memory::of_node(config.node_memory_bytes);
+        let mut limits = Self::within(node);
+        // A frame takes more than its size while its buffer grows.
+        let asked = asked_frame_bytes(config).min(node / 5 * 2);
+        let of_socket = config.socket_request_max_bytes.try_into().unwrap_or(0);
+        limits.one_frame = limits.one_frame.max(asked).min(of_socket);
         let login_message = usize::try_from(config.sasl_server_max_receive_size).unwrap_or(0);
         let logins = login_message.saturating_mul(LOGIN_MESSAGES);
-        limits.logins = limits.logins.max(logins.min(limits.frames));
+        limits.logins = limits.logins.max(logins.min(node / 8));
         if let Ok(bytes) = usize::try_from(config.request_memory_max_bytes) {
             limits.one_request = bytes.max(REQUEST_BYTES_MIN);
             limits.one_request_of_node = limits.one_request_of_node.max(bytes);
@@ -46,15 +47,23 @@ impl MemoryLimits {
     pub(crate) fn within(node: usize) -> Self {
         Self {
             one_frame: node / 8,
-            frames: node / 8,
             one_request: DEFAULT_REQUEST_BYTES_MAX.min(node / 4),
             one_request_of_node: DEFAULT_BYTES_MAX.min(node / 4),
-            requests: node / 4,
             one_response: frame_size(node / 8),
-            responses: node / 8,
             logins: LOGINS_BYTES,
             fetch_sessions: node / 8,
         }
+    }
+}
+
+/// The size of the requests that the operator's options ask for; 0 if they ask for none.
+pub fn asked_frame_bytes(config: &BrokerConfig) -> usize {
+    let of_socket = usize::try_from(config.socket_request_max_bytes).unwrap_or(0);
+    let of_batch = usize::try_from(config.message_max_bytes).unwrap_or(0) + BATCH_OVERHEAD_BYTES;
+    match ["socket.request.max.bytes", "message.max.bytes"].map(|it| config.is_set(it)) {
+        [true, _] => of_socket,
+        [false, true] => of_batch.min(of_socket),
+        [false, false] => 0,
     }
 }
 
@@ -66,6 +75,23 @@ fn frame_size(bytes: usize) -> u32 {
 mod tests {
     use super::*;
     use barnabas_config::properties::parse_pairs;
+
+    #[test]
+    fn options_for_large_records_raise_the_limit_of_a_frame() {
+        for (option, mib) in [
+            ("", 40),
+            ("socket.request.max.bytes=1048576", 1),
+            ("socket.request.max.bytes=104857600", 100),
+            ("socket.request.max.bytes=209715200", 128),
+            ("message.max.bytes=1000", 40),
+            ("message.max.bytes=52428800", 51),
+            ("message.max.bytes=209715200", 100),
+        ] {
+            let options = format!("node.memory.bytes={}\n{option}", 320 << 20);
+            let (config, _) = BrokerConfig::from_properties(&parse_pairs(&options)).unwrap();
+            assert_eq!(MemoryLimits::of(&config).one_frame >> 20, mib, "{option}");
+        }
+    }
 
     #[test]
     fn larger_messages_of_logins_get_more_memory_within_that_for_frames() {

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use bytes::Bytes;
+use bytes::buf::Limit;
 
 use super::buffers;
-use super::memory_pool::MemoryPool;
+use super::login_memory::LoginMemory;
 use super::registry::ConnectionGuard;
 use super::transport::Transport;
 use barnabas_os::net::TcpStream;
@@ -24,7 +25,7 @@ pub(super) struct Socket<'a> {
     pub(super) guard: &'a ConnectionGuard,
     pub(super) transport: &'a mut Transport,
     pub(super) frames: &'a mut FrameBuffer,
-    pub(super) memory: &'a Arc<MemoryPool>,
+    pub(super) memory: &'a LoginMemory,
     pub(super) session: &'a Arc<Session>,
 }
 
@@ -51,7 +52,10 @@ impl Socket<'_> {
             {
                 charged.get_or_insert_with(|| self.memory.charge(size, self.session));
             }
-            if read_available(self.guard.stream(), self.transport, self.frames).await? == 0 {
+            let read = read_available(self.guard.stream(), self.transport, self.frames, |_| {
+                usize::MAX
+            });
+            if read.await? == 0 {
                 return Ok(Ok(None));
             }
             self.guard.record_activity();
@@ -91,11 +95,12 @@ fn is_http_method(size: usize) -> bool {
 }
 
 /// Reads available bytes; returns their number, 0 at the end of the stream. The connection holds no
-/// read buffer while it waits for input.
+/// read buffer while it waits for input. `limit` returns the most bytes to add to so many received ones.
 pub(super) async fn read_available(
     stream: &TcpStream,
     transport: &mut Transport,
     frames: &mut FrameBuffer,
+    limit: impl Fn(usize) -> usize,
 ) -> io::Result<usize> {
     poll_fn(|cx| {
         loop {
@@ -109,7 +114,10 @@ pub(super) async fn read_available(
             if frames.needs_larger_buffer() {
                 frames.replace_buffer(buffers::take_read_buffer());
             }
-            match transport.try_receive(stream, &mut frames.writable_space()) {
+            let most = limit(frames.received().len());
+            let mut space = frames.writable_space();
+            space.set_limit(most.min(Limit::limit(&space)));
+            match transport.try_receive(stream, &mut space) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 read => return Poll::Ready(read),
             }
@@ -120,6 +128,13 @@ pub(super) async fn read_available(
 
 pub(super) fn release_buffer(frames: &mut FrameBuffer) {
     if let Some(buffer) = frames.release_buffer() {
+        buffers::return_read_buffer(buffer);
+    }
+}
+
+/// See [`FrameBuffer::fit_large_frame`].
+pub(super) fn fit_buffer(frames: &mut FrameBuffer, bytes: usize) {
+    if let Some(buffer) = frames.fit_large_frame(bytes) {
         buffers::return_read_buffer(buffer);
     }
 }

@@ -72,6 +72,7 @@ impl RunningListeners {
                 config.queued_max_request_bytes,
                 config.queued_max_requests,
                 MemoryLimits::of(config),
+                dispatcher.memory(),
             ),
             workers: node.workers.clone(),
             options: node.options.clone(),

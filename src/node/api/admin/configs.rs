@@ -70,7 +70,7 @@ pub(crate) async fn describe(
     let mut topics = HashSet::new();
     let mut entries_left = ctx.node.budgets.limits.one_request / ENTRY_BYTES;
     let limits = &ctx.node.budgets.limits;
-    let mut bytes_left = limits.one_request.max(limits.requests);
+    let mut bytes_left = limits.one_request.max(ctx.node.budgets.node_bytes / 4);
     let results = distinct.map(|resource| {
         let is_counted =
             known(resource) != Some(ResourceType::Topic) || !topics.insert(&resource.resource_name);

@@ -25,7 +25,7 @@ use super::private;
 use super::serve::{Refuse, Reply, response_chunks};
 use super::text::invalid_request;
 use barnabas_client::ControllerChannel;
-use barnabas_net::memory_pool::Reservation;
+use barnabas_net::memory_account::{Purpose, Reservation};
 use barnabas_os::per_worker::WorkerRef;
 use barnabas_os::{clock, tasks};
 use barnabas_protocol::chunk::{Chunk, Chunks};
@@ -119,10 +119,14 @@ async fn read_registry(
     let size = parts.iter().map(|it| it.len()).sum();
     check_response_size(&ctx.node, size)?;
     // The body exists already, so it would not be counted during a wait for memory.
-    let reservation = ctx.node.budgets.of_clients.try_reserve(size, &ctx.session);
-    let is_full = || invalid_request("its memory for requests is in use (node.memory.bytes)");
+    let mut reservation = new_reservation(&ctx.node, &ctx.session);
+    if !reservation.try_grow(size, Purpose::Execution) {
+        return Err(invalid_request(
+            "its memory for requests is in use (node.memory.bytes)",
+        ));
+    }
     Ok(Bytes::from_owner(CountedResponse {
-        _reservation: reservation.ok_or_else(is_full)?,
+        _reservation: reservation,
         bytes: parts.concat(),
     }))
 }
@@ -200,16 +204,24 @@ async fn execute_request(
     // The records are in files, and take no memory on their way to any other client.
     let size = chunks.iter().map(Chunk::len).sum();
     check_response_size(&node, size)?;
-    let _reservation = node.budgets.of_clients.reserve(size, &session).await;
+    let mut reservation = new_reservation(&node, &session);
+    if !reservation.try_grow(size, Purpose::Execution) {
+        Box::pin(reservation.grow(size, &session, || Purpose::Execution)).await;
+    }
     let read = move || {
         Some(CountedResponse {
             bytes: read_frame(&chunks, size)?,
-            _reservation,
+            _reservation: reservation,
         })
     };
     let read = tasks::spawn_blocking(read).await.ok().flatten();
     let frame = Bytes::from_owner(read.ok_or(ErrorCode::KafkaStorageError)?);
     Ok(frame.slice(SIZE_LEN.min(size)..))
+}
+
+fn new_reservation(node: &NodeServices, session: &Session) -> Reservation {
+    let account = &node.budgets.memory;
+    account.reservation(account.holder_of(session))
 }
 
 fn check_response_size(node: &NodeServices, size: usize) -> Result<(), Refusal> {

@@ -61,6 +61,11 @@ impl Refuse for JoinGroupRequest {
         let member = to_arc_str(&self.member_id);
         join_response(version, &JoinResult::refused(refusal.code, member))
     }
+
+    /// The coordinator has the only copy, which counts as the state of the group.
+    fn kept_bytes(&self) -> Option<usize> {
+        Some(0)
+    }
 }
 
 /// Adds a member to a group. The response is sent once all members have joined.
@@ -94,10 +99,10 @@ pub(crate) async fn join(
         reason: request.reason.as_ref().map(to_arc_str),
     };
     Ok(Reply::PendingInOrder(Box::pin(async move {
-        let group = group_request.group.clone();
+        let (group, member) = (group_request.group.clone(), group_request.member.clone());
         match unless_stopping(&ctx, ctx.broker.groups.send(&group, group_request)).await {
             Ok(joined) => join_response(version, &joined),
-            Err(code) => request.refuse(version, &code.into()),
+            Err(code) => join_response(version, &JoinResult::refused(code, member)),
         }
     })))
 }
@@ -140,6 +145,19 @@ fn join_response(version: i16, joined: &JoinResult) -> JoinGroupResponse {
     response
 }
 
+impl Refuse for SyncGroupRequest {
+    type Response = SyncGroupResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> SyncGroupResponse {
+        SyncGroupResponse::default().with_error_code(refusal.code.code())
+    }
+
+    /// The coordinator has the only copy, which counts as the state of the group.
+    fn kept_bytes(&self) -> Option<usize> {
+        Some(0)
+    }
+}
+
 /// Returns the assignment of a member, once the group's leader has sent the assignments of all.
 pub(crate) async fn sync(
     ctx: RequestContext,
@@ -171,7 +189,7 @@ pub(crate) async fn sync(
         let synced = unless_stopping(&ctx, ctx.broker.groups.send(&group, group_request)).await;
         match synced.and_then(|synced| synced) {
             Ok(synced) => sync_response(version, &synced),
-            Err(code) => request.refuse(version, &code.into()),
+            Err(code) => SyncGroupResponse::default().with_error_code(code.code()),
         }
     })))
 }

@@ -7,18 +7,16 @@ use tokio::sync::Semaphore;
 
 use super::growth::GrowthLedger;
 use barnabas_config::BrokerConfig;
+use barnabas_net::memory_account::MemoryAccount;
 use barnabas_net::memory_limits::MemoryLimits;
-use barnabas_net::memory_pool::MemoryPool;
 use barnabas_os::{memory, per_worker};
 
 pub struct Budgets {
     pub(crate) limits: MemoryLimits,
-    pub(crate) of_clients: Arc<MemoryPool>,
-    /// Replication and the quorum do not wait for the memory of clients.
-    pub(crate) of_nodes: Arc<MemoryPool>,
+    pub memory: Arc<MemoryAccount>,
     /// The threads that compute for requests beside the workers.
     pub(crate) threads: Arc<Semaphore>,
-    pub(crate) node_bytes: usize,
+    pub node_bytes: usize,
     pub(crate) growth: Mutex<GrowthLedger>,
 }
 
@@ -28,8 +26,7 @@ impl Budgets {
         let node_bytes = memory::of_node(config.node_memory_bytes);
         Self {
             limits,
-            of_clients: MemoryPool::new("a request", limits.requests),
-            of_nodes: MemoryPool::new("a request", limits.requests),
+            memory: MemoryAccount::new(node_bytes),
             threads: Semaphore::new(per_worker::worker_count().div_ceil(2)).into(),
             node_bytes,
             growth: GrowthLedger::new(node_bytes).into(),

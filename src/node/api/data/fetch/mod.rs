@@ -8,6 +8,7 @@
 //! - The fetch offsets of a follower acknowledge the records below them, before its request waits.
 //! - With a replica selector, the leader directs consumers to a follower in their rack, and sends
 //!   each new high watermark to followers at once. Followers serve consumers from version 11 on.
+//! - While requests wait for memory, a fetch waits for at most half a second.
 //! - Partitions are in the order of the request or of the fetch session; refused ones come last.
 //! - The response to a client that is over its quota has no partitions, and keeps its session.
 //! - v5 log start offset · v7 sessions (KIP-227) · v9 leader epochs (KIP-320) · v11 racks (KIP-392)
@@ -62,6 +63,11 @@ use barnabas_security::acl::{Operation, Resource};
 /// one by one, and a follower's next request is the cheaper way to skip them again.
 const REREAD_PARTITIONS_MAX: usize = 64;
 
+/// A waiting request keeps each partition, and an entry in its list of waiters.
+const WAITING_PARTITION_BYTES: usize = size_of::<ResolvedPartition>() + 64;
+/// The longest wait while others wait for memory. It is the default of clients, which thus never spin.
+const WAIT_IN_SHORTAGE: Duration = Duration::from_millis(500);
+
 impl Refuse for FetchRequest {
     type Response = FetchResponseFrame;
 
@@ -78,6 +84,11 @@ impl Refuse for FetchRequest {
     fn is_replication(&self) -> bool {
         // Each version has only one of these fields, and the other one is -1.
         self.replica_id.0.max(self.replica_state.replica_id.0) >= 0
+    }
+
+    fn kept_bytes(&self) -> Option<usize> {
+        let partitions: usize = self.topics.iter().map(|it| it.partitions.len()).sum();
+        Some(partitions * WAITING_PARTITION_BYTES)
     }
 }
 
@@ -249,6 +260,12 @@ impl PendingFetch {
             must_read = true;
             let deadline = self.deadline(arrival);
             let retry_time = self.throttle.retry_time(deadline);
+            let shortage = (deadline > arrival + WAIT_IN_SHORTAGE).then(|| {
+                Box::pin(async {
+                    self.ctx.node.budgets.memory.wait_until_short().await;
+                    clock::sleep_until(arrival + WAIT_IN_SHORTAGE).await;
+                })
+            });
             tokio::select! {
                 biased;
                 Some(()) = OptionFuture::from(parked.as_ref().map(|it| it.wait_for_change())) => {
@@ -256,6 +273,7 @@ impl PendingFetch {
                 }
                 () = waker.notified() => {}
                 () = clock::sleep_at_most_until(retry_time.unwrap_or(deadline)) => late = retry_time.is_none(),
+                Some(()) = OptionFuture::from(shortage) => late = true,
                 () = self.ctx.node.shutdown.stopped() => late = true,
             }
         }

@@ -45,6 +45,11 @@ impl Refuse for ShareFetchRequest {
     fn refuse(&self, _: i16, refusal: &Refusal) -> ShareFetchFrame {
         error_frame(refusal.code)
     }
+
+    /// Its session has the partitions.
+    fn kept_bytes(&self) -> Option<usize> {
+        Some(0)
+    }
 }
 
 fn error_frame(code: ErrorCode) -> ShareFetchFrame {

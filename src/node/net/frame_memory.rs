@@ -1,0 +1,109 @@
+//! Reserves memory for the frame that a connection receives, and limits its reads to that.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use bytes::Bytes;
+
+use super::buffers::BUFFER_BYTES;
+use super::memory_account::{Holder, KeptMemory, MemoryAccount, Purpose, Reservation};
+use super::stall::StallWatch;
+use super::{Route, Service};
+use barnabas_protocol::frame::{FrameBuffer, SIZE_LEN};
+use barnabas_security::session::Session;
+
+/// A connection may read this much without a reservation. It shows where a request goes.
+pub(super) const SMALL_FRAME_BYTES: usize = 4 << 10;
+/// The input that a connection keeps outside the account of memory: what it reads without a reservation.
+pub(super) const UNCOUNTED_BYTES: usize = 2 * SMALL_FRAME_BYTES + SIZE_LEN;
+
+/// A request of the size that producers allow by default is reserved at once, so that it never waits halfway.
+const FIRST_STEP_BYTES: usize = (1 << 20) + (128 << 10);
+/// Beyond that, a client gets so many times what it has sent.
+const STEP_FACTOR: usize = 4;
+
+/// The memory of one frame, from its first bytes to the end of its handler.
+#[derive(Debug)]
+pub(super) struct FrameMemory {
+    pub(super) reservation: Reservation,
+    /// What the reservation has to grow to before the connection goes on.
+    pub(super) wanted: usize,
+    pub(super) watch: StallWatch,
+    pub(super) has_progressed: AtomicBool,
+}
+
+/// A frame of which `received` has arrived, with its size field.
+#[derive(Clone, Copy)]
+pub(super) struct ArrivingFrame<'a> {
+    pub(super) service: &'a dyn Service,
+    pub(super) session: &'a Arc<Session>,
+    pub(super) received: &'a [u8],
+    pub(super) size: usize,
+}
+
+impl ArrivingFrame<'_> {
+    fn route(&self) -> Route {
+        self.service.route(self.session, self.received)
+    }
+
+    pub(super) fn purpose(&self) -> Purpose {
+        self.purpose_on(self.route())
+    }
+
+    fn purpose_on(&self, route: Route) -> Purpose {
+        match route {
+            Route::ToSlowDisk => Purpose::WriteToSlowDisk,
+            _ if self.size <= SMALL_FRAME_BYTES => Purpose::SmallRequest,
+            Route::BesideSlowDisk => Purpose::FrameBesideSlowDisk,
+            Route::Usual | Route::OfNode => Purpose::Frame,
+        }
+    }
+
+    /// Extends the memory of the frame for the next read or for its execution. Returns false if that has
+    /// to wait.
+    pub(super) fn try_reserve(
+        &self,
+        memory: &mut Option<Box<FrameMemory>>,
+        kept: &KeptMemory,
+    ) -> bool {
+        let reserved = memory.as_ref().map_or(0, |it| it.reservation.bytes());
+        if reserved >= self.size || reserved > self.received.len() {
+            return true;
+        }
+        let account = kept.account();
+        let route = match account.is_tight() || account.is_short() {
+            true => self.route(),
+            false => Route::Usual,
+        };
+        let memory = memory.get_or_insert_with(|| {
+            let holder = if route == Route::OfNode {
+                Holder::NODES
+            } else {
+                kept.holder
+            };
+            Box::new(FrameMemory {
+                reservation: account.reservation(holder),
+                wanted: 0,
+                watch: StallWatch::default(),
+                has_progressed: false.into(),
+            })
+        });
+        memory.wanted = (self.size).min(FIRST_STEP_BYTES.max(STEP_FACTOR * self.received.len()));
+        (memory.reservation).try_grow(memory.wanted, self.purpose_on(route))
+    }
+}
+
+/// Removes the next frame, and returns it with the memory that it may keep.
+pub(super) fn take_frame(
+    frames: &mut FrameBuffer,
+    size: usize,
+    account: &MemoryAccount,
+) -> (Bytes, usize) {
+    let shares_buffer = (SMALL_FRAME_BYTES + 1..BUFFER_BYTES).contains(&size)
+        && frames.capacity() > size + UNCOUNTED_BYTES;
+    match shares_buffer {
+        true if account.is_tight() => (frames.copy_frame(size), size),
+        true => (frames.remove_frame(size), BUFFER_BYTES),
+        false => (frames.remove_frame(size), size),
+    }
+}

@@ -1,0 +1,441 @@
+//! Counts the memory that the requests and responses of one role hold, and decides who waits for more.
+//!
+//! Memory is either *reserved* before it is used, as for a frame or the execution of a large request, or
+//! *kept*, which is counted afterwards: unsent responses, and what a waiting request still has. Nobody
+//! is refused here. A connection that gets no reservation stops reading, and keeps its place in a queue.
+//!
+//! Each [`Purpose`] has its own queue, and may fill the account only to its own level. Work that has begun
+//! can therefore end, and small requests go on while large ones wait. Two rules prevent a deadlock and
+//! starvation: the first of a queue may exceed the level if no other of that queue does, and a user who
+//! holds little passes the queues. The nodes of the cluster are one user, for whom much more is little.
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use barnabas_base::logging::warn;
+use barnabas_os::{clock, memory};
+use barnabas_security::principal::Principal;
+use barnabas_security::session::Session;
+
+const LOGGER: &str = "barnabas::net::connection";
+
+/// How often a waiter checks whether its purpose or the capacity has changed.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const MEASUREMENT_INTERVAL: Duration = Duration::from_millis(100);
+/// Users share these counters by their hashes, so that invented names take no memory.
+const USERS: usize = 256;
+const PURPOSES: usize = 5;
+
+/// What memory is reserved for, by rising level.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// A write to a directory whose disk is slow. It would only keep its memory, so it never exceeds its level.
+    WriteToSlowDisk,
+    Frame,
+    /// Decoding a large request, and building its response.
+    Execution,
+    /// A frame that does not need the disk that is slow.
+    FrameBesideSlowDisk,
+    /// A request of a few kilobytes. It waits only while kept memory fills the account.
+    SmallRequest,
+}
+
+impl Purpose {
+    /// The sixteenths of the capacity that it may fill.
+    fn level(self) -> usize {
+        match self {
+            Self::WriteToSlowDisk | Self::Frame => 12,
+            Self::Execution => 14,
+            Self::FrameBesideSlowDisk => 15,
+            Self::SmallRequest => 16,
+        }
+    }
+}
+
+/// On whose behalf memory is held.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Holder(u16);
+
+impl Holder {
+    /// Replication and the quorum.
+    pub const NODES: Self = Self(0);
+}
+
+/// The memory of the requests of one role.
+#[derive(Debug)]
+pub struct MemoryAccount {
+    node_bytes: usize,
+    capacity: AtomicUsize,
+    /// All reserved and kept bytes.
+    used: AtomicUsize,
+    kept: AtomicUsize,
+    of_holders: [AtomicUsize; USERS],
+    hasher: RandomState,
+    waiters: [AtomicUsize; PURPOSES],
+    /// Whether a reservation exceeds the level of each purpose.
+    is_exceeded: [AtomicBool; PURPOSES],
+    queues: Mutex<[BTreeMap<Place, Arc<Notify>>; PURPOSES]>,
+    next_number: AtomicU64,
+    measured_at: Mutex<Option<Instant>>,
+    became_short: Notify,
+    waits: AtomicU64,
+    waited_ms: AtomicU64,
+    /// The connections that were closed because they kept memory without progress.
+    pub(super) closed: AtomicU64,
+}
+
+/// Whether a waiter is a client, and the order of its arrival.
+type Place = (bool, u64);
+
+/// The state of an account, for metrics.
+#[derive(Clone, Copy, Debug)]
+pub struct AccountStats {
+    pub capacity: usize,
+    pub used: usize,
+    pub waiters: usize,
+    pub waits: u64,
+    pub waited: Duration,
+    pub closed: u64,
+}
+
+impl MemoryAccount {
+    pub fn new(node_bytes: usize) -> Arc<Self> {
+        Arc::new(Self {
+            node_bytes,
+            capacity: capacity_beside(0, node_bytes).into(),
+            used: 0.into(),
+            kept: 0.into(),
+            of_holders: std::array::from_fn(|_| 0.into()),
+            hasher: RandomState::new(),
+            waiters: Default::default(),
+            is_exceeded: Default::default(),
+            queues: Mutex::default(),
+            next_number: 0.into(),
+            measured_at: None.into(),
+            became_short: Notify::new(),
+            waits: 0.into(),
+            waited_ms: 0.into(),
+            closed: 0.into(),
+        })
+    }
+
+    /// Users without a login differ by their addresses.
+    pub fn holder_of(&self, session: &Session) -> Holder {
+        let address = (session.principal == Principal::ANONYMOUS).then(|| session.peer.ip());
+        let hash = self.hasher.hash_one((session.principal.name(), address));
+        Holder(1 + u16::try_from(hash % (USERS as u64 - 1)).unwrap_or(0))
+    }
+
+    /// Whether connections must reserve all that they read. Below this, every purpose has room.
+    #[inline]
+    pub(super) fn is_tight(&self) -> bool {
+        self.used.load(Relaxed) > self.node_bytes / 8
+    }
+
+    /// Whether somebody waits for memory.
+    pub(super) fn is_short(&self) -> bool {
+        self.waiters.iter().any(|it| it.load(SeqCst) > 0)
+    }
+
+    pub async fn wait_until_short(&self) {
+        loop {
+            let became_short = self.became_short.notified();
+            if self.is_short() {
+                return;
+            }
+            became_short.await;
+        }
+    }
+
+    /// A reservation of no bytes yet.
+    pub fn reservation(self: &Arc<Self>, holder: Holder) -> Reservation {
+        Reservation(Box::new(Reserved {
+            account: self.clone(),
+            holder,
+            bytes: 0,
+            exceeds: None,
+            number: None,
+            waits_since: None,
+        }))
+    }
+
+    pub fn stats(&self) -> AccountStats {
+        self.measure();
+        AccountStats {
+            capacity: self.capacity.load(Relaxed),
+            used: self.used.load(Relaxed),
+            waiters: self.waiters.iter().map(|it| it.load(Relaxed)).sum(),
+            waits: self.waits.load(Relaxed),
+            waited: Duration::from_millis(self.waited_ms.load(Relaxed)),
+            closed: self.closed.load(Relaxed),
+        }
+    }
+
+    /// Follows the memory that the process uses for everything else.
+    fn measure(&self) {
+        let (Some(mut last), now) = (self.measured_at.try_lock(), clock::now()) else {
+            return;
+        };
+        if last.is_none_or(|at| now >= at + MEASUREMENT_INTERVAL) {
+            *last = Some(now);
+            let other = memory::measure().saturating_sub(self.used.load(Relaxed));
+            (self.capacity).store(capacity_beside(other, self.node_bytes), Relaxed);
+        }
+    }
+
+    fn held_by(&self, holder: Holder) -> &AtomicUsize {
+        &self.of_holders[usize::from(holder.0)]
+    }
+
+    /// Adds `bytes` to the use unless that then exceeds `limit`.
+    fn take_within(&self, bytes: usize, limit: usize) -> bool {
+        let add = |used: usize| Some(used.saturating_add(bytes)).filter(|it| *it <= limit);
+        self.used.fetch_update(SeqCst, SeqCst, add).is_ok()
+    }
+
+    fn release(&self, holder: Holder, bytes: usize) {
+        self.held_by(holder).fetch_sub(bytes, Relaxed);
+        self.used.fetch_sub(bytes, SeqCst);
+        if self.is_short() {
+            self.wake_first_waiters();
+        }
+    }
+
+    #[cold]
+    fn wake_first_waiters(&self) {
+        let queues = self.queues.lock();
+        let firsts = queues.iter().filter_map(BTreeMap::first_key_value);
+        firsts.for_each(|(_, waiter)| waiter.notify_one());
+    }
+}
+
+/// Half of a node's memory, and less once its stored state has taken a quarter.
+fn capacity_beside(other_bytes: usize, node_bytes: usize) -> usize {
+    ((node_bytes / 4 * 3).saturating_sub(other_bytes)).clamp(node_bytes / 6, node_bytes / 2)
+}
+
+/// A part of an account, until it is dropped. It is boxed, since most connections and requests have none.
+#[derive(Debug)]
+pub struct Reservation(Box<Reserved>);
+
+#[derive(Debug)]
+struct Reserved {
+    account: Arc<MemoryAccount>,
+    holder: Holder,
+    bytes: usize,
+    /// The purpose whose level this reservation alone may exceed.
+    exceeds: Option<Purpose>,
+    /// Its place in all queues, from its first wait on.
+    number: Option<u64>,
+    waits_since: Option<Instant>,
+}
+
+impl Reservation {
+    pub(super) fn bytes(&self) -> usize {
+        self.0.bytes
+    }
+
+    /// Grows to `total` bytes if that needs no waiting.
+    pub fn try_grow(&mut self, total: usize, purpose: Purpose) -> bool {
+        let is_first = self.0.account.waiters[purpose as usize].load(SeqCst) == 0;
+        self.0.try_grow(total, purpose, is_first)
+    }
+
+    /// Waits until the reservation has `total` bytes. A cancelled wait keeps its place for the next one.
+    pub async fn grow(&mut self, total: usize, session: &Session, purpose: impl Fn() -> Purpose) {
+        let this = &mut *self.0;
+        let (account, now) = (this.account.clone(), clock::now());
+        let since = *this.waits_since.get_or_insert(now);
+        let number =
+            *(this.number).get_or_insert_with(|| account.next_number.fetch_add(1, Relaxed));
+        let mut waiter = Waiter::join(&account, purpose(), (this.holder != Holder::NODES, number));
+        let mut is_logged = now >= since + CHECK_INTERVAL;
+        while !this.try_grow(total, waiter.purpose, waiter.is_first()) {
+            if (clock::timeout(CHECK_INTERVAL, waiter.turn.notified()).await).is_err() {
+                let current = purpose();
+                if current != waiter.purpose {
+                    waiter = Waiter::join(&account, current, waiter.place);
+                }
+            }
+            if !is_logged && clock::now() >= since + CHECK_INTERVAL {
+                is_logged = true;
+                let Session { listener, peer, .. } = session;
+                let (user, used) = (session.principal.name(), account.used.load(Relaxed));
+                warn!(%listener, %peer, user, bytes = total, used, "a request waits for memory (node.memory.bytes)");
+            }
+        }
+    }
+}
+
+impl Reserved {
+    fn try_grow(&mut self, total: usize, purpose: Purpose, is_first: bool) -> bool {
+        let bytes = total.saturating_sub(self.bytes);
+        let account = &*self.account;
+        let has_room = is_first && account.take_within(bytes, account.node_bytes / 8);
+        if !has_room && !self.take_when_tight(bytes, purpose, is_first) {
+            return false;
+        }
+        let account = &*self.account;
+        self.bytes += bytes;
+        account.held_by(self.holder).fetch_add(bytes, Relaxed);
+        if let Some(since) = self.waits_since.take() {
+            let waited_ms = (clock::now() - since).as_millis();
+            account.waits.fetch_add(1, Relaxed);
+            (account.waited_ms).fetch_add(waited_ms.try_into().unwrap_or(0), Relaxed);
+        }
+        true
+    }
+
+    #[cold]
+    fn take_when_tight(&mut self, bytes: usize, purpose: Purpose, is_first: bool) -> bool {
+        let account = &*self.account;
+        account.measure();
+        let capacity = account.capacity.load(Relaxed);
+        let (little, limit) = match self.holder {
+            Holder::NODES => (account.node_bytes / 4, usize::MAX),
+            _ => (capacity / 32, capacity / 8 * 9),
+        };
+        let holds_little = account.held_by(self.holder).load(Relaxed) + bytes <= little;
+        let may_pass = holds_little && purpose != Purpose::WriteToSlowDisk;
+        if (may_pass && account.take_within(bytes, limit))
+            || (is_first && account.take_within(bytes, capacity / 16 * purpose.level()))
+        {
+            return true;
+        }
+        let may_exceed = self.exceeds.is_some() || (is_first && self.may_exceed(bytes, purpose));
+        may_exceed && self.account.take_within(bytes, usize::MAX)
+    }
+
+    /// Decides whether the first of a queue gets bytes that do not fit.
+    fn may_exceed(&mut self, bytes: usize, purpose: Purpose) -> bool {
+        let account = &*self.account;
+        let (capacity, used) = (account.capacity.load(Relaxed), account.used.load(SeqCst));
+        // Kept memory is not reserved first, so only the end of all reading bounds it.
+        let is_little_kept = account.kept.load(SeqCst) <= capacity / 4;
+        let is_due = match purpose {
+            Purpose::WriteToSlowDisk => return false,
+            Purpose::SmallRequest => return is_little_kept,
+            _ if bytes <= capacity / 16 => is_little_kept || used <= capacity,
+            // A large one first gives the others the time to make room.
+            Purpose::Frame | Purpose::Execution | Purpose::FrameBesideSlowDisk => {
+                let has_waited = |since| clock::now() >= since + CHECK_INTERVAL;
+                is_little_kept
+                    && (used.saturating_sub(self.bytes) <= capacity / 4
+                        || self.waits_since.is_some_and(has_waited))
+            }
+        };
+        let is_only = is_due && !account.is_exceeded[purpose as usize].swap(true, SeqCst);
+        self.exceeds = is_only.then_some(purpose);
+        is_only
+    }
+}
+
+impl Drop for Reserved {
+    fn drop(&mut self) {
+        if let Some(purpose) = self.exceeds {
+            self.account.is_exceeded[purpose as usize].store(false, SeqCst);
+        }
+        self.account.release(self.holder, self.bytes);
+    }
+}
+
+/// A place in a queue, until it is dropped.
+///
+/// Only the first waiter is woken, and wakes the next when it leaves. So each has mostly been executed, and
+/// its response counted, before the next one decides.
+struct Waiter<'a> {
+    account: &'a MemoryAccount,
+    purpose: Purpose,
+    place: Place,
+    turn: Arc<Notify>,
+}
+
+impl<'a> Waiter<'a> {
+    fn join(account: &'a MemoryAccount, purpose: Purpose, place: Place) -> Self {
+        let turn = Arc::new(Notify::new());
+        account.queues.lock()[purpose as usize].insert(place, turn.clone());
+        if account.waiters[purpose as usize].fetch_add(1, SeqCst) == 0 {
+            account.became_short.notify_waiters();
+        }
+        Self {
+            account,
+            purpose,
+            place,
+            turn,
+        }
+    }
+
+    fn is_first(&self) -> bool {
+        let queue = &self.account.queues.lock()[self.purpose as usize];
+        queue.keys().next() == Some(&self.place)
+    }
+}
+
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
+        let queue = &mut self.account.queues.lock()[self.purpose as usize];
+        queue.remove(&self.place);
+        self.account.waiters[self.purpose as usize].fetch_sub(1, SeqCst);
+        if let Some(next) = queue.values().next() {
+            next.notify_one();
+        }
+    }
+}
+
+/// The memory that a connection keeps without a reservation.
+#[derive(Debug)]
+pub(super) struct KeptMemory {
+    account: Arc<MemoryAccount>,
+    pub(super) holder: Holder,
+    bytes: usize,
+}
+
+impl KeptMemory {
+    /// `holder` may change while nothing is kept.
+    pub(super) fn new(account: Arc<MemoryAccount>, holder: Holder) -> Self {
+        Self {
+            account,
+            holder,
+            bytes: 0,
+        }
+    }
+
+    #[inline]
+    pub(super) fn account(&self) -> &Arc<MemoryAccount> {
+        &self.account
+    }
+
+    pub(super) fn add(&mut self, bytes: usize) {
+        self.set(self.bytes + bytes);
+    }
+
+    #[inline]
+    pub(super) fn set(&mut self, bytes: usize) {
+        let (account, before) = (&*self.account, std::mem::replace(&mut self.bytes, bytes));
+        if bytes > before {
+            account.kept.fetch_add(bytes - before, SeqCst);
+            account.used.fetch_add(bytes - before, SeqCst);
+            (account.held_by(self.holder)).fetch_add(bytes - before, Relaxed);
+        } else if bytes < before {
+            account.kept.fetch_sub(before - bytes, SeqCst);
+            account.release(self.holder, before - bytes);
+        }
+    }
+}
+
+impl Drop for KeptMemory {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}
+
+#[cfg(test)]
+#[path = "memory_account_test.rs"]
+mod tests;
