@@ -1,11 +1,13 @@
 //! The lines with which a node introduces itself.
 
 use crate::preflight::StartPlan;
-use barnabas_base::logging::info;
+use barnabas_base::logging::{info, warn};
 use barnabas_base::version::{RELEASE, commit};
 use barnabas_config::BrokerConfig;
 use barnabas_config::listeners::{Endpoint, print_endpoints};
 use barnabas_metadata::record;
+use barnabas_net::memory_limits::{MemoryLimits, asked_frame_bytes};
+use barnabas_os::memory;
 use barnabas_quorum::QuorumView;
 
 const LOGGER: &str = "barnabas::server::event_log::start";
@@ -61,6 +63,35 @@ pub(crate) fn log_settings<'a>(
         metadata_dir = plan.metadata_dir.display().to_string(),
         "the directories of this node"
     );
+    log_memory(config);
+}
+
+fn log_memory(config: &BrokerConfig) {
+    let bytes = memory::of_node(config.node_memory_bytes);
+    let source = match usize::try_from(config.node_memory_bytes) {
+        Ok(given) if given < bytes => {
+            warn!(
+                given,
+                bytes, "node.memory.bytes is below the least memory of a node, and is raised"
+            );
+            "the minimum"
+        }
+        Ok(_) => "node.memory.bytes",
+        Err(_) => "the control group or the machine",
+    };
+    info!(mib = bytes >> 20, source, "the memory of this node");
+    let (asked, limit) = (
+        asked_frame_bytes(config),
+        MemoryLimits::of(config).one_frame,
+    );
+    if limit < asked {
+        warn!(
+            asked,
+            limit,
+            "socket.request.max.bytes or message.max.bytes allows larger requests than 2/5 of the memory of this \
+             node, which is their limit; raise node.memory.bytes if clients send such requests"
+        );
+    }
 }
 
 fn comma_separated(items: impl Iterator<Item = String>) -> Option<String> {
