@@ -31,6 +31,8 @@ use barnabas_security::acl::{self, Operation};
 
 /// The memory of one described option, with its synonyms, its documentation and their encoding.
 const ENTRY_BYTES: usize = 1024;
+/// So many resources take a few milliseconds. More would delay the other connections of the thread.
+const INLINE_RESOURCES_MAX: usize = 16;
 
 impl Refuse for DescribeConfigsRequest {
     type Response = DescribeConfigsResponse;
@@ -46,15 +48,24 @@ pub(crate) async fn describe(
     ctx: NodeContext,
     request: Arc<DescribeConfigsRequest>,
 ) -> Result<Reply<DescribeConfigsResponse>, Refusal> {
-    let known =
-        |resource: &DescribeConfigsResource| ResourceType::from_code(resource.resource_type);
-    if request
-        .resources
-        .iter()
-        .any(|resource| known(resource).is_none())
-    {
+    if request.resources.iter().any(|it| kind_of(it).is_none()) {
         return Err(ErrorCode::InvalidRequest.into());
     }
+    let response = match request.resources.len() <= INLINE_RESOURCES_MAX {
+        true => describe_all(&ctx, &request),
+        false => {
+            let _turn = ctx.node.budgets.listings.acquire().await;
+            Box::pin(ctx.compute(move |ctx| describe_all(ctx, &request))).await?
+        }
+    };
+    Ok(response.into())
+}
+
+fn kind_of(resource: &DescribeConfigsResource) -> Option<ResourceType> {
+    ResourceType::from_code(resource.resource_type)
+}
+
+fn describe_all(ctx: &NodeContext, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
     let options = ctx.node.options.current();
     // Duplicates in a request are described once, since a description is much larger than a name.
     let mut seen = HashSet::new();
@@ -72,15 +83,15 @@ pub(crate) async fn describe(
     let limits = &ctx.node.budgets.limits;
     let mut bytes_left = limits.one_request.max(ctx.node.budgets.node_bytes / 4);
     let results = distinct.map(|resource| {
-        let is_counted =
-            known(resource) != Some(ResourceType::Topic) || !topics.insert(&resource.resource_name);
+        let is_counted = kind_of(resource) != Some(ResourceType::Topic)
+            || !topics.insert(&resource.resource_name);
         if (is_counted && entries_left == 0) || bytes_left == 0 {
             return refused_resource(
                 resource,
                 &invalid_request("The response exceeds request.memory.max.bytes."),
             );
         }
-        match describe_resource(&ctx, &options, resource) {
+        match describe_resource(ctx, &options, resource) {
             Ok(entries) => {
                 if is_counted {
                     entries_left = entries_left.saturating_sub(entries.len());
@@ -88,16 +99,14 @@ pub(crate) async fn describe(
                 let keys = resource.configuration_keys.iter().flatten();
                 let keys: Vec<String> = keys.map(|key| key.to_string()).collect();
                 let entries = describe::retain_named(entries, &keys);
-                let result = described_resource(&request, ctx.version, resource, entries);
+                let result = described_resource(request, ctx.version, resource, entries);
                 bytes_left = bytes_left.saturating_sub(memory_of(&result));
                 result
             }
             Err(refusal) => refused_resource(resource, &refusal),
         }
     });
-    Ok(DescribeConfigsResponse::default()
-        .with_results(results.collect())
-        .into())
+    DescribeConfigsResponse::default().with_results(results.collect())
 }
 
 /// Stored values can be long. Each text is in the result, and once more in its encoding.
