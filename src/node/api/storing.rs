@@ -3,9 +3,11 @@
 
 use std::sync::LazyLock;
 
-use super::context::NodeContext;
+use super::context::{NodeContext, RequestContext};
 use super::state::growth::Growth;
 use barnabas_base::logging::warn;
+use barnabas_coordinator::group::requests::HasMembers;
+use barnabas_coordinator::txn::requests::DescribeTransaction;
 use barnabas_os::log_limit::LogLimit;
 use barnabas_os::memory;
 use barnabas_protocol::error::{ErrorCode, Refusal};
@@ -76,5 +78,34 @@ impl NodeContext {
             );
         }
         Err(Refusal::new(code, MESSAGE))
+    }
+}
+
+impl RequestContext {
+    /// Admits a member to a group. One that joins others takes the place of a former one, as after a
+    /// restart of an application, or at least belongs to work that is running.
+    pub(crate) async fn admit_member(&self, group: &str, is_joining: bool) -> Result<(), Refusal> {
+        let mut is_new = is_joining;
+        if is_new && self.is_memory_scarce() {
+            let request = HasMembers(group.into());
+            is_new = !Box::pin(self.broker.groups.send(group, request)).await?;
+        }
+        self.admit_to_coordinator(is_new)
+    }
+
+    /// Admits a transactional producer. One with a known id adds nothing.
+    pub(crate) async fn admit_transactional_id(
+        &self,
+        id: &str,
+        is_starting: bool,
+    ) -> Result<(), Refusal> {
+        let mut is_new = is_starting;
+        if is_new && self.is_memory_scarce() && !id.is_empty() {
+            let request = DescribeTransaction(id.into());
+            is_new = Box::pin(self.broker.transactions.send(id, request))
+                .await?
+                .is_none();
+        }
+        self.admit_to_coordinator(is_new)
     }
 }

@@ -129,7 +129,7 @@ fn new_offsets_and_topics_are_refused_until_groups_are_deleted() {
 }
 
 #[test]
-fn a_running_member_commits_its_first_offset_while_its_client_is_refused() {
+fn running_groups_and_known_ids_go_on_while_their_client_is_refused() {
     skip_unless_barnabas!();
     let (node, last) = fill(COORDINATOR_NOT_AVAILABLE, |client, number| {
         commit_as(client, HEAVY, &number.to_string(), &long_text(0))
@@ -154,6 +154,19 @@ fn a_running_member_commits_its_first_offset_while_its_client_is_refused() {
         client.call_as_client(HEAVY, 9, &first).topics[0].partitions[0].error_code,
         0
     );
+    let refused = COORDINATOR_NOT_AVAILABLE;
+    let join_code = |it| {
+        client
+            .call_as_client(HEAVY, 0, &join.clone().with_group_id(group_id(it)))
+            .error_code
+    };
+    assert_eq!(["joined", "unknown"].map(join_code), [0, refused]);
+    let init_code = |it| {
+        client
+            .call_as_client(HEAVY, 4, &init_request(it, 60_000))
+            .error_code
+    };
+    assert_eq!(["running", "unknown"].map(init_code), [0, refused]);
 }
 
 #[test]

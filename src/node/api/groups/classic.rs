@@ -78,7 +78,7 @@ pub(crate) async fn join(
         // Kafka returns no member id, unlike for errors of the group.
         return Ok(join_response(version, &JoinResult::refused(code, "".into())).into());
     }
-    ctx.admit_to_coordinator(request.member_id.is_empty())?;
+    (ctx.admit_member(&request.group_id, request.member_id.is_empty())).await?;
     let protocols = request.protocols.iter();
     let protocols = protocols.map(|it| copy_pair(&it.name, &it.metadata));
     let group_request = JoinGroup {

@@ -69,7 +69,7 @@ pub(crate) async fn heartbeat(
         ctx.authorize(Operation::Describe, Resource::Topic(topic))?;
     }
     if request.member_epoch >= 0 && (topics.is_some() || request.rack_id.is_some()) {
-        ctx.admit_to_coordinator(request.member_epoch == 0)?;
+        (ctx.admit_member(&request.group_id, request.member_epoch == 0)).await?;
     }
     let group_request = ShareHeartbeat {
         group: to_arc_str(&request.group_id),

@@ -62,7 +62,7 @@ pub(crate) async fn heartbeat(
         || request.process_id.is_some()
         || request.user_endpoint.is_some();
     if request.member_epoch == 0 || (request.member_epoch > 0 && has_texts) {
-        ctx.admit_to_coordinator(request.member_epoch == 0)?;
+        (ctx.admit_member(&request.group_id, request.member_epoch == 0)).await?;
     }
 
     let group_request = StreamsHeartbeat {

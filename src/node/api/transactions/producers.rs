@@ -169,7 +169,7 @@ pub(crate) async fn init_producer_id(
             epoch: 0,
         },
         Some(id) => {
-            ctx.admit_to_coordinator(request.producer_id.0 == NO_PRODUCER_ID)?;
+            (ctx.admit_transactional_id(id, request.producer_id.0 == NO_PRODUCER_ID)).await?;
             init_transactional(&ctx, id, &request).await?
         }
     };

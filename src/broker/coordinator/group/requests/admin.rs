@@ -9,6 +9,10 @@ use super::client::Client;
 use crate::group::modern::assignment::Assignment;
 use barnabas_base::TopicPartition;
 
+/// Whether a group of any kind has members.
+#[derive(Clone, Debug)]
+pub struct HasMembers(pub Arc<str>);
+
 /// Lists the groups of this partition (ListGroups). An empty filter matches all groups.
 #[derive(Clone, Debug)]
 pub struct ListGroups {

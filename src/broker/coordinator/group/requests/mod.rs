@@ -20,7 +20,7 @@ mod streams;
 use std::collections::BTreeMap;
 
 pub use self::admin::{
-    DeleteGroups, DescribeGroups, DescribedGroup, GroupSummary, LateMember, ListGroups,
+    DeleteGroups, DescribeGroups, DescribedGroup, GroupSummary, HasMembers, LateMember, ListGroups,
     ListRebalances, ListedRebalance, NamedMember,
 };
 pub(crate) use self::admin::{DescribedMember, ListedGroup, SummarizeGroups};
@@ -64,6 +64,7 @@ define_requests! {
     FetchOffsets -> Result<Vec<FetchedTopic>, ErrorCode>;
     DeleteOffsets -> Result<PerPartition<Result<(), ErrorCode>>, ErrorCode>;
     ListGroups -> Vec<ListedGroup>;
+    HasMembers -> bool;
     SummarizeGroups -> Vec<GroupSummary>;
     ListRebalances -> Vec<ListedRebalance>;
     DescribeGroups -> Vec<Result<DescribedGroup, Refusal>>;
