@@ -43,6 +43,23 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors.'
 
+      - alert: BarnabasMemoryNearlyUsedUp
+        # Clients are refused from about 62 % on.
+        expr: barnabas_memory_state_bytes{job=~"barnabas.*"} / barnabas_memory_limit_bytes > 0.5
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The state of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of its memory.'
+
+      - alert: BarnabasRequestsWaitForMemory
+        expr: barnabas_request_memory_waiters{job=~"barnabas.*"} > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Requests that wait for the memory of {{ $labels.instance }}: {{ $value }}.'
+
   - name: barnabas-quorum
     rules:
       - alert: BarnabasNoActiveController

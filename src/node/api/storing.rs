@@ -2,6 +2,7 @@
 //! producer or a partition. `state/growth.rs` has the rule.
 
 use std::sync::LazyLock;
+use std::sync::atomic::Ordering;
 
 use super::context::{NodeContext, RequestContext};
 use super::state::growth::Growth;
@@ -71,6 +72,7 @@ impl NodeContext {
         if admit(memory::used()) || admit(memory::measure()) {
             return Ok(());
         }
+        self.node.budgets.refusals.fetch_add(1, Ordering::Relaxed);
         if let Some(line) = LIMIT.admit() {
             warn!(
                 api = self.api_name, user, %peer, client, used = memory::used(), omitted = line.omitted,

@@ -18,8 +18,9 @@ use protocol_tests::replicas::UNCLEAN;
 use protocol_tests::slow_disk::HeldSyncs;
 use protocol_tests::tools::{kcat_with_input, run_tool};
 use protocol_tests::topics::{create_topic, set_option};
+use protocol_tests::transactions::find_coordinator;
 use protocol_tests::wait::{pause, wait_until};
-use protocol_tests::wire::{Connection, frame, now_ms, produce};
+use protocol_tests::wire::{Connection, commit_request, frame, now_ms, produce, str_bytes};
 use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 
 use super::clients::{HOUR_MS, run_client, start_client, start_member};
@@ -275,6 +276,34 @@ fn an_old_certificate_a_wrong_password_and_leaked_connections_fire() {
     renew(15);
     // A load balancer opens and closes connections, which are no failed logins.
     prometheus.expect_alerts_during(&[], || drop(TcpStream::connect(&secure)));
+}
+
+#[test]
+fn waits_for_memory_and_much_stored_state_fire() {
+    skip_unless_barnabas!();
+    let mut broker = Broker::prepare(&[
+        ("node.memory.bytes", "134217728"),
+        ("offset.metadata.max.bytes", "32000"),
+    ]);
+    let prometheus = start_monitored(&mut broker);
+    let start = &frame(9, 1, &produce("t", 1, &[&vec![0; 1 << 20]]))[..5000];
+    let mut stalled = Vec::from_iter((0..300).map(|_| Connection::open(&broker)));
+    stalled.iter_mut().for_each(|it| it.send(start).unwrap());
+    prometheus.expect_alerts(&[("BarnabasRequestsWaitForMemory", "wait for the memory")]);
+    drop(stalled);
+
+    let mut client = Connection::open(&broker);
+    client.create_topic("t", 1);
+    let mut groups = 0..;
+    prometheus.expect_alerts_during(&[("BarnabasMemoryNearlyUsedUp", "of its memory")], || {
+        for group in groups.by_ref().take(100) {
+            let mut request = commit_request(&group.to_string(), "t", 1);
+            request.topics[0].partitions[0].committed_metadata =
+                Some(str_bytes(&"m".repeat(30_000)));
+            find_coordinator(&mut client, 0, &group.to_string());
+            client.call(8, &request);
+        }
+    });
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! What the requests of one role may use together.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -20,6 +21,8 @@ pub struct Budgets {
     pub(crate) listings: Semaphore,
     pub node_bytes: usize,
     pub(crate) growth: Mutex<GrowthLedger>,
+    /// The requests that were refused because they would store more.
+    pub refusals: AtomicU64,
 }
 
 impl Budgets {
@@ -33,6 +36,7 @@ impl Budgets {
             listings: Semaphore::new(1),
             node_bytes,
             growth: GrowthLedger::new(node_bytes).into(),
+            refusals: 0.into(),
         }
     }
 }

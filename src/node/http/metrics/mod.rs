@@ -11,6 +11,7 @@
 //!
 //! The values, by subject:
 //! - `requests`: requests, clients and listeners.
+//! - `memory`: the memory of requests and of stored state.
 //! - `clients`: what clients have pushed.
 //! - `replicas`: topics and partitions.
 //! - `groups`: groups.
@@ -40,6 +41,7 @@ mod features;
 mod groups;
 mod lag;
 mod markdown;
+mod memory;
 mod process;
 mod quorum;
 mod recent;

@@ -83,6 +83,7 @@ impl History {
 
     fn collect(&mut self, out: &mut Exposition, node: &NodeView, now: Instant) {
         process::collect(out, node, self.started_ms);
+        super::memory::collect(out, node);
         let (Some(options), Some(quorum)) = (node.options.get(), node.quorum.get()) else {
             return;
         };

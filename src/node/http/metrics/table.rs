@@ -451,6 +451,26 @@ metrics! {
         /// Highest level of a feature that this node supports.
         MaxSupportedLevel: Gauge "barnabas_feature_max_supported_level" [featureName];
     }
+    "Memory" {
+        /// The memory of the node, from `node.memory.bytes`, its control group or its machine.
+        MemoryLimit: Gauge "barnabas_memory_limit_bytes";
+        /// Anonymous memory without that of requests. From about 62 % of the limit on, clients cannot store more.
+        StateMemory: Gauge "barnabas_memory_state_bytes";
+        /// Requests that were refused because they would store more.
+        MemoryRefusals: Counter "barnabas_memory_refusals_total" [role];
+        /// The memory that requests and responses may hold together.
+        RequestMemoryCapacity: Gauge "barnabas_request_memory_capacity_bytes" [role];
+        /// The memory that they hold.
+        RequestMemory: Gauge "barnabas_request_memory_used_bytes" [role];
+        /// Requests that wait for memory now.
+        MemoryWaiters: Gauge "barnabas_request_memory_waiters" [role];
+        /// Waits for memory that have ended.
+        MemoryWaits: Counter "barnabas_request_memory_waits_total" [role];
+        /// Sum of their times.
+        MemoryWaitTime: Counter "barnabas_request_memory_wait_seconds_total" [role];
+        /// Connections that were closed because their clients stalled while others waited for memory.
+        StalledConnections: Counter "barnabas_stalled_connections_total" [role];
+    }
     "Process" {
         /// 1, with the version and the commit of the program, and the id and the roles of the node.
         BuildInfo: Gauge "barnabas_build_info" [version, commit, node_id, roles];
