@@ -1,5 +1,6 @@
 //! Raw requests of every API and version, valid and hostile, and the connections that carry them.
 
+mod crowds_are_served_by_a_small_node;
 mod every_api_version_is_supported;
 mod fetch_sessions_return_only_changes;
 mod fetch_waits_as_in_kafka;

@@ -510,23 +510,36 @@ fn unread_responses_are_bounded() {
     for it in &mut request.resources {
         it.resource_name = str_bytes(&format!("{:30000}", it.resource_name.as_str()));
     }
-    let mut clients = [(); 10].map(|()| Connection::open(&node));
-    clients
-        .iter_mut()
-        .for_each(|it| it.send(&frame(4, 1, &request)).unwrap());
+    let (request, mut clients) = (
+        frame(4, 1, &request),
+        [(); 12].map(|()| Connection::open(&node)),
+    );
+    thread::scope(|scope| {
+        for client in &mut clients {
+            scope.spawn(|| client.send(&request).unwrap());
+        }
+    });
     node.wait_for_log("for unsent responses");
+    assert!(node.peak_mib() < 240, "{} MiB", node.peak_mib());
 }
 
 #[test]
-fn an_unfinished_frame_gives_way_and_delays_no_smaller_one() {
+fn unfinished_frames_give_way_and_delay_no_small_one() {
     skip_unless_barnabas!();
     let node = Broker::start_with(&[SMALL_NODE]);
     let large = frame(9, 1, &produce("t", 1, &[&vec![0; 30 * MIB]]));
-    let [mut slow, mut other] = [(); 2].map(|()| Connection::open(&node));
+    let mut other = Connection::open(&node);
     other.create_topic("t", 1);
-    slow.send(&large[..large.len() - 1]).unwrap();
-    other.produce("t", 1, &[&vec![0; 900_000]]);
-    assert!(slow.is_silent(Duration::from_millis(10)));
+    let mut stalled = [(); 4].map(|()| Connection::open(&node));
+    for client in &mut stalled {
+        client.send(&large[..large.len() - 1]).unwrap();
+    }
+    other.produce("t", 1, &[b"small"]);
+    assert!(
+        stalled
+            .iter()
+            .all(|it| it.is_silent(Duration::from_millis(10)))
+    );
     assert!(send(node.port(), &large));
     node.wait_for_log("for a frame");
 }
@@ -598,6 +611,23 @@ fn a_flood_of_closed_connections_has_a_summary() {
     let lines = output.matches("WARN connection closed").count() as u64;
     assert!((100..=admitted()).contains(&lines), "{lines} of {sent}");
     assert!(output.contains("summary: connection closed"), "{output}");
+}
+
+#[test]
+fn a_flood_of_any_other_line_has_a_summary_too() {
+    skip_unless_barnabas!();
+    let mut node = Broker::start();
+    let mut client = Connection::open(&node);
+    // The name and the version of the software, the cluster, the node and no tags.
+    let body = [&[2, b'a', 2, b'1', 6][..], b"other", &[0, 0, 0, 1, 0]].concat();
+    (0..2000).for_each(|_| drop(client.call_flexible(18, 5, &body).unwrap()));
+    node.stop();
+    let output = node.output();
+    let lines = output.matches("expected_cluster").count();
+    assert!(
+        (100..2000).contains(&lines) && output.contains("summary: "),
+        "{lines}"
+    );
 }
 
 #[test]
