@@ -32,7 +32,7 @@ pub(super) struct Adoption {
     pub(super) awaited: Vec<RemoteSegment>,
     /// The segments, listed or not, at whose offsets the log has other records.
     pub(super) replaced: usize,
-    /// The unlisted ones of these that hold no record of the log.
+    /// The unlisted ones of these that certainly hold no record of the log.
     pub(super) abandoned: Vec<RemoteSegment>,
     /// The unlisted segments of a cluster that shares the store, unless the log should get them.
     pub(super) of_other_cluster: Vec<RemoteSegment>,
@@ -202,8 +202,19 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
         let end_of_epoch = log.epoch_ends.get(&segment.last_epoch());
         last_batch != Some(false) && end_of_epoch.is_none_or(|it| it.1 >= end)
     };
-    replaced.extend(segments.extract_if(.., |it| it.offsets.end > end && !can_follow(it)));
-    let replaced_count = replaced.len();
+    let beyond =
+        Vec::from_iter(segments.extract_if(.., |it| it.offsets.end > end && !can_follow(it)));
+    let replaced_count = replaced.len() + beyond.len();
+    // If a listed segment ends with the log, the next one shares no batch with it. The batch that differs
+    // may then be of a third history, which proves nothing against that segment.
+    let is_uncertain = (stored.iter()).any(|it| it.offsets.end >= end && log.hidden(it).is_none());
+    let has_ended_epoch =
+        |it: &RemoteSegment| (log.epoch_ends.get(&it.last_epoch())).is_some_and(|it| it.1 < end);
+    replaced.extend(
+        beyond
+            .into_iter()
+            .filter(|it| !is_uncertain || has_ended_epoch(it)),
+    );
     let overlaps = |a: &Range<i64>, b: &Range<i64>| a.start < b.end && b.start < a.end;
     replaced.retain(|it| !unreadable.iter().any(|hole| overlaps(hole, &it.offsets)));
     segments.sort_by_key(|it| (it.offsets.start, it.offsets.end));
