@@ -52,10 +52,14 @@ impl Survey {
         &mut self,
         places: &Places,
     ) -> Result<Option<String>, String> {
+        let urls = self.cluster.broker_values(URL_OPTION).await?;
+        if urls.is_empty() {
+            let why = "the store of the brokers is unknown without the permission DescribeConfigs on the cluster";
+            return Ok(Some(why.to_owned()));
+        }
         if places.overrides.iter().any(|(name, _)| name == URL_OPTION) {
             return Ok(None);
         }
-        let urls = self.cluster.broker_values(URL_OPTION).await?;
         let stores = urls.iter().filter_map(|it| StoreLocation::parse(it).ok());
         let other = stores.map(|it| it.to_string()).find(|it| *it != self.store);
         Ok(other.map(|other| {
