@@ -279,7 +279,8 @@ fn only_producers_that_were_silent_for_half_an_hour_are_forgotten_early() {
     let dir = TempDir::new();
     let mut log = open_crashed(dir.path(), LogConfig::default());
     let remembered_at = |log: &mut Log, minute| {
-        log.check_producers(NOW + minute * MINUTE);
+        // The last batch of producer 2 is committed only after an hour.
+        log.check_producers(NOW + minute * MINUTE, if minute < 60 { 3 } else { 4 });
         log.forget_silent_producers(NOW + minute * MINUTE);
         let mut ids = Vec::from_iter(log.active_producers().iter().map(|it| it.producer_id));
         ids.sort_unstable();
@@ -291,8 +292,9 @@ fn only_producers_that_were_silent_for_half_an_hour_are_forgotten_early() {
     append(&mut log, &producer_batch(2, 1, 1, false));
     assert_eq!(remembered_at(&mut log, 29), [1, 2, 3]);
     assert_eq!(remembered_at(&mut log, 30), [2, 3]);
-    assert_eq!(remembered_at(&mut log, 58), [2, 3]);
-    assert_eq!(remembered_at(&mut log, 59), [3]);
+    assert_eq!(remembered_at(&mut log, 60), [2, 3]);
+    assert_eq!(remembered_at(&mut log, 89), [2, 3]);
+    assert_eq!(remembered_at(&mut log, 90), [3]);
     assert!(!append(&mut log, &producer_batch(1, 1, 1, false)).is_duplicate);
 }
 

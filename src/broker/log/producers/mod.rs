@@ -237,7 +237,7 @@ pub(crate) struct Producers {
     open_txns: BTreeMap<i64, i64>,
     verifications: FastMap<i64, Verification>,
     next_guard: u64,
-    /// The times of recent checks with the log end offset at each, oldest first.
+    /// The times of recent checks with the high watermark at each, oldest first.
     checks: Vec<(i64, i64)>,
 }
 
@@ -372,13 +372,13 @@ impl Producers {
         }
     }
 
-    /// Notes where the log ends now, and keeps one earlier note that is at least as old as `deadline`.
-    pub(crate) fn record_check(&mut self, (now_ms, log_end): (i64, i64), deadline: i64) {
+    /// Notes how far the log is committed now, and keeps one earlier note that is at least as old as `deadline`.
+    pub(crate) fn record_check(&mut self, (now_ms, committed_end): (i64, i64), deadline: i64) {
         let old = self.checks.partition_point(|it| it.0 <= deadline);
         self.checks.drain(..old.saturating_sub(1));
         let spacing = (now_ms - deadline) / 8;
         if (self.checks.last()).is_none_or(|it| it.0 + spacing <= now_ms) {
-            self.checks.push((now_ms, log_end));
+            self.checks.push((now_ms, committed_end));
         }
     }
 

@@ -21,7 +21,7 @@ impl Partition {
     /// Returns the wall-clock time in milliseconds of the next check.
     pub(super) fn expire_producers(&self, now_ms: WallClockMs) -> Option<WallClockMs> {
         self.with_log(|log| {
-            log.check_producers(now_ms);
+            log.check_producers(now_ms, self.high_watermark());
             let node_bytes = usize::try_from(log.config().node_bytes).unwrap_or(usize::MAX);
             if memory::is_scarce(memory::used(), node_bytes) {
                 log.forget_silent_producers(now_ms);
