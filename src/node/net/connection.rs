@@ -51,6 +51,9 @@ const UNSENT_BYTES_MAX: usize = 1 << 20;
 /// The memory of any waiting request, besides its content.
 const WAITING_REQUEST_BYTES: usize = 2 << 10;
 
+/// A connection that holds less is not closed for an overrun of the account.
+const OVERRUN_BYTES_MIN: usize = 128 << 10;
+
 const FRAME_LIMITS: &str = "socket.request.max.bytes, within node.memory.bytes";
 
 /// Consecutive responses up to this size are copied into one buffer and sent together.
@@ -578,19 +581,19 @@ impl Connection {
             .frames
             .kept_bytes()
             .saturating_sub(reserved + UNCOUNTED_BYTES);
-        let mut kept = input + self.unsent_bytes + more;
+        let (mut in_requests, mut in_responses) = (input, self.unsent_bytes + more);
         if let Some(request) = &self.executing {
             let of_frame = request.reserved.in_account();
-            kept += WAITING_REQUEST_BYTES + request.frame_bytes.saturating_sub(of_frame);
+            in_requests += WAITING_REQUEST_BYTES + request.frame_bytes.saturating_sub(of_frame);
             reserved += of_frame;
         }
         for reply in &self.responses {
             if let EncodedReply::Pending { kept_bytes, .. } = reply {
-                kept += WAITING_REQUEST_BYTES + *kept_bytes as usize;
+                in_responses += WAITING_REQUEST_BYTES + *kept_bytes as usize;
             }
         }
-        self.kept.set(kept);
-        kept + reserved
+        self.kept.set(in_requests, in_responses);
+        in_requests + in_responses + reserved
     }
 
     fn owes_responses(&self) -> bool {
@@ -653,6 +656,13 @@ impl Connection {
     async fn write_until_stopped(&mut self, mut chunks: Chunks) -> Result<(), EndReason> {
         let held = self.count_kept(bytes_in_memory(&chunks));
         let (account, has_handler) = (&self.context.budget.memory, self.executing.is_some());
+        let is_protected = self.session.end.is_protected.get().is_some();
+        if held > OVERRUN_BYTES_MIN && !is_protected && account.is_overrun(held) {
+            let cause = format!(
+                "its unsent responses take {held} bytes, and all of them together too much (node.memory.bytes)"
+            );
+            return Err(EndReason::Stalled(CloseConnection::new(cause)));
+        }
         let (guard, tasks) = (&self.guard, &self.context.tasks);
         let stop_timeout = async {
             tasks.stopped().await;
@@ -663,7 +673,7 @@ impl Connection {
             if let Some(request) = &mut self.executing {
                 let reply = (&mut request.reply).await;
                 if let Ok(EncodedReply::Now(chunks)) = &reply {
-                    self.kept.add(bytes_in_memory(chunks));
+                    self.kept.add_response(bytes_in_memory(chunks));
                 }
                 request.reply = Box::pin(std::future::ready(reply));
             }
@@ -675,10 +685,9 @@ impl Connection {
             guard.record_activity();
         };
         // A response that the handler adds is not known yet.
-        let may_stall = (held > UNCOUNTED_BYTES || has_handler)
-            && self.session.end.is_protected.get().is_none();
+        let may_stall = (held > UNCOUNTED_BYTES || has_handler) && !is_protected;
         let stall = async {
-            StallWatch::default().wait(account, &has_progressed).await;
+            (StallWatch::default().wait(account, &has_progressed, || true)).await;
             close_stalled(account, held, "unsent responses")
         };
         let began = clock::stopwatch_nanos();
@@ -715,7 +724,7 @@ impl Connection {
         };
         let may_stall = may_read && self.session.end.is_protected.get().is_none();
         let stall = (memory.filter(|_| may_stall))
-            .map(|it| Box::pin(it.watch.wait(account, &it.has_progressed)));
+            .map(|it| Box::pin(it.watch.wait(account, &it.has_progressed, || true)));
         tokio::select! {
             biased;
             response = first_pending(&mut self.responses) => {
@@ -764,7 +773,11 @@ impl Connection {
                 .and_then(|it| it.memory.as_mut())
             {
                 Some(memory) => {
-                    let purpose = || frame.purpose();
+                    let purpose = || {
+                        // This runs each second, and a waiting connection is not idle.
+                        self.guard.record_activity();
+                        frame.purpose()
+                    };
                     (memory
                         .reservation
                         .grow(memory.wanted, frame.session, purpose))
@@ -833,7 +846,7 @@ impl Connection {
                 }
             }
         }
-        self.kept.set(0);
+        self.kept.set(0, 0);
         if is_refused {
             self.transport.announce_end(self.guard.stream());
             close_after_client(self.guard.stream(), &self.context.tasks).await;

@@ -99,11 +99,16 @@ pub(super) fn take_frame(
     size: usize,
     account: &MemoryAccount,
 ) -> (Bytes, usize) {
-    let shares_buffer = (SMALL_FRAME_BYTES + 1..BUFFER_BYTES).contains(&size)
+    let may_share_buffer = (SMALL_FRAME_BYTES + 1..BUFFER_BYTES).contains(&size)
         && frames.capacity() > size + UNCOUNTED_BYTES;
-    match shares_buffer {
-        true if account.is_tight() => (frames.copy_frame(size), size),
-        true => (frames.remove_frame(size), BUFFER_BYTES),
-        false => (frames.remove_frame(size), size),
-    }
+    let frame = match may_share_buffer && account.is_tight() {
+        true => frames.copy_frame(size),
+        false => frames.remove_frame(size),
+    };
+    let bytes = if may_share_buffer && !frame.is_unique() {
+        BUFFER_BYTES
+    } else {
+        size
+    };
+    (frame, bytes)
 }

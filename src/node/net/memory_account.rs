@@ -43,7 +43,7 @@ pub enum Purpose {
     Execution,
     /// A frame that does not need the disk that is slow.
     FrameBesideSlowDisk,
-    /// A request of a few kilobytes. It waits only while kept memory fills the account.
+    /// A request of a few kilobytes. It waits only while responses take much of the account.
     SmallRequest,
 }
 
@@ -75,7 +75,9 @@ pub struct MemoryAccount {
     capacity: AtomicUsize,
     /// All reserved and kept bytes.
     used: AtomicUsize,
-    kept: AtomicUsize,
+    /// The part of that for unsent and pending responses. It is never reserved first, so only the end of
+    /// all reading bounds it.
+    in_responses: AtomicUsize,
     of_holders: [AtomicUsize; USERS],
     hasher: RandomState,
     waiters: [AtomicUsize; PURPOSES],
@@ -111,7 +113,7 @@ impl MemoryAccount {
             node_bytes,
             capacity: capacity_beside(0, node_bytes).into(),
             used: 0.into(),
-            kept: 0.into(),
+            in_responses: 0.into(),
             of_holders: std::array::from_fn(|_| 0.into()),
             hasher: RandomState::new(),
             waiters: Default::default(),
@@ -185,9 +187,20 @@ impl MemoryAccount {
         };
         if last.is_none_or(|at| now >= at + MEASUREMENT_INTERVAL) {
             *last = Some(now);
-            let other = memory::measure().saturating_sub(self.used.load(Relaxed));
-            (self.capacity).store(capacity_beside(other, self.node_bytes), Relaxed);
+            let used = self.used.load(Relaxed);
+            let capacity = capacity_beside(memory::measure().saturating_sub(used), self.node_bytes);
+            // Reserved bytes that have not arrived would pass for freed state.
+            match used.saturating_sub(self.in_responses.load(Relaxed)) <= self.node_bytes / 32 {
+                true => self.capacity.store(capacity, Relaxed),
+                false => _ = self.capacity.fetch_min(capacity, Relaxed),
+            }
         }
+    }
+
+    /// Whether requests that had all begun in time have got more responses than the node can keep.
+    /// `own` are the bytes of the caller.
+    pub(super) fn is_overrun(&self, own: usize) -> bool {
+        self.in_responses.load(Relaxed).saturating_sub(own) > self.capacity.load(Relaxed) / 4 * 3
     }
 
     fn held_by(&self, holder: Holder) -> &AtomicUsize {
@@ -278,6 +291,9 @@ impl Reserved {
     fn try_grow(&mut self, total: usize, purpose: Purpose, is_first: bool) -> bool {
         let bytes = total.saturating_sub(self.bytes);
         let account = &*self.account;
+        if account.used.load(Relaxed) + bytes > account.node_bytes / 128 {
+            account.measure();
+        }
         let has_room = is_first && account.take_within(bytes, account.node_bytes / 8);
         if !has_room && !self.take_when_tight(bytes, purpose, is_first) {
             return false;
@@ -296,16 +312,17 @@ impl Reserved {
     #[cold]
     fn take_when_tight(&mut self, bytes: usize, purpose: Purpose, is_first: bool) -> bool {
         let account = &*self.account;
-        account.measure();
         let capacity = account.capacity.load(Relaxed);
         let (little, limit) = match self.holder {
             Holder::NODES => (account.node_bytes / 4, usize::MAX),
+            _ if purpose == Purpose::SmallRequest => (capacity / 32, capacity / 2 * 3),
             _ => (capacity / 32, capacity / 8 * 9),
         };
         let holds_little = account.held_by(self.holder).load(Relaxed) + bytes <= little;
         let may_pass = holds_little && purpose != Purpose::WriteToSlowDisk;
+        let is_next = is_first && account.in_responses.load(SeqCst) <= capacity / 2;
         if (may_pass && account.take_within(bytes, limit))
-            || (is_first && account.take_within(bytes, capacity / 16 * purpose.level()))
+            || (is_next && account.take_within(bytes, capacity / 16 * purpose.level()))
         {
             return true;
         }
@@ -317,16 +334,18 @@ impl Reserved {
     fn may_exceed(&mut self, bytes: usize, purpose: Purpose) -> bool {
         let account = &*self.account;
         let (capacity, used) = (account.capacity.load(Relaxed), account.used.load(SeqCst));
-        // Kept memory is not reserved first, so only the end of all reading bounds it.
-        let is_little_kept = account.kept.load(SeqCst) <= capacity / 4;
+        let has_few_responses = account.in_responses.load(SeqCst) <= capacity / 4;
         let is_due = match purpose {
             Purpose::WriteToSlowDisk => return false,
-            Purpose::SmallRequest => return is_little_kept,
-            _ if bytes <= capacity / 16 => is_little_kept || used <= capacity,
+            Purpose::SmallRequest => return has_few_responses,
+            _ if bytes <= capacity / 16 => {
+                has_few_responses
+                    || (used <= capacity && account.in_responses.load(SeqCst) <= capacity / 2)
+            }
             // A large one first gives the others the time to make room.
             Purpose::Frame | Purpose::Execution | Purpose::FrameBesideSlowDisk => {
                 let has_waited = |since| clock::now() >= since + CHECK_INTERVAL;
-                is_little_kept
+                has_few_responses
                     && (used.saturating_sub(self.bytes) <= capacity / 4
                         || self.waits_since.is_some_and(has_waited))
             }
@@ -395,6 +414,7 @@ pub(super) struct KeptMemory {
     account: Arc<MemoryAccount>,
     pub(super) holder: Holder,
     bytes: usize,
+    in_responses: usize,
 }
 
 impl KeptMemory {
@@ -404,6 +424,7 @@ impl KeptMemory {
             account,
             holder,
             bytes: 0,
+            in_responses: 0,
         }
     }
 
@@ -412,27 +433,31 @@ impl KeptMemory {
         &self.account
     }
 
-    pub(super) fn add(&mut self, bytes: usize) {
-        self.set(self.bytes + bytes);
+    pub(super) fn add_response(&mut self, bytes: usize) {
+        self.set(self.bytes - self.in_responses, self.in_responses + bytes);
     }
 
+    /// Sets the memory of input and of a waiting handler, and that of unsent and pending responses.
     #[inline]
-    pub(super) fn set(&mut self, bytes: usize) {
-        let (account, before) = (&*self.account, std::mem::replace(&mut self.bytes, bytes));
-        if bytes > before {
-            account.kept.fetch_add(bytes - before, SeqCst);
-            account.used.fetch_add(bytes - before, SeqCst);
-            (account.held_by(self.holder)).fetch_add(bytes - before, Relaxed);
-        } else if bytes < before {
-            account.kept.fetch_sub(before - bytes, SeqCst);
-            account.release(self.holder, before - bytes);
+    pub(super) fn set(&mut self, in_requests: usize, in_responses: usize) {
+        let (account, bytes) = (&*self.account, in_requests + in_responses);
+        let change = in_responses.wrapping_sub(self.in_responses);
+        if change != 0 {
+            account.in_responses.fetch_add(change, SeqCst);
         }
+        if bytes > self.bytes {
+            account.used.fetch_add(bytes - self.bytes, SeqCst);
+            (account.held_by(self.holder)).fetch_add(bytes - self.bytes, Relaxed);
+        } else if bytes < self.bytes {
+            account.release(self.holder, self.bytes - bytes);
+        }
+        (self.bytes, self.in_responses) = (bytes, in_responses);
     }
 }
 
 impl Drop for KeptMemory {
     fn drop(&mut self) {
-        self.set(0);
+        self.set(0, 0);
     }
 }
 

@@ -47,7 +47,7 @@ async fn each_purpose_fills_its_level_and_one_more() {
 }
 
 #[tokio::test]
-async fn small_requests_wait_only_for_kept_memory() {
+async fn small_requests_wait_only_for_responses() {
     let (account, _) = account();
     let _all = [
         Purpose::Frame,
@@ -58,7 +58,7 @@ async fn small_requests_wait_only_for_kept_memory() {
     let is_admitted = || try_reserve(&account, ANN, PART, Purpose::SmallRequest).is_some();
     let mut kept = KeptMemory::new(account.clone(), ANN);
     for (parts, expected) in [(4, true), (5, false), (0, true)] {
-        kept.set(parts * PART);
+        kept.set(9 * PART, parts * PART);
         assert_eq!(is_admitted(), expected, "{parts}");
     }
 }
@@ -142,6 +142,35 @@ async fn a_waiter_changes_its_queue_when_a_disk_becomes_slow() {
     let grown = reservation.grow(PART, &session, purpose);
     clock::timeout(5 * CHECK_INTERVAL, grown).await.unwrap();
     assert!(clock::now() >= slow_from);
+}
+
+#[tokio::test]
+async fn unread_responses_stop_their_user_and_not_the_small_requests_of_others() {
+    let (account, _) = account();
+    let mut kept = KeptMemory::new(account.clone(), ANN);
+    let admits = |holder| try_reserve(&account, holder, 100, Purpose::SmallRequest).is_some();
+    for (parts, expected) in [
+        (8, [true, true, false]),
+        (9, [false, true, false]),
+        (21, [false, true, true]),
+    ] {
+        kept.set(0, parts * PART);
+        assert_eq!(
+            [admits(ANN), admits(BOB), account.is_overrun(8 * PART)],
+            expected,
+            "{parts}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_frames_of_waiting_requests_do_not_keep_the_first_from_exceeding_its_level() {
+    let (account, session) = account();
+    let mut frames = KeptMemory::new(account.clone(), ANN);
+    frames.set(10 * PART, 0);
+    let mut first = account.reservation(ANN);
+    let grown = first.grow(10 * PART, &session, || Purpose::Execution);
+    clock::timeout(3 * CHECK_INTERVAL, grown).await.unwrap();
 }
 
 #[test]

@@ -27,7 +27,12 @@ pub(super) struct StallWatch {
 impl StallWatch {
     /// Returns when the client has stalled. `has_progressed` is set for each transfer. The caller may
     /// cancel this for a transfer, and call it again.
-    pub(super) async fn wait(&mut self, account: &MemoryAccount, has_progressed: &AtomicBool) {
+    pub(super) async fn wait(
+        &mut self,
+        account: &MemoryAccount,
+        has_progressed: &AtomicBool,
+        waits_for_client: impl Fn() -> bool,
+    ) {
         while self.silent_ticks < SILENT_TICKS_MAX && self.ticks < TICKS_MAX {
             let end = *self.tick_ends_at.get_or_insert_with(|| clock::now() + TICK);
             clock::sleep_at_most_until(end).await;
@@ -35,10 +40,10 @@ impl StallWatch {
             if has_progressed.swap(false, Ordering::Relaxed) {
                 self.silent_ticks = 0;
             }
-            if account.is_short() {
-                (self.ticks, self.silent_ticks) = (self.ticks + 1, self.silent_ticks + 1);
-            } else {
+            if !account.is_short() {
                 account.wait_until_short().await;
+            } else if waits_for_client() {
+                (self.ticks, self.silent_ticks) = (self.ticks + 1, self.silent_ticks + 1);
             }
         }
     }
@@ -69,7 +74,9 @@ mod tests {
         let session = Session::without_connection("L", ListenerKind::Broker, Principal::ANONYMOUS);
         let (began, mut watch) = (clock::now(), StallWatch::default());
         let client = async {
-            while (clock::timeout(interval, watch.wait(&account, &has_progressed)).await).is_err() {
+            while (clock::timeout(interval, watch.wait(&account, &has_progressed, || true)).await)
+                .is_err()
+            {
                 has_progressed.store(true, Ordering::Relaxed);
             }
         };

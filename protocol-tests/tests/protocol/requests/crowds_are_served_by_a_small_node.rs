@@ -1,7 +1,7 @@
 //! Many ordinary clients on a node with 256 MiB. They may be slowed, but none is closed, and none harms another.
 
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
@@ -237,12 +237,13 @@ fn options_for_large_records_win_as_far_as_the_memory_allows() {
     create_topic(&mut client, "t", &[]);
     create_topic(&mut client, "compacted", &[("cleanup.policy", "compact")]);
     for (topic, codec, bytes) in [("t", "none", 40_000_000), ("compacted", "zstd", 20_000_000)] {
-        let arguments = format!("-P -t {topic} -k key -z {codec} -X message.max.bytes=209715200");
-        kcat_with_input(
-            &node,
-            &Vec::from_iter(arguments.split(' ')),
-            "x".repeat(bytes).as_bytes(),
+        let file = node.directory().join("value");
+        fs::write(&file, "x".repeat(bytes)).unwrap();
+        let arguments = format!(
+            "-P -t {topic} -k key -z {codec} -X message.max.bytes=209715200 {}",
+            utf8(&file)
         );
+        kcat_with_input(&node, &Vec::from_iter(arguments.split(' ')), b"");
         assert_eq!(client.end_offset(topic, 0), 1);
     }
     assert_unharmed(&node);

@@ -14,6 +14,7 @@ use kafka_protocol::messages::{
     MetadataRequest, OffsetFetchRequest, ShareGroupHeartbeatRequest,
 };
 use kafka_protocol::protocol::Request;
+use nix::sys::signal::Signal;
 use protocol_tests::acls::{self, acl};
 use protocol_tests::bench::measure::cpu_time;
 use protocol_tests::cluster::{Cluster, Roles, create_request_on};
@@ -520,6 +521,33 @@ fn unread_responses_are_bounded() {
         }
     });
     node.wait_for_log("for unsent responses");
+    assert!(node.peak_mib() < 240, "{} MiB", node.peak_mib());
+}
+
+#[test]
+fn small_requests_for_large_responses_that_nobody_reads_stay_within_the_memory() {
+    skip_unless_barnabas!();
+    let node = Broker::start_with(&[SMALL_NODE, ("offset.metadata.max.bytes", "32000")]);
+    let mut client = Connection::open(&node);
+    client.create_topic("t", 400);
+    commit(&mut client, "g", "t", 0);
+    let mut request = commit_request("g", "t", 1);
+    request.topics[0].partitions[0].committed_metadata = Some(str_bytes(&"m".repeat(32_000)));
+    for index in 0..400 {
+        request.topics[0].partitions[0].partition_index = index;
+        client.call(8, &request);
+    }
+    let all = OffsetFetchRequest::default()
+        .with_group_id(group_id("g"))
+        .with_topics(None);
+    let mut clients = [(); 100].map(|()| Connection::open(&node));
+    clients.iter_mut().for_each(Connection::check_api_versions);
+    node.process().signal(Signal::SIGSTOP);
+    (clients.iter_mut()).for_each(|it| it.send(&frame(7, 1, &all)).unwrap());
+    node.process().signal(Signal::SIGCONT);
+    node.wait_for_log("unsent responses");
+    drop(clients);
+    client.check_api_versions();
     assert!(node.peak_mib() < 240, "{} MiB", node.peak_mib());
 }
 
