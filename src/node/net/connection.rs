@@ -4,14 +4,13 @@
 //! Idle connections must stay small, since there may be many. The read buffer is therefore borrowed
 //! for each read, and futures that only a busy connection needs are boxed.
 
-use std::collections::VecDeque;
 use std::io;
 use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, OptionFuture};
 use tokio::task::coop;
@@ -27,6 +26,7 @@ use super::handshake::{self, HandshakeError};
 use super::memory_account::KeptMemory;
 use super::receive::{Socket, describe_bad_frame, fit_buffer, read_available, release_buffer};
 use super::registry::ConnectionGuard;
+use super::response_queue::{ResponseQueue, WAITING_REQUEST_BYTES, bytes_in_memory};
 use super::stall::{StallWatch, close_stalled};
 use super::stats::ListenerStats;
 use super::transport::Transport;
@@ -38,29 +38,16 @@ use barnabas_os::log_limit::LogLimit;
 use barnabas_os::net::TcpStream;
 use barnabas_os::tasks::Tasks;
 use barnabas_os::{clock, wake_ups};
-use barnabas_protocol::chunk::{Chunk, Chunks};
+use barnabas_protocol::chunk::Chunks;
 use barnabas_protocol::frame::{BadFrame, FrameBuffer, SIZE_LEN};
 use barnabas_security::session::Session;
 
 const LOGGER: &str = "barnabas::net::connection";
 
-/// No further request of a connection is executed while this many bytes of responses are unsent.
-/// Without this limit, many small requests could fill the memory with large responses.
-const UNSENT_BYTES_MAX: usize = 1 << 20;
-
-/// The memory of any waiting request, besides its content.
-const WAITING_REQUEST_BYTES: usize = 2 << 10;
-
 /// A connection that holds less is not closed for an overrun of the account.
 const OVERRUN_BYTES_MIN: usize = 128 << 10;
 
 const FRAME_LIMITS: &str = "socket.request.max.bytes, within node.memory.bytes";
-
-/// Consecutive responses up to this size are copied into one buffer and sent together.
-const SMALL_RESPONSE_BYTES: usize = 1 << 10;
-
-/// The places that an empty queue of responses keeps, so that the next request allocates none.
-const IDLE_QUEUE_CAPACITY: usize = 4;
 
 /// Behind a request that watches the end of the input, the connection reads until it has this much.
 const READ_AHEAD_BYTES: usize = 16 << 10;
@@ -174,7 +161,7 @@ impl ListenerContext {
         &self,
         session: &Arc<Session>,
         frames: &mut FrameBuffer,
-        (responses, unsent_bytes): (&mut VecDeque<EncodedReply>, &mut usize),
+        responses: &mut ResponseQueue,
     ) -> Result<Option<usize>, CloseConnection> {
         let received = Received {
             bytes: frames.received(),
@@ -184,7 +171,7 @@ impl ListenerContext {
         let mut executed = Ok(0);
         let mut queue = |reply| match (reply, &mut executed) {
             (Ok(reply), Ok(count)) => {
-                push_reply(responses, unsent_bytes, reply);
+                responses.push(reply);
                 *count += 1;
             }
             (Err(close), _) => executed = Err(close),
@@ -215,8 +202,7 @@ pub(super) async fn serve_connection(
         frames: FrameBuffer::default(),
         reserved_bytes: None,
         executing: None,
-        responses: VecDeque::new(),
-        unsent_bytes: 0,
+        responses: ResponseQueue::default(),
     };
     let is_secured =
         connection.context.tls.is_some() || connection.context.authentication.is_some();
@@ -279,10 +265,7 @@ struct Connection {
     reserved_bytes: Option<ReservedBytes>,
     /// The last request, while its handler waits. No later request is executed meanwhile.
     executing: Option<Box<ExecutingRequest>>,
-    /// The replies that are not sent yet, in the order of the requests.
-    responses: VecDeque<EncodedReply>,
-    /// The total size in memory of the ready responses that are not sent yet.
-    unsent_bytes: usize,
+    responses: ResponseQueue,
     /// All that the connection holds without a reservation, as of its last wait.
     kept: KeptMemory,
 }
@@ -389,8 +372,8 @@ impl Connection {
         // The responses to earlier requests come first.
         while !self.responses.is_empty() {
             if !self.write_ready_responses().await? {
-                let response = first_pending(&mut self.responses).await;
-                set_ready(&mut self.responses, response)?;
+                let response = self.responses.first_pending().await;
+                self.responses.set_ready(response)?;
             }
         }
         let handshake = frame;
@@ -453,9 +436,7 @@ impl Connection {
         if stopping && !self.owes_responses() {
             return Err(EndReason::ServerStopped);
         }
-        if self.responses.is_empty() {
-            self.responses.shrink_to(IDLE_QUEUE_CAPACITY);
-        }
+        self.responses.shrink_if_empty();
         self.count_kept(0);
         if self.session.read_pause.is_set() && !self.owes_responses() {
             return Box::pin(self.pause_reading()).await;
@@ -530,10 +511,11 @@ impl Connection {
         taken: ReservedBytes,
     ) -> Result<usize, CloseConnection> {
         let permit = self.context.budget.request_permit().await;
-        let queue = (&mut self.responses, &mut self.unsent_bytes);
-        if let Some(count) =
-            (self.context).execute_immediately(&self.session, &mut self.frames, queue)?
-        {
+        if let Some(count) = (self.context).execute_immediately(
+            &self.session,
+            &mut self.frames,
+            &mut self.responses,
+        )? {
             return Ok(count);
         }
         let (frame, frame_bytes) = take_frame(&mut self.frames, size, self.kept.account());
@@ -568,7 +550,7 @@ impl Connection {
         if self.session.watches_exit.get().is_some() {
             self.guard.set_watches_exit(true);
         }
-        push_reply(&mut self.responses, &mut self.unsent_bytes, reply);
+        self.responses.push(reply);
     }
 
     /// Counts what the connection keeps during its next wait, and `more` bytes. Returns all that it holds.
@@ -581,16 +563,11 @@ impl Connection {
             .frames
             .kept_bytes()
             .saturating_sub(reserved + UNCOUNTED_BYTES);
-        let (mut in_requests, mut in_responses) = (input, self.unsent_bytes + more);
+        let (mut in_requests, in_responses) = (input, self.responses.kept_bytes() + more);
         if let Some(request) = &self.executing {
             let of_frame = request.reserved.in_account();
             in_requests += WAITING_REQUEST_BYTES + request.frame_bytes.saturating_sub(of_frame);
             reserved += of_frame;
-        }
-        for reply in &self.responses {
-            if let EncodedReply::Pending { kept_bytes, .. } = reply {
-                in_responses += WAITING_REQUEST_BYTES + *kept_bytes as usize;
-            }
         }
         self.kept.set(in_requests, in_responses);
         in_requests + in_responses + reserved
@@ -605,40 +582,12 @@ impl Connection {
         self.executing.is_none()
             && !self.session.read_pause.is_set()
             && self.responses.len() < self.context.queued_responses_max
-            && self.unsent_bytes < UNSENT_BYTES_MAX
-            && !matches!(
-                self.responses.back(),
-                Some(EncodedReply::Pending {
-                    allows_pipelining: false,
-                    ..
-                })
-            )
+            && self.responses.admits_next()
     }
 
     /// Sends the ready responses at the front of the queue; returns whether there were any.
     async fn write_ready_responses(&mut self) -> Result<bool, EndReason> {
-        let mut chunks = Chunks::new();
-        let mut joined = BytesMut::new();
-        while let Some(EncodedReply::Now(_)) = self.responses.front() {
-            let Some(EncodedReply::Now(ready)) = self.responses.pop_front() else {
-                break;
-            };
-            self.unsent_bytes = self.unsent_bytes.saturating_sub(bytes_in_memory(&ready));
-            let is_first = chunks.is_empty() && joined.is_empty();
-            let is_last = !matches!(self.responses.front(), Some(EncodedReply::Now(_)));
-            match &ready[..] {
-                _ if is_first && is_last => chunks = ready,
-                [Chunk::Bytes(bytes)] if bytes.len() <= SMALL_RESPONSE_BYTES => {
-                    joined.extend_from_slice(bytes)
-                }
-                _ if is_first => chunks = ready,
-                _ => {
-                    push_small_responses(&mut chunks, &mut joined);
-                    chunks.extend(ready);
-                }
-            }
-        }
-        push_small_responses(&mut chunks, &mut joined);
+        let mut chunks = self.responses.take_ready();
         if chunks.is_empty() {
             return Ok(false);
         }
@@ -727,8 +676,8 @@ impl Connection {
             .map(|it| Box::pin(it.watch.wait(account, &it.has_progressed, || true)));
         tokio::select! {
             biased;
-            response = first_pending(&mut self.responses) => {
-                set_ready(&mut self.responses, response)?
+            response = self.responses.first_pending() => {
+                self.responses.set_ready(response)?
             }
             reply = executed(&mut self.executing) => self.queue_reply(reply?),
             read = read_available(
@@ -788,8 +737,8 @@ impl Connection {
         };
         tokio::select! {
             biased;
-            response = first_pending(&mut self.responses) => {
-                set_ready(&mut self.responses, response)?
+            response = self.responses.first_pending() => {
+                self.responses.set_ready(response)?
             }
             () = available => {}
             () = self.context.tasks.stopped() => {}
@@ -832,8 +781,8 @@ impl Connection {
             self.count_kept(0);
             let completed = tokio::select! {
                 biased;
-                response = first_pending(&mut self.responses) => {
-                    set_ready(&mut self.responses, response)
+                response = self.responses.first_pending() => {
+                    self.responses.set_ready(response)
                 }
                 reply = executed(&mut self.executing) => reply.map(|reply| self.queue_reply(reply)),
                 () = clock::sleep_until(until) => return,
@@ -851,25 +800,6 @@ impl Connection {
             self.transport.announce_end(self.guard.stream());
             close_after_client(self.guard.stream(), &self.context.tasks).await;
         }
-    }
-}
-
-fn push_reply(
-    responses: &mut VecDeque<EncodedReply>,
-    unsent_bytes: &mut usize,
-    reply: EncodedReply,
-) {
-    match reply {
-        EncodedReply::NoResponse => return,
-        EncodedReply::Now(ref chunks) => *unsent_bytes += bytes_in_memory(chunks),
-        EncodedReply::Pending { .. } => {}
-    }
-    responses.push_back(reply);
-}
-
-fn push_small_responses(chunks: &mut Chunks, small_responses: &mut BytesMut) {
-    if !small_responses.is_empty() {
-        chunks.push(Chunk::Bytes(small_responses.split().freeze()));
     }
 }
 
@@ -908,43 +838,6 @@ async fn executed(
     reply
 }
 
-/// Waits for the response at the front of the queue; forever if none is pending there.
-async fn first_pending(responses: &mut VecDeque<EncodedReply>) -> Result<Chunks, CloseConnection> {
-    match responses.front_mut() {
-        Some(EncodedReply::Pending { response, .. }) => response.await,
-        _ => std::future::pending().await,
-    }
-}
-
-/// Marks the first queued response as ready. If it failed, all later ones are dropped: a client
-/// matches responses to requests by their order.
-fn set_ready(
-    responses: &mut VecDeque<EncodedReply>,
-    response: Result<Chunks, CloseConnection>,
-) -> Result<(), CloseConnection> {
-    match response {
-        Ok(chunks) => {
-            if let Some(front) = responses.front_mut() {
-                *front = EncodedReply::Now(chunks);
-            }
-            Ok(())
-        }
-        Err(close) => {
-            responses.clear();
-            Err(close)
-        }
-    }
-}
-
 #[cfg(test)]
 #[path = "connection_test.rs"]
 pub(super) mod tests;
-
-/// The bytes that a response occupies in memory; slices of files occupy none.
-fn bytes_in_memory(chunks: &Chunks) -> usize {
-    let held = chunks.iter().map(|chunk| match chunk {
-        Chunk::Bytes(bytes) => bytes.len(),
-        Chunk::File(_) => 0,
-    });
-    held.sum()
-}

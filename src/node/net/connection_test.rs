@@ -8,6 +8,7 @@ use crate::memory_account::MemoryAccount;
 use crate::memory_limits::MemoryLimits;
 use crate::registry::{AcceptingListener, Connections};
 use barnabas_os::net::connected_sockets;
+use barnabas_protocol::chunk::Chunk;
 use barnabas_security::principal::Principal;
 use barnabas_security::session::{ListenerKind, ReadPause};
 

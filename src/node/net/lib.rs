@@ -7,6 +7,7 @@
 //! - `stats`: the counters of a listener.
 //! - `activity`: the clients and the latest refusals, for the console.
 //! - `connection`: the task that serves one connection.
+//! - `response_queue`: its replies that are not sent yet.
 //! - `authenticate`: the SASL login of a connection.
 //! - `failed_login`: counts and logs a failed authentication, also for the HTTP ports.
 //! - `receive`: reads frames.
@@ -41,6 +42,7 @@ pub mod memory_account;
 pub mod memory_limits;
 mod receive;
 pub mod registry;
+mod response_queue;
 mod send;
 mod stall;
 pub mod stats;
