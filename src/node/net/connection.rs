@@ -21,7 +21,9 @@ use super::authenticate::{
 };
 use super::budget::{RequestBudget, ReservedBytes};
 use super::failed_login::{FailedLogin, Stage};
-use super::frame_memory::{ArrivingFrame, SMALL_FRAME_BYTES, UNCOUNTED_BYTES, take_frame};
+use super::frame_memory::{
+    ArrivingFrame, FrameMemory, SMALL_FRAME_BYTES, UNCOUNTED_BYTES, take_frame,
+};
 use super::handshake::{self, HandshakeError};
 use super::memory_account::KeptMemory;
 use super::receive::{Socket, describe_bad_frame, fit_buffer, read_available, release_buffer};
@@ -67,7 +69,7 @@ enum EndReason {
     ClosedByServer(CloseConnection),
     /// The client has failed to log in, or its session has expired. That is logged already.
     NotAuthenticated,
-    /// The client has stopped reading in the middle of a response, so no further one can be sent.
+    /// This node gives up in the middle of a response, so no further one can be sent.
     Stalled(CloseConnection),
     /// The node is stopping and has sent all pending responses.
     ServerStopped,
@@ -206,10 +208,10 @@ pub(super) async fn serve_connection(
     };
     let is_secured =
         connection.context.tls.is_some() || connection.context.authentication.is_some();
-    if is_secured && !Box::pin(connection.identify_client()).await {
-        return;
-    }
     if is_secured {
+        if !Box::pin(connection.identify_client()).await {
+            return;
+        }
         connection.kept.holder = connection.kept.account().holder_of(&connection.session);
     }
     connection.guard.set_session(&connection.session);
@@ -495,7 +497,7 @@ impl Connection {
         // A size alone takes nothing from other connections.
         let is_under_way = is_complete || frame.received.len() >= SIZE_LEN + SMALL_FRAME_BYTES;
         let has_memory = !is_under_way || frame.try_reserve(&mut reserved.memory, &self.kept);
-        if !is_under_way || !has_memory || self.kept.account().is_tight() {
+        if reserved.in_account() < size || self.kept.account().is_tight() {
             fit_buffer(&mut self.frames, reserved.in_account());
         } else if !is_complete {
             self.frames.reserve_for(size);
@@ -661,10 +663,7 @@ impl Connection {
             && self.session.end.is_input_watched()
             && self.frames.received().len() < READ_AHEAD_BYTES;
         let account = self.kept.account();
-        let memory = self
-            .reserved_bytes
-            .as_mut()
-            .and_then(|it| it.memory.as_mut());
+        let memory = frame_memory(&mut self.reserved_bytes);
         let reserved = memory.as_ref().map_or(0, |it| it.reservation.bytes());
         // The account may fill up during the wait.
         let limit = move |received| match account.is_tight() {
@@ -693,7 +692,7 @@ impl Connection {
                         return Err(EndReason::Disconnected(None));
                     }
                 }
-                if let Some(memory) = self.reserved_bytes.as_mut().and_then(|it| it.memory.as_mut()) {
+                if let Some(memory) = frame_memory(&mut self.reserved_bytes) {
                     *memory.has_progressed.get_mut() = true;
                 }
                 self.guard.record_activity();
@@ -716,22 +715,9 @@ impl Connection {
             size,
         };
         let available = async {
-            match self
-                .reserved_bytes
-                .as_mut()
-                .and_then(|it| it.memory.as_mut())
-            {
-                Some(memory) => {
-                    let purpose = || {
-                        // This runs each second, and a waiting connection is not idle.
-                        self.guard.record_activity();
-                        frame.purpose()
-                    };
-                    (memory
-                        .reservation
-                        .grow(memory.wanted, frame.session, purpose))
-                    .await
-                }
+            match frame_memory(&mut self.reserved_bytes) {
+                // A connection that waits for the node is not idle.
+                Some(memory) => memory.wait(frame, || self.guard.record_activity()).await,
                 None => budget.wait_for_free_bytes().await,
             }
         };
@@ -801,6 +787,10 @@ impl Connection {
             close_after_client(self.guard.stream(), &self.context.tasks).await;
         }
     }
+}
+
+fn frame_memory(reserved: &mut Option<ReservedBytes>) -> Option<&mut FrameMemory> {
+    reserved.as_mut()?.memory.as_deref_mut()
 }
 
 /// Shuts down the sending half of a socket, then discards input until the client closes too. To

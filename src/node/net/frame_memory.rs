@@ -27,9 +27,20 @@ const STEP_FACTOR: usize = 4;
 pub(super) struct FrameMemory {
     pub(super) reservation: Reservation,
     /// What the reservation has to grow to before the connection goes on.
-    pub(super) wanted: usize,
+    wanted: usize,
     pub(super) watch: StallWatch,
     pub(super) has_progressed: AtomicBool,
+}
+
+impl FrameMemory {
+    /// Waits for what [`ArrivingFrame::try_reserve`] has not got. `on_check` runs each second.
+    pub(super) async fn wait(&mut self, frame: ArrivingFrame<'_>, on_check: impl Fn()) {
+        let purpose = || {
+            on_check();
+            frame.purpose_on(frame.route())
+        };
+        (self.reservation.grow(self.wanted, frame.session, purpose)).await;
+    }
 }
 
 /// A frame of which `received` has arrived, with its size field.
@@ -44,10 +55,6 @@ pub(super) struct ArrivingFrame<'a> {
 impl ArrivingFrame<'_> {
     fn route(&self) -> Route {
         self.service.route(self.session, self.received)
-    }
-
-    pub(super) fn purpose(&self) -> Purpose {
-        self.purpose_on(self.route())
     }
 
     fn purpose_on(&self, route: Route) -> Purpose {

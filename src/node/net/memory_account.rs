@@ -269,15 +269,18 @@ impl Reservation {
         let number =
             *(this.number).get_or_insert_with(|| account.next_number.fetch_add(1, Relaxed));
         let mut waiter = Waiter::join(&account, purpose(), (this.holder != Holder::NODES, number));
-        let mut is_logged = now >= since + CHECK_INTERVAL;
+        let (mut check_at, mut is_logged) = (now + CHECK_INTERVAL, now >= since + CHECK_INTERVAL);
         while !this.try_grow(total, waiter.purpose, waiter.is_first()) {
-            if (clock::timeout(CHECK_INTERVAL, waiter.turn.notified()).await).is_err() {
-                let current = purpose();
-                if current != waiter.purpose {
-                    waiter = Waiter::join(&account, current, waiter.place);
-                }
+            tokio::select! {
+                biased;
+                () = clock::sleep_until(check_at) => check_at = clock::now() + CHECK_INTERVAL,
+                () = waiter.turn.notified() => continue,
             }
-            if !is_logged && clock::now() >= since + CHECK_INTERVAL {
+            let current = purpose();
+            if current != waiter.purpose {
+                waiter = Waiter::join(&account, current, waiter.place);
+            }
+            if !is_logged {
                 is_logged = true;
                 let Session { listener, peer, .. } = session;
                 let (user, used) = (session.principal.name(), account.used.load(Relaxed));

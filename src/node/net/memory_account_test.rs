@@ -140,7 +140,17 @@ async fn a_waiter_changes_its_queue_when_a_disk_becomes_slow() {
     };
     let mut reservation = account.reservation(ANN);
     let grown = reservation.grow(PART, &session, purpose);
-    clock::timeout(5 * CHECK_INTERVAL, grown).await.unwrap();
+    // Each release wakes the first waiter.
+    let other_requests = async {
+        for _ in 0..50 {
+            clock::sleep(CHECK_INTERVAL / 10).await;
+            try_reserve(&account, BOB, 1, Purpose::SmallRequest);
+        }
+    };
+    tokio::select! {
+        () = grown => {}
+        () = other_requests => panic!("it still waits"),
+    }
     assert!(clock::now() >= slow_from);
 }
 
