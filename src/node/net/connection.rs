@@ -32,6 +32,7 @@ use super::response_queue::{ResponseQueue, WAITING_REQUEST_BYTES, bytes_in_memor
 use super::stall::{StallWatch, close_stalled};
 use super::stats::ListenerStats;
 use super::transport::Transport;
+use super::writer::Progress;
 use super::{CloseConnection, EncodedReply, Received, Service};
 use barnabas_authentication::sasl::step::Rejection;
 use barnabas_authentication::tls::ListenerTls;
@@ -46,7 +47,7 @@ use barnabas_security::session::Session;
 
 const LOGGER: &str = "barnabas::net::connection";
 
-/// A connection that holds less is not closed for an overrun of the account.
+/// A smaller response does not close its connection after an overrun of the account.
 const OVERRUN_BYTES_MIN: usize = 128 << 10;
 
 const FRAME_LIMITS: &str = "socket.request.max.bytes, within node.memory.bytes";
@@ -605,12 +606,13 @@ impl Connection {
     /// Sends all chunks, however slowly the client reads. Once the node stops, the client has only
     /// [`FINAL_WRITE_TIMEOUT`] left.
     async fn write_until_stopped(&mut self, mut chunks: Chunks) -> Result<(), EndReason> {
-        let held = self.count_kept(bytes_in_memory(&chunks));
+        let unsent = bytes_in_memory(&chunks);
+        let held = self.count_kept(unsent);
         let (account, has_handler) = (&self.context.budget.memory, self.executing.is_some());
         let is_protected = self.session.end.is_protected.get().is_some();
-        if held > OVERRUN_BYTES_MIN && !is_protected && account.is_overrun(held) {
+        if unsent > OVERRUN_BYTES_MIN && !is_protected && account.is_overrun(unsent) {
             let cause = format!(
-                "its unsent responses take {held} bytes, and all of them together too much (node.memory.bytes)"
+                "its unsent responses take {unsent} bytes, and all of them together too much (node.memory.bytes)"
             );
             return Err(EndReason::Stalled(CloseConnection::new(cause)));
         }
@@ -630,15 +632,19 @@ impl Connection {
             }
             std::future::pending().await
         };
-        let has_progressed = AtomicBool::new(false);
-        let progress = || {
-            has_progressed.store(true, Ordering::Relaxed);
-            guard.record_activity();
+        let (has_progressed, reads_disk) = (AtomicBool::new(false), AtomicBool::new(false));
+        let progress = |step| {
+            reads_disk.store(step == Progress::ReadBegins, Ordering::Relaxed);
+            if step == Progress::Sent {
+                has_progressed.store(true, Ordering::Relaxed);
+                guard.record_activity();
+            }
         };
         // A response that the handler adds is not known yet.
         let may_stall = (held > UNCOUNTED_BYTES || has_handler) && !is_protected;
         let stall = async {
-            (StallWatch::default().wait(account, &has_progressed, || true)).await;
+            let waits_for_client = || !reads_disk.load(Ordering::Relaxed);
+            (StallWatch::default().wait(account, &has_progressed, waits_for_client)).await;
             close_stalled(account, held, "unsent responses")
         };
         let began = clock::stopwatch_nanos();

@@ -68,7 +68,7 @@ async fn handshake(
                 return Err(failure);
             }
         }
-        tls.flush(stream, &|| {}).await.map_err(disconnected)?;
+        tls.flush(stream, &|_| {}).await.map_err(disconnected)?;
     }
     Ok(tls)
 }

@@ -67,7 +67,7 @@ impl Socket<'_> {
         if chunks.is_empty() || self.transport.try_write(stream, &mut chunks)? {
             return Ok(());
         }
-        Box::pin(self.transport.write_all(stream, &mut chunks, &|| {})).await
+        Box::pin(self.transport.write_all(stream, &mut chunks, &|_| {})).await
     }
 
     pub(super) fn release_buffer(&mut self) {

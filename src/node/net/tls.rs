@@ -17,7 +17,7 @@ use rustls::unbuffered::{ConnectionState, EncodeError, EncryptError, Insufficien
 use rustls::{Error, ServerConfig};
 
 use super::tls_buffer::{DATA_OFFSET, Output};
-use super::writer::OnProgress;
+use super::writer::{OnProgress, Progress};
 use barnabas_os::net::TcpStream;
 use barnabas_os::socket;
 
@@ -293,7 +293,7 @@ impl TlsConnection {
         while !self.unsent.is_empty() {
             let sent = socket::send_bytes(stream, &[IoSlice::new(&self.unsent)], false).await?;
             self.remove_sent(sent)?;
-            progress();
+            progress(Progress::Sent);
         }
         Ok(())
     }

@@ -83,7 +83,7 @@ async fn connected(
     );
     let (mut client, mut tls) = (client.unwrap(), accepted.unwrap());
     let mut first = vec![Chunk::Bytes(b"1"[..].into())];
-    tls_writer::write_all(&mut tls, &server, &mut first, &|| {})
+    tls_writer::write_all(&mut tls, &server, &mut first, &|_| {})
         .await
         .unwrap();
     assert_eq!(client.read_u8().await.unwrap(), b'1');
@@ -261,12 +261,12 @@ async fn check_sending(version: &'static SupportedProtocolVersion) {
     .concat();
     let send = async {
         assert!(!transport.try_write(&server, &mut chunks).unwrap());
-        let written = transport.write_all(&server, &mut chunks, &|| {}).await;
+        let written = transport.write_all(&server, &mut chunks, &|_| {}).await;
         written.unwrap();
         let mut short: Chunks = vec![bytes(b"a"), slice(7, 1000), bytes(b"")];
         server.writable().await.unwrap();
         if !transport.try_write(&server, &mut short).unwrap() {
-            let written = transport.write_all(&server, &mut short, &|| {}).await;
+            let written = transport.write_all(&server, &mut short, &|_| {}).await;
             written.unwrap();
         }
         assert!(chunks.is_empty() && short.is_empty());

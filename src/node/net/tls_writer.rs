@@ -5,7 +5,7 @@ use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::tls::TlsConnection;
-use super::writer::{self, OnProgress};
+use super::writer::{self, OnProgress, Progress};
 use barnabas_os::net::TcpStream;
 use barnabas_os::page_cache;
 use barnabas_protocol::chunk::{Chunk, Chunks, FileSlice};
@@ -79,10 +79,10 @@ pub(super) async fn write_all(
             Chunk::File(slice) => writer::is_long_uncached_read(slice),
         };
         if is_cold || send_cached(tls, stream, chunks)? == 0 {
-            read_first_from_disk(chunks).await?;
+            read_first_from_disk(chunks, progress).await?;
             continue;
         }
-        progress();
+        progress(Progress::Sent);
         // Other connections of this thread run even if the socket accepts every byte at once.
         tokio::task::yield_now().await;
     }
@@ -126,7 +126,7 @@ fn copy_cached(chunks: &[Chunk], buffer: &mut [u8]) -> usize {
 }
 
 /// Reads the beginning of the first file slice from the disk, and replaces it by its bytes.
-async fn read_first_from_disk(chunks: &mut Chunks) -> io::Result<()> {
+async fn read_first_from_disk(chunks: &mut Chunks, progress: OnProgress<'_>) -> io::Result<()> {
     let Some(Chunk::File(slice)) = chunks.first_mut() else {
         return Ok(());
     };
@@ -134,7 +134,7 @@ async fn read_first_from_disk(chunks: &mut Chunks) -> io::Result<()> {
         len: slice.len.min(writer::DISK_READ_BYTES_MAX),
         ..slice.clone()
     };
-    let bytes = writer::read_from_disk(beginning).await?;
+    let bytes = writer::read_from_disk(beginning, progress).await?;
     slice.position += bytes.len() as u64;
     slice.len -= bytes.len();
     chunks.insert(0, Chunk::Bytes(bytes));

@@ -43,8 +43,16 @@ pub(super) fn try_write(stream: &TcpStream, chunks: &mut Chunks) -> io::Result<b
     Ok(true)
 }
 
-/// A callback for each successful write to the socket.
-pub(super) type OnProgress<'a> = &'a (dyn Fn() + Sync);
+/// A step of a long write.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Progress {
+    /// The socket has accepted bytes.
+    Sent,
+    ReadBegins,
+    ReadEnds,
+}
+
+pub(super) type OnProgress<'a> = &'a (dyn Fn(Progress) + Sync);
 
 /// Sends all chunks in order and leaves `chunks` empty.
 pub(super) async fn write_all(
@@ -70,7 +78,7 @@ pub(super) async fn write_all(
         };
         rest = &mut rest[done..];
         if copied > 0 {
-            progress();
+            progress(Progress::Sent);
             // Each slice counts for the turn of this task, as it does with sendfile(2).
             for _ in 0..=done / 2 {
                 tokio::task::coop::consume_budget().await;
@@ -117,7 +125,7 @@ async fn write_leading_bytes(
         if sent == 0 {
             return Err(io::ErrorKind::WriteZero.into());
         }
-        progress();
+        progress(Progress::Sent);
         IoSlice::advance_slices(&mut rest, sent);
     }
     Ok(count)
@@ -150,7 +158,7 @@ async fn write_file_slice(
                 "the log file is shorter than expected",
             ));
         }
-        progress();
+        progress(Progress::Sent);
         rest.position += sent as u64;
         rest.len -= sent;
         if rest.len > 0 {
@@ -174,20 +182,26 @@ async fn write_from_disk(
     slice: FileSlice,
     progress: OnProgress<'_>,
 ) -> io::Result<usize> {
-    let bytes = read_from_disk(slice).await?;
+    let bytes = read_from_disk(slice, progress).await?;
     let len = bytes.len();
     write_leading_bytes(stream, &[Chunk::Bytes(bytes)], progress).await?;
     Ok(len)
 }
 
 /// Reads a file slice on the blocking thread pool.
-pub(super) async fn read_from_disk(slice: FileSlice) -> io::Result<Bytes> {
+pub(super) async fn read_from_disk(
+    slice: FileSlice,
+    progress: OnProgress<'_>,
+) -> io::Result<Bytes> {
+    progress(Progress::ReadBegins);
     let read = tasks::spawn_blocking(move || -> io::Result<Bytes> {
         let mut buffer = vec![0; slice.len];
         slice.file.read_exact_at(&mut buffer, slice.position)?;
         Ok(buffer.into())
     });
-    read.await.map_err(io::Error::other)?
+    let read = read.await;
+    progress(Progress::ReadEnds);
+    read.map_err(io::Error::other)?
 }
 
 /// Removes the first `sent` bytes from `chunks`.
@@ -228,7 +242,7 @@ mod tests {
     use barnabas_os::testkit::TempDir;
 
     async fn write(stream: &TcpStream, chunks: &mut Chunks) -> io::Result<()> {
-        write_all(stream, chunks, &|| {}).await
+        write_all(stream, chunks, &|_| {}).await
     }
 
     /// Returns the bytes that a client receives from a socket to which `send` writes.
@@ -286,7 +300,7 @@ mod tests {
         .await;
         let copied = bytes_received_from(|stream| async {
             let stream = stream;
-            let written = write_from_disk(&stream, slice.clone(), &|| {}).await;
+            let written = write_from_disk(&stream, slice.clone(), &|_| {}).await;
             assert_eq!(written.unwrap(), slice.len);
         })
         .await;
@@ -381,7 +395,7 @@ mod tests {
             }
             let writes = &parking_lot::Mutex::new(0);
             let got = bytes_received_from(|stream| async move {
-                write_all(&stream, &mut chunks, &|| *writes.lock() += 1)
+                write_all(&stream, &mut chunks, &|_| *writes.lock() += 1)
                     .await
                     .unwrap();
             })
