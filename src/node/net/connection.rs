@@ -440,7 +440,10 @@ impl Connection {
             return Err(EndReason::ServerStopped);
         }
         self.responses.shrink_if_empty();
-        self.count_kept(0);
+        match self.owes_responses() || !self.frames.received().is_empty() {
+            true => _ = self.count_kept(0),
+            false => self.kept.set(0, 0),
+        }
         if self.session.read_pause.is_set() && !self.owes_responses() {
             return Box::pin(self.pause_reading()).await;
         }

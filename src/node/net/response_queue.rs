@@ -36,6 +36,7 @@ impl ResponseQueue {
         self.replies.is_empty()
     }
 
+    #[inline]
     pub(super) fn push(&mut self, reply: EncodedReply) {
         match reply {
             EncodedReply::NoResponse => return,
@@ -46,6 +47,7 @@ impl ResponseQueue {
     }
 
     /// Whether the queued replies allow the execution of the next request.
+    #[inline]
     pub(super) fn admits_next(&self) -> bool {
         self.unsent_bytes < UNSENT_BYTES_MAX
             && !matches!(
@@ -68,6 +70,7 @@ impl ResponseQueue {
         self.unsent_bytes + pending.sum::<usize>()
     }
 
+    #[inline]
     pub(super) fn shrink_if_empty(&mut self) {
         if self.replies.is_empty() {
             self.replies.shrink_to(IDLE_QUEUE_CAPACITY);
@@ -75,6 +78,7 @@ impl ResponseQueue {
     }
 
     /// Removes the ready responses at the front.
+    #[inline]
     pub(super) fn take_ready(&mut self) -> Chunks {
         let mut chunks = Chunks::new();
         let mut joined = BytesMut::new();

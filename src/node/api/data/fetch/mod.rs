@@ -66,7 +66,7 @@ const REREAD_PARTITIONS_MAX: usize = 64;
 /// A waiting request keeps each partition, and an entry in its list of waiters.
 const WAITING_PARTITION_BYTES: usize = size_of::<ResolvedPartition>() + 64;
 /// The longest wait while others wait for memory. It is the default of clients, which thus never spin.
-const WAIT_IN_SHORTAGE: Duration = Duration::from_millis(500);
+const WAIT_IN_SHORTAGE_MS: u16 = 500;
 
 impl Refuse for FetchRequest {
     type Response = FetchResponseFrame;
@@ -260,10 +260,11 @@ impl PendingFetch {
             must_read = true;
             let deadline = self.deadline(arrival);
             let retry_time = self.throttle.retry_time(deadline);
-            let shortage = (deadline > arrival + WAIT_IN_SHORTAGE).then(|| {
+            let shortage = (self.max_wait_ms > WAIT_IN_SHORTAGE_MS.into()).then(|| {
                 Box::pin(async {
                     self.ctx.node.budgets.memory.wait_until_short().await;
-                    clock::sleep_until(arrival + WAIT_IN_SHORTAGE).await;
+                    let wait = Duration::from_millis(WAIT_IN_SHORTAGE_MS.into());
+                    clock::sleep_until(arrival + wait).await;
                 })
             });
             tokio::select! {
