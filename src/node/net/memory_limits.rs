@@ -29,8 +29,8 @@ impl MemoryLimits {
     pub fn of(config: &BrokerConfig) -> Self {
         let node = memory::of_node(config.node_memory_bytes);
         let mut limits = Self::within(node);
-        // A frame takes more than its size while its buffer grows.
-        let asked = asked_frame_bytes(config).min(node / 5 * 2);
+        // As a follower, a node receives such batches from several leaders at once.
+        let asked = asked_frame_bytes(config).min(node / 4);
         let of_socket = config.socket_request_max_bytes.try_into().unwrap_or(0);
         limits.one_frame = limits.one_frame.max(asked).min(of_socket);
         let login_message = usize::try_from(config.sasl_server_max_receive_size).unwrap_or(0);
@@ -81,11 +81,11 @@ mod tests {
         for (option, mib) in [
             ("", 40),
             ("socket.request.max.bytes=1048576", 1),
-            ("socket.request.max.bytes=104857600", 100),
-            ("socket.request.max.bytes=209715200", 128),
+            ("socket.request.max.bytes=62914560", 60),
+            ("socket.request.max.bytes=209715200", 80),
             ("message.max.bytes=1000", 40),
             ("message.max.bytes=52428800", 51),
-            ("message.max.bytes=209715200", 100),
+            ("message.max.bytes=209715200", 80),
         ] {
             let options = format!("node.memory.bytes={}\n{option}", 320 << 20);
             let (config, _) = BrokerConfig::from_properties(&parse_pairs(&options)).unwrap();

@@ -231,7 +231,7 @@ fn options_for_large_records_win_as_far_as_the_memory_allows() {
     );
     assert!(
         node.wait_for_log("allows larger requests")
-            .contains("limit=107374182")
+            .contains("limit=67108864")
     );
     let mut client = Connection::open(&node);
     create_topic(&mut client, "t", &[]);

@@ -88,7 +88,7 @@ fn log_memory(config: &BrokerConfig) {
         warn!(
             asked,
             limit,
-            "socket.request.max.bytes or message.max.bytes allows larger requests than 2/5 of the memory of this \
+            "socket.request.max.bytes or message.max.bytes allows larger requests than a quarter of the memory of this \
              node, which is their limit; raise node.memory.bytes if clients send such requests"
         );
     }
