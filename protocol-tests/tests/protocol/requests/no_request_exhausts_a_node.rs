@@ -409,22 +409,28 @@ fn a_small_broker_returns_the_metadata_of_200_000_partitions() {
     assert!(cluster.node(1).peak_mib() < 240);
 }
 
-#[test]
-fn stored_texts_do_not_multiply_in_a_response() {
-    skip_unless_barnabas!();
+/// A small node whose group `g` has 32 kB of metadata for each of so many partitions of `t`.
+fn start_with_long_offsets(partitions: i32) -> (Broker, Connection) {
     let node = Broker::start_with(&[SMALL_NODE, ("offset.metadata.max.bytes", "32000")]);
     let mut client = Connection::open(&node);
-    client.create_topic("t", 200);
+    client.create_topic("t", partitions);
     commit(&mut client, "g", "t", 0);
     let mut request = commit_request("g", "t", 1);
     request.topics[0].partitions[0].committed_metadata = Some(str_bytes(&"m".repeat(32_000)));
-    for index in 0..200 {
+    for index in 0..partitions {
         request.topics[0].partitions[0].partition_index = index;
         assert_eq!(
             client.call(8, &request).topics[0].partitions[0].error_code,
             0
         );
     }
+    (node, client)
+}
+
+#[test]
+fn stored_texts_do_not_multiply_in_a_response() {
+    skip_unless_barnabas!();
+    let (node, mut client) = start_with_long_offsets(200);
     let topic = OffsetFetchRequestTopic::default()
         .with_name(topic_name("t"))
         .with_partition_indexes((0..200).collect());
@@ -527,16 +533,7 @@ fn unread_responses_are_bounded() {
 #[test]
 fn small_requests_for_large_responses_that_nobody_reads_stay_within_the_memory() {
     skip_unless_barnabas!();
-    let node = Broker::start_with(&[SMALL_NODE, ("offset.metadata.max.bytes", "32000")]);
-    let mut client = Connection::open(&node);
-    client.create_topic("t", 400);
-    commit(&mut client, "g", "t", 0);
-    let mut request = commit_request("g", "t", 1);
-    request.topics[0].partitions[0].committed_metadata = Some(str_bytes(&"m".repeat(32_000)));
-    for index in 0..400 {
-        request.topics[0].partitions[0].partition_index = index;
-        client.call(8, &request);
-    }
+    let (node, mut client) = start_with_long_offsets(400);
     let all = OffsetFetchRequest::default()
         .with_group_id(group_id("g"))
         .with_topics(None);

@@ -301,14 +301,8 @@ fn begin_adoption(node: &Broker) -> RunningProgram {
     adoption
 }
 
-#[test]
-fn the_successor_of_a_restored_leader_continues_behind_adopted_segments() {
-    skip_unless_barnabas!();
-    let store = Store::new();
-    let mut cluster = Cluster::start_three_brokers(&store.options(&[]));
-    cluster.create_topic_on("t", &[&[1, 2]], &[SMALL_SEGMENTS, TIERED, LITTLE_LOCAL]);
-    write(&mut cluster.connect(1), 0..10);
-    wait_for_offset(&mut cluster.connect(1), EARLIEST_LOCAL, 9);
+/// Backs the disks up, uploads the offsets 10 to 18, and restores the disks. The brokers then have no rounds.
+fn restore_behind_the_store(cluster: &mut Cluster, store: &Store) {
     let backup = |node: &Broker| node.directory().join("backup");
     (1..=4).for_each(|id| cluster.stop(id));
     (1..=4).for_each(|id| copy_dir(&cluster.node(id).log_dir(), &backup(cluster.node(id))));
@@ -325,6 +319,17 @@ fn the_successor_of_a_restored_leader_continues_behind_adopted_segments() {
     expect_of(cluster.node(4), REBUILD, 0, &[]);
     cluster.start_all();
     cluster.wait_until_in_sync("t");
+}
+
+#[test]
+fn the_successor_of_a_restored_leader_continues_behind_adopted_segments() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut cluster = Cluster::start_three_brokers(&store.options(&[]));
+    cluster.create_topic_on("t", &[&[1, 2]], &[SMALL_SEGMENTS, TIERED, LITTLE_LOCAL]);
+    write(&mut cluster.connect(1), 0..10);
+    wait_for_offset(&mut cluster.connect(1), EARLIEST_LOCAL, 9);
+    restore_behind_the_store(&mut cluster, &store);
     cluster.wait_until_in_sync("__remote_log_metadata");
 
     let adoption = begin_adoption(cluster.node(3));
@@ -381,22 +386,7 @@ fn a_restored_leader_waits_for_the_list_while_the_store_has_newer_records() {
     cluster.create_topic_on("t", &[&[1, 2, 3]], &[SMALL_SEGMENTS, TIERED]);
     write(&mut cluster.connect(1), 0..10);
     store.wait_for_segments(0..9);
-    let backup = |node: &Broker| node.directory().join("backup");
-    (1..=4).for_each(|id| cluster.stop(id));
-    (1..=4).for_each(|id| copy_dir(&cluster.node(id).log_dir(), &backup(cluster.node(id))));
-    cluster.start_all();
-    cluster.wait_until_in_sync("t");
-    write(&mut cluster.connect(cluster.leader("t", 0)), 10..20);
-    store.wait_for_segments(0..19);
-    for id in 1..=4 {
-        cluster.stop(id);
-        let node = cluster.node_mut(id);
-        copy_dir(&backup(node), &node.log_dir());
-        stop_rounds(node);
-    }
-    expect_of(cluster.node(4), REBUILD, 0, &[]);
-    cluster.start_all();
-    cluster.wait_until_in_sync("t");
+    restore_behind_the_store(&mut cluster, &store);
     let with_list = cluster.leader("__remote_log_metadata", 0);
     let _adoption = begin_adoption(cluster.node(with_list));
 
