@@ -383,17 +383,18 @@ fn a_restored_leader_waits_for_the_list_while_the_store_has_newer_records() {
     skip_unless_barnabas!();
     let store = Store::new();
     let mut cluster = Cluster::start_three_brokers(&store.options(LIST_ON_ONE_BROKER));
-    cluster.create_topic_on("t", &[&[1, 2, 3]], &[SMALL_SEGMENTS, TIERED]);
-    write(&mut cluster.connect(1), 0..10);
+    cluster.create_topic_on("first", &[&[1, 2, 3]], &[TIERED]);
+    let with_list = cluster.leader("__remote_log_metadata", 0);
+    let others = [with_list % 3 + 1, (with_list + 1) % 3 + 1];
+    cluster.create_topic_on("t", &[&others], &[SMALL_SEGMENTS, TIERED]);
+    write(&mut cluster.connect(others[0]), 0..10);
     store.wait_for_segments(0..9);
     restore_behind_the_store(&mut cluster, &store);
-    let with_list = cluster.leader("__remote_log_metadata", 0);
+    cluster.wait_until_in_sync("__remote_log_metadata");
     let _adoption = begin_adoption(cluster.node(with_list));
 
-    cluster.kill(with_list);
-    let others = cluster.running_brokers();
-    cluster.wait_for_partitions("t", |all| others.contains(&all[0].leader));
     let leader = cluster.leader("t", 0);
+    cluster.kill(with_list);
     cluster.stop(leader);
     let last = 6 - with_list - leader;
     cluster
