@@ -214,12 +214,10 @@ impl Places {
         }
     }
 
-    /// Whether the original of a broker, or a copy of it, may need the store.
-    pub fn may_have_another_cluster(&self, node: NodeId, place: Option<Place>) -> bool {
-        let is_copy = |(own, named): (Place, &Place)| {
-            own.directory == named.directory && own.files != named.files
-        };
-        self.other.is_some() || place.zip(self.brokers.get(&node)).is_some_and(is_copy)
+    /// Whether a broker with these very files is in the cluster that has written the last mark.
+    pub fn has_files_of(&self, place: Place) -> bool {
+        let mut named = self.brokers.values();
+        named.any(|it| (it.directory, it.files) == (place.directory, place.files))
     }
 
     /// Takes them from the fields of an owner object, which may have none.

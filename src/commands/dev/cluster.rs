@@ -34,7 +34,6 @@ use barnabas_metadata::image::MetadataImage;
 use barnabas_os::tasks::Tasks;
 use barnabas_os::{clock, clock_jumps};
 use barnabas_server::node::DevParts;
-use barnabas_tiered_storage::places::Place;
 
 const LOGGER: &str = "barnabas::dev::cluster";
 
@@ -85,6 +84,7 @@ pub struct Cluster {
     /// Locked during a change.
     turn: tokio::sync::Mutex<()>,
     changes: Tasks,
+    store_claim: tokio::sync::Mutex<store::Claim>,
 }
 
 impl Cluster {
@@ -115,6 +115,7 @@ impl Cluster {
             nodes: Mutex::default(),
             turn: tokio::sync::Mutex::default(),
             changes: Tasks::new(),
+            store_claim: tokio::sync::Mutex::default(),
         }))
     }
 
@@ -220,6 +221,8 @@ impl Cluster {
         try_join_all(ids.next().map(|controller| self.launch(controller))).await?;
         try_join_all(ids.map(|id| self.launch(id))).await?;
         self.wait_until_applied().await;
+        // A test may empty the directory of a broker before the next reset.
+        self.claim_store().await;
         Ok(())
     }
 
@@ -233,9 +236,9 @@ impl Cluster {
         clock_jumps::clear();
         self.tokens_aged_ms.store(0, Ordering::Relaxed);
         record_ages::retain_topics(|_| false);
-        let place = self.place().await;
+        self.claim_store().await;
         self.data.reset().await?;
-        self.release_store(place).await;
+        self.release_store().await;
         let started = self.start().await;
         if started.is_err() {
             self.crash_all().await;
@@ -295,23 +298,28 @@ impl Cluster {
         }
         self.crash_all().await;
         if self.data.is_temporary() && self.data.check_marks().is_ok() {
-            self.release_store(self.place().await).await;
+            self.claim_store().await;
+            self.release_store().await;
         }
         self.data.close().await;
     }
 
-    fn first_broker(&self) -> Option<&BrokerConfig> {
-        self.configs.values().find(|it| it.roles.broker)
-    }
-
-    async fn place(&self) -> Option<Place> {
-        store::place_of(self.first_broker()?).await
-    }
-
     /// With a given id, the store may be that of a real cluster, so its objects stay.
-    async fn release_store(&self, place: Option<Place>) {
-        if let Some(config) = self.first_broker().filter(|_| self.data.has_random_id()) {
-            store::release(config, &self.id(), place).await;
+    fn brokers_with_own_store(&self) -> impl Iterator<Item = &BrokerConfig> {
+        let has_random_id = self.data.has_random_id();
+        (self.configs.values()).filter(move |it| it.roles.broker && has_random_id)
+    }
+
+    async fn claim_store(&self) {
+        let mut claim = self.store_claim.lock().await;
+        for config in self.brokers_with_own_store() {
+            claim.add_broker(config).await;
+        }
+    }
+
+    async fn release_store(&self) {
+        if let Some(config) = self.brokers_with_own_store().next() {
+            store::release(config, &self.id(), &mut *self.store_claim.lock().await).await;
         }
     }
 

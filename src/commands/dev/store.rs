@@ -5,45 +5,60 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use barnabas_base::NodeId;
 use barnabas_base::logging::warn;
 use barnabas_config::BrokerConfig;
 use barnabas_config::remote_store::StoreLocation;
 use barnabas_os::{clock, tasks};
 use barnabas_tiered_storage::fault::Fault;
 use barnabas_tiered_storage::objects::{MANIFEST, MANIFEST_BYTES_MAX, Objects};
-use barnabas_tiered_storage::owner::{OWNER_KEY, Owner};
-use barnabas_tiered_storage::places::Place;
+use barnabas_tiered_storage::owner::{OWNER_KEY, Owner, Usage};
+use barnabas_tiered_storage::places::{Place, Places};
 use barnabas_tiered_storage::store;
 
 const LOGGER: &str = "barnabas::dev::store";
 
 const TIME_MAX: Duration = Duration::from_secs(10);
 
-/// The place of a broker, which must be found before its data is removed.
-pub(super) async fn place_of(config: &BrokerConfig) -> Option<Place> {
-    config.remote_store()?;
-    let directory = config.metadata_dir()?;
-    let find = move || Place::find(directory.as_ref(), "").ok();
-    tasks::spawn_blocking(find).await.ok()?
+/// Shows which marks in a store are from this data, and not from a copy of it or from its original.
+#[derive(Default)]
+pub(super) struct Claim {
+    /// The places of the brokers that this process has run since the store was last emptied.
+    places: Vec<Place>,
+}
+
+impl Claim {
+    /// Must be called before the data of the broker is removed.
+    pub(super) async fn add_broker(&mut self, config: &BrokerConfig) {
+        if let Some(directory) = config.remote_store().and_then(|_| config.metadata_dir()) {
+            let find = move || Place::find(directory.as_ref(), "").ok();
+            (self.places).extend(tasks::spawn_blocking(find).await.ok().flatten());
+        }
+    }
+
+    fn covers(&self, owner: &Owner) -> bool {
+        let is_named = self.places.iter().any(|it| owner.places.has_files_of(*it));
+        let is_free = owner.usage == Usage::Unused && owner.places == Places::default();
+        owner.places.other.is_none() && (is_named || is_free)
+    }
 }
 
 /// Empties a store that belongs to the cluster, so that any cluster can use it next. All nodes must
 /// have ended, and only a copy of the data may have the id.
-pub(super) async fn release(config: &BrokerConfig, cluster_id: &str, place: Option<Place>) {
+pub(super) async fn release(config: &BrokerConfig, cluster_id: &str, claim: &mut Claim) {
     let Some(store) = (config.remote_store()).filter(|_| !config.remote_log_storage_read_only)
     else {
-        return;
+        return claim.places.clear();
     };
     let deleted = Box::pin(delete_objects(
         store.clone(),
         config.clone(),
         cluster_id,
-        place,
+        claim,
     ));
     let late = |_| Err(format!("it has taken more than {} s", TIME_MAX.as_secs()));
-    if let Err(why) = clock::timeout(TIME_MAX, deleted).await.unwrap_or_else(late) {
-        warn!(%store, "the objects of the former topics may stay in the store: {why}");
+    match clock::timeout(TIME_MAX, deleted).await.unwrap_or_else(late) {
+        Ok(()) => claim.places.clear(),
+        Err(why) => warn!(%store, "the objects of the former topics may stay in the store: {why}"),
     }
 }
 
@@ -51,16 +66,15 @@ async fn delete_objects(
     location: StoreLocation,
     config: BrokerConfig,
     cluster_id: &str,
-    place: Option<Place>,
+    claim: &Claim,
 ) -> Result<(), String> {
-    let node = NodeId(config.node_id);
     let opened = tasks::spawn_blocking(move || store::open(&location, &config)).await;
     let objects = Objects(opened.map_err(|_| "opening it has crashed")??);
     let owner = Owner::read(&objects).await.map_err(|it| it.to_string())?;
     let Some(owner) = owner.filter(|it| it.cluster_id == cluster_id) else {
         return Ok(());
     };
-    if owner.places.may_have_another_cluster(node, place) {
+    if !claim.covers(&owner) {
         let why = "a cluster with a copy of this data, or its original, may need them. If none does, run \
             `barnabas tiered take-over`, or the new cluster cannot upload";
         return Err(why.to_owned());

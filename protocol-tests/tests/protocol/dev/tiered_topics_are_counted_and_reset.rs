@@ -38,6 +38,24 @@ impl Place {
         DevCluster::start_command(self.command().envs(variables.iter().copied()))
     }
 
+    fn start_in(&self, name: &str) -> DevCluster {
+        let data = self.0.path().join(name);
+        DevCluster::start_command(self.command().arg("--data-dir").arg(data))
+    }
+
+    /// Gives the cluster in `original` remote records, and copies it to `copy`.
+    fn with_copy() -> Self {
+        let place = Self::new();
+        let dev = place.start_in("original");
+        write_remote_records(&dev);
+        assert!(dev.end_with(Signal::SIGTERM).success());
+        copy_dir(
+            &place.0.path().join("original"),
+            &place.0.path().join("copy"),
+        );
+        place
+    }
+
     fn command(&self) -> Command {
         let mut command = DevCluster::command(1);
         let url = format!("remote.log.storage.url=file://{}", utf8(&self.store()));
@@ -132,16 +150,34 @@ fn the_objects_of_a_given_cluster_id_stay() {
 }
 
 #[test]
-fn a_reset_of_copied_data_leaves_the_objects_of_its_original() {
+fn resets_of_copied_data_leave_the_objects_of_its_original() {
     skip_unless_barnabas!();
-    let place = Place::new();
-    let [original, copy] = ["original", "copy"].map(|it| place.0.path().join(it));
-    let start = |data| DevCluster::start_command(place.command().arg("--data-dir").arg(data));
-    let dev = start(&original);
-    write_remote_records(&dev);
-    assert!(dev.end_with(Signal::SIGTERM).success());
-    copy_dir(&original, &copy);
-    start(&copy).post("/reset", "{}");
-    assert_eq!(segment_objects_below(&place.store()).len(), 3);
-    assert!(place.has_owner());
+    let place = Place::with_copy();
+    let copy = place.start_in("copy");
+    for _ in 0..2 {
+        copy.post("/reset", "{}");
+        assert_eq!(segment_objects_below(&place.store()).len(), 3);
+        assert!(place.has_owner());
+    }
+}
+
+#[test]
+fn only_the_original_of_a_copy_that_is_behind_empties_the_store() {
+    skip_unless_barnabas!();
+    let place = Place::with_copy();
+    let original = place.start_in("original");
+    write_remote_records(&original);
+    for _ in 0..2 {
+        let copy = place.start_in("copy");
+        for _ in 0..2 {
+            copy.post("/reset", "{}");
+            assert_eq!(segment_objects_below(&place.store()).len(), 6);
+        }
+        assert!(copy.end_with(Signal::SIGTERM).success());
+    }
+    for _ in 0..2 {
+        original.post("/reset", "{}");
+        assert_eq!(segment_objects_below(&place.store()).len(), 0);
+        write_remote_records(&original);
+    }
 }
