@@ -72,7 +72,10 @@ pub(super) async fn run(args: &AdoptArgs, goal: Goal) -> Result<bool, String> {
                 print(&format!("Adopted {}.\n", counted(count, "segment")));
             } else if count == 0 && args.give_up_newer_records {
                 // A leader may be unable to continue, as behind a damaged segment.
-                print(&format!("Gave up the newer records of {logs}.\n"));
+                print(&format!(
+                    "Went on without the newer records of {logs}. Their segments stay listed, so a leader can \
+                     still continue behind them until its log gets a record.\n"
+                ));
             } else {
                 return Err(format!(
                     "the adoption has failed for {logs}. Restore again with stopped producers, or repeat \

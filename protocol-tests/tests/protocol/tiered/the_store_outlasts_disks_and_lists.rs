@@ -485,7 +485,7 @@ fn an_adoption_that_gives_up_one_log_waits_for_the_others() {
     node.stop();
     node.restart();
     let (status, output) = (repeated.wait_for_exit(LIMIT), repeated.output());
-    let has_given_up = output.contains("Gave up the newer records of 1 log.");
+    let has_given_up = output.contains("Went on without the newer records of 1 log.");
     assert!(status.success() && has_given_up, "{output}");
     assert_eq!(Connection::open(&node).end_offset("other", 0), 3);
 }
