@@ -17,6 +17,15 @@ pub(crate) struct ClosedSegment {
     pub(crate) newest_ms: i64,
     /// The timestamp of the first batch, or `None` if `max.compaction.lag.ms` does not need it.
     pub(crate) first_ms: Option<i64>,
+    pub(crate) markers: ObsoleteMarkers,
+}
+
+/// The transaction markers that a compaction has left in a segment without any of their batches.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ObsoleteMarkers {
+    pub(crate) bytes: u64,
+    /// From then on, a compaction removes each of them or sets its delete horizon.
+    pub(crate) due_ms: i64,
 }
 
 /// The topic configs that decide when a log is compacted.
@@ -52,6 +61,9 @@ pub struct CleanableRange {
     pub(crate) clean_bytes: u64,
     /// The size in bytes of the part that would be compacted.
     pub(crate) dirty_bytes: u64,
+    /// The part of `clean_bytes` in obsolete markers that are due. Kafka counts them as clean, so its
+    /// compactions of small transactions become ever rarer, and the log grows for ever.
+    pub(crate) marker_bytes: u64,
     /// The time since the oldest dirty record exceeded `max.compaction.lag.ms`, or 0.
     pub delay_ms: i64,
     /// Whether the log is dirty enough or has a record older than `max.compaction.lag.ms`.
@@ -68,7 +80,7 @@ impl CleanableRange {
             return 0.0;
         }
         #[expect(clippy::cast_precision_loss, reason = "a share needs no last bits")]
-        let ratio = self.dirty_bytes as f64 / all as f64;
+        let ratio = (self.dirty_bytes + self.marker_bytes) as f64 / all as f64;
         ratio
     }
 }
@@ -104,7 +116,14 @@ pub(crate) fn cleanable_range(
         Some(_) | None => offsets.active_base,
     };
     let delay_ms = delay_ms(dirty, config, offsets.now_ms);
+    let is_due =
+        |it: &&ClosedSegment| it.base_offset < first_dirty && it.markers.due_ms <= offsets.now_ms;
     let mut found = CleanableRange {
+        marker_bytes: closed
+            .iter()
+            .filter(is_due)
+            .map(|it| it.markers.bytes)
+            .sum(),
         first_dirty,
         first_uncleanable,
         clean_bytes: bytes_between(closed, i64::MIN, first_dirty),
@@ -214,6 +233,7 @@ mod tests {
             size: 100,
             newest_ms: *newest,
             first_ms: Some(*first),
+            markers: ObsoleteMarkers::default(),
         };
         times.iter().enumerate().map(one).collect()
     }

@@ -9,13 +9,14 @@
 //! The log is locked only while files are created or renamed. [`super::cleanable`] decides which
 //! part of a log is compacted.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
 use super::cleanable::{
-    self, CleanableRange, ClosedSegment, CompactionConfig, LogOffsets, SegmentLimits, SegmentSizes,
+    self, CleanableRange, ClosedSegment, CompactionConfig, LogOffsets, ObsoleteMarkers,
+    SegmentLimits, SegmentSizes,
 };
 use super::cleaned_txns::{CleanedTxns, MarkerDecision};
 use super::filter::{self, BatchRetention, FilteredBatch, INFLATED_BYTES_MAX, RetainedBytes};
@@ -129,6 +130,7 @@ impl LogReader {
                 base_offset: segment.base_offset,
                 size: segment.size(),
                 newest_ms,
+                markers: segment.obsolete_markers.get().copied().unwrap_or_default(),
                 first_ms: first.map(|first| ages.aged(first.max_timestamp, first.base_offset)),
             })
         };
@@ -193,6 +195,7 @@ pub fn clean_log(mut job: CleaningJob<'_>) -> Result<CompactionStats, CleaningEr
         txns: CleanedTxns::default(),
         stats,
         producers: HashMap::new(),
+        kept_transactions: HashSet::new(),
         expired_until_ms: if job.keeps_expired {
             i64::MIN
         } else {
@@ -367,6 +370,8 @@ struct SegmentCleaner<'a> {
     stats: CompactionStats,
     /// The last record of each producer, which must be kept to restore the producer's state.
     producers: HashMap<i64, LastRecord>,
+    /// The producers of which a batch was written since their last marker.
+    kept_transactions: HashSet<i64>,
     /// Tombstones and markers are removed if their delete horizon is not after this time.
     expired_until_ms: i64,
     delete_retention_ms: i64,
@@ -441,6 +446,10 @@ fn write_group(
 ) -> Result<(), CleaningError> {
     let interval = round.reader.config().index_interval_bytes;
     let mut out = SegmentWriter::new(cleaned, interval, job.memory)?;
+    let mut markers = ObsoleteMarkers {
+        bytes: 0,
+        due_ms: round.new_horizon_ms,
+    };
     for (at, segment) in group.iter().enumerate() {
         let upper = group.get(at + 1).map_or(next, |next| next.base_offset);
         let aborted = round
@@ -453,16 +462,31 @@ fn write_group(
             let checked = scan.check_crc(&found);
             checked.map_err(|stop| stop.into_fault(segment.log.path()))?;
             let written = round.batch(segment, &mut scan, &found, &mut out)?;
+            markers.bytes += round.obsolete_marker_bytes(&found, written);
             if (job.throttle)(found.size + written) == CleaningSignal::Stop {
                 return Err(CleaningError::Aborted);
             }
         }
     }
     out.finish()?;
+    cleaned.obsolete_markers.get_or_init(|| markers);
     Ok(())
 }
 
 impl SegmentCleaner<'_> {
+    /// Returns `written` for the marker of a transaction that has lost all its batches, and otherwise 0.
+    fn obsolete_marker_bytes(&mut self, found: &ScannedBatch, written: u64) -> u64 {
+        match found
+            .header
+            .filter(|it| it.is_transactional() && written > 0)
+        {
+            Some(it) if !it.is_control() => _ = self.kept_transactions.insert(it.producer_id),
+            Some(it) if !self.kept_transactions.remove(&it.producer_id) => return written,
+            Some(_) | None => {}
+        }
+        0
+    }
+
     /// Writes the remaining records of a batch and returns their size in bytes.
     fn batch(
         &mut self,

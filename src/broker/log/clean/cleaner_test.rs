@@ -208,6 +208,31 @@ fn aborted_records_are_removed_before_their_marker() {
 }
 
 #[test]
+fn the_markers_of_small_transactions_do_not_pile_up() {
+    let dir = TempDir::new();
+    let config = LogConfig {
+        min_cleanable_ratio: 0.5,
+        segment_bytes: 1 << 20,
+        ..config()
+    };
+    let (log, mut cleaned_to) = (Mutex::new(open_crashed(dir.path(), config)), None);
+    for round in 0..40 {
+        append(
+            &mut log.lock(),
+            &filled(transaction(7, round), [("a", Some("x"))]),
+        );
+        append_marker(&mut log.lock(), 7, true);
+        roll(&log);
+        let (reader, now_ms) = (log.lock().reader(), LATER + RETENTION * i64::from(round));
+        let range = reader.cleanable_range(i64::MAX, cleaned_to, now_ms, &Default::default());
+        if range.unwrap().is_due {
+            cleaned_to = Some(clean_with(&log, cleaned_to, now_ms, 100).end_offset);
+        }
+        assert!(markers(&log).len() <= 5, "{:?}", markers(&log));
+    }
+}
+
+#[test]
 fn open_transactions_are_not_compacted() {
     let dir = TempDir::new();
     let log = open(&dir);

@@ -11,8 +11,8 @@ pub(super) mod recent_batches;
 pub(super) mod scan;
 
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
@@ -23,6 +23,7 @@ use super::index::offset_index::{OffsetIndex, OffsetPosition};
 use super::index::time_index::{TimeIndex, TimestampOffset};
 use super::index::txn_index::TxnIndex;
 use super::layout::{self, SegmentFile};
+use crate::clean::cleanable::ObsoleteMarkers;
 use barnabas_os::disk::File;
 use barnabas_protocol::records::batch::HEADER_LEN;
 use recent_batches::{BatchLocation, RecentBatches};
@@ -46,6 +47,8 @@ pub(crate) struct Segment {
     /// The largest timestamp and its offset, once it was read from the time index.
     max_timestamp: Mutex<Option<TimestampOffset>>,
     recent_batches: Mutex<RecentBatches>,
+    /// Set if a compaction of this process has written the segment.
+    pub(crate) obsolete_markers: OnceLock<ObsoleteMarkers>,
 }
 
 /// The offsets and the timestamp of an appended batch, for the indexes.
@@ -92,6 +95,7 @@ impl Segment {
             is_preallocated: AtomicBool::new(false),
             max_timestamp: Mutex::new(None),
             recent_batches: Mutex::default(),
+            obsolete_markers: OnceLock::new(),
         })
     }
 
