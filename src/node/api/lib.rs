@@ -26,6 +26,7 @@
 //!
 //! What all handlers share:
 //! - `serve`: decodes requests and encodes responses.
+//! - `boxed_response`: any response behind one type.
 //! - `summary`: what a request has cost.
 //! - `stats`: counts requests for metrics.
 //! - `activity`: clients, refusals and rebalances, for the console.
@@ -48,6 +49,7 @@ pub mod activity;
 mod admin;
 mod admission;
 pub mod auto_creation;
+mod boxed_response;
 mod cluster;
 pub mod console;
 pub mod context;

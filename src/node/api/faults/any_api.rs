@@ -1,4 +1,4 @@
-//! Requests and responses of all APIs behind one type each, so that the binary has the code of
+//! The requests of all APIs behind one type, so that the binary has the code of
 //! `intercept` once and not for each API.
 
 use std::any::Any;
@@ -12,14 +12,10 @@ use kafka_protocol::protocol::Decodable;
 
 use super::injection::{Amend, Failure, Injectable, Injection};
 use super::selection::{Part, PartKinds};
+use crate::boxed_response::{BoxedResponse, Response};
 use crate::context::RequestContext;
-use crate::response_errors::{ResponseError, ResponseErrors};
 use crate::serve::{Refuse, Reply};
-use crate::throttle::ThrottledResponse;
-use barnabas_protocol::chunk::Chunks;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::fetch::FetchResponseFrame;
-use barnabas_protocol::response::EncodeResponse;
 
 /// What the table of APIs has for one that clients send.
 #[derive(Clone, Copy)]
@@ -42,7 +38,7 @@ pub(crate) trait AnyRequest: Send + Sync {
         self: Box<Self>,
         ctx: RequestContext,
         failure: Option<&Failure>,
-    ) -> BoxFuture<'static, Reply<AnyResponse>>;
+    ) -> BoxFuture<'static, Reply<BoxedResponse>>;
 }
 
 type Handler<R> = fn(RequestContext, Arc<R>) -> BoxFuture<'static, Handled<R>>;
@@ -99,7 +95,7 @@ impl<R: Injectable<Response: Response>> AnyRequest for Decoded<R> {
         self: Box<Self>,
         ctx: RequestContext,
         failure: Option<&Failure>,
-    ) -> BoxFuture<'static, Reply<AnyResponse>> {
+    ) -> BoxFuture<'static, Reply<BoxedResponse>> {
         let (request, amend) = match failure {
             None => (self.request, None),
             Some(failure) => match self.request.inject(&ctx, failure) {
@@ -124,67 +120,16 @@ impl<R: Injectable<Response: Response>> AnyRequest for Decoded<R> {
     }
 }
 
-fn erase<T: Response>(mut response: T, amend: Option<Amend<T>>) -> AnyResponse {
+fn erase<T: Response>(mut response: T, amend: Option<Amend<T>>) -> BoxedResponse {
     if let Some(amend) = amend {
         amend(&mut response);
     }
-    AnyResponse(Box::new(response))
+    BoxedResponse(Box::new(response))
 }
 
 fn erase_later<T: Response>(
     response: BoxFuture<'static, T>,
     amend: Option<Amend<T>>,
-) -> BoxFuture<'static, AnyResponse> {
+) -> BoxFuture<'static, BoxedResponse> {
     Box::pin(async { erase(response.await, amend) })
-}
-
-pub(crate) trait Response: Any + Send + ThrottledResponse + ResponseErrors {
-    fn encode_boxed(
-        self: Box<Self>,
-        correlation_id: i32,
-        version: i16,
-        bytes_max: u32,
-    ) -> anyhow::Result<Chunks>;
-}
-
-impl<T: EncodeResponse + ThrottledResponse + ResponseErrors> Response for T {
-    fn encode_boxed(
-        self: Box<Self>,
-        correlation_id: i32,
-        version: i16,
-        bytes_max: u32,
-    ) -> anyhow::Result<Chunks> {
-        (*self).encode_frame(correlation_id, version, bytes_max)
-    }
-}
-
-pub(crate) struct AnyResponse(Box<dyn Response>);
-
-impl AnyResponse {
-    pub(super) fn as_fetch(&mut self) -> Option<&mut FetchResponseFrame> {
-        (&mut *self.0 as &mut dyn Any).downcast_mut()
-    }
-}
-
-impl EncodeResponse for AnyResponse {
-    fn encode_frame(
-        self,
-        correlation_id: i32,
-        version: i16,
-        bytes_max: u32,
-    ) -> anyhow::Result<Chunks> {
-        self.0.encode_boxed(correlation_id, version, bytes_max)
-    }
-}
-
-impl ThrottledResponse for AnyResponse {
-    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
-        self.0.throttle_time_ms()
-    }
-}
-
-impl ResponseErrors for AnyResponse {
-    fn visit_errors(&self, visit: &mut dyn FnMut(&ResponseError<'_>)) {
-        self.0.visit_errors(visit);
-    }
 }

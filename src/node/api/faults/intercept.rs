@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 
-use super::any_api::{AnyRequest, AnyResponse, ClientApi};
+use super::any_api::{AnyRequest, ClientApi};
 use super::controls::BrokerControls;
 use super::fetch;
 use super::injection::Failure;
@@ -20,6 +20,7 @@ use super::journal::Outcome;
 use super::rule::{Disconnect, Effects};
 use super::selection::RequestOutline;
 use super::table::{FaultId, Hit};
+use crate::boxed_response::BoxedResponse;
 use crate::context::RequestContext;
 use crate::response_errors::ResponseErrors;
 use crate::serve::{Execution, ReceivedRequest, Reply, ReplyFuture};
@@ -78,7 +79,10 @@ struct Interception {
 
 impl Interception {
     /// An error is the reason to close the connection.
-    async fn run(mut self, mut request: Box<dyn AnyRequest>) -> Result<Reply<AnyResponse>, String> {
+    async fn run(
+        mut self,
+        mut request: Box<dyn AnyRequest>,
+    ) -> Result<Reply<BoxedResponse>, String> {
         let (ctx, parts) = (&self.ctx, &self.outline.parts);
         let can_fail = |code| request.can_fail(ctx, parts, code);
         self.hit = (self.entry).take_hit(&self.outline, &mut self.seen, &can_fail);
@@ -153,7 +157,7 @@ impl Interception {
     /// a fetch, which would otherwise carry the next records past a new rule.
     async fn finish_fetch(
         &mut self,
-        response: &mut AnyResponse,
+        response: &mut BoxedResponse,
         is_incremental: bool,
     ) -> Result<(), String> {
         let Some(frame) = response.as_fetch() else {
@@ -183,7 +187,7 @@ impl Interception {
                 .has_client_left(&session.listener, session.peer)
     }
 
-    fn respond(mut self, mut response: AnyResponse) -> AnyResponse {
+    fn respond(mut self, mut response: BoxedResponse) -> BoxedResponse {
         if let Some(field) = response.throttle_time_ms() {
             *field = self.effects().throttle_ms.cast_signed().max(*field);
         }
@@ -237,7 +241,7 @@ impl OpenEntry {
         Some(hit)
     }
 
-    fn note_errors(&mut self, response: &AnyResponse) {
+    fn note_errors(&mut self, response: &BoxedResponse) {
         response.visit_errors(&mut |error| {
             let code = ErrorCode::from_code(error.code).filter(|code| !self.errors.contains(code));
             self.errors.extend(code);
