@@ -27,7 +27,7 @@ pub trait EncodeResponse: Send + 'static {
 #[error(
     "its response would have {0} bytes, which is too much for this node (request.memory.max.bytes)"
 )]
-pub struct ResponseTooLarge(usize);
+pub struct ResponseTooLarge(pub usize);
 
 impl<T: Encodable + HeaderVersion + Send + 'static> EncodeResponse for T {
     fn encode_frame(

@@ -2,7 +2,7 @@
 
 use super::context::NodeContext;
 use super::serve::ReplyFuture;
-use barnabas_net::memory_account::{Holder, Purpose};
+use barnabas_net::memory_account::{Holder, Purpose, Reservation};
 use barnabas_net::{CloseConnection, EncodedReply};
 use barnabas_os::per_worker::WorkerRef;
 
@@ -37,22 +37,29 @@ async fn admit_large(
     // The allocator needs more than the sum of the sizes, and returns memory late.
     let bytes = bytes + bytes / 2;
     let mut reservation = context.node.budgets.memory.reservation(holder);
-    if !reservation.try_grow(bytes, Purpose::Execution) {
-        let grown = reservation.grow(bytes, &context.session, || Purpose::Execution);
-        if context
-            .node
-            .shutdown
-            .until_stopped(Box::pin(grown))
-            .await
-            .is_none()
-        {
-            return Err(CloseConnection {
-                cause: "the node stops while the request waits for memory".to_owned(),
-                client_id: context.client_id,
-            });
-        }
+    if reserve(&context, &mut reservation, bytes, Purpose::Execution).await? {
         // The client may have lost a permission meanwhile.
         context.metadata = WorkerRef::new(context.node.metadata.borrow().clone());
     }
     start(context).await
+}
+
+/// Grows a reservation to `bytes`, and returns whether that has needed a wait.
+pub(crate) async fn reserve(
+    context: &NodeContext,
+    reservation: &mut Reservation,
+    bytes: usize,
+    purpose: Purpose,
+) -> Result<bool, CloseConnection> {
+    if bytes <= reservation.bytes() || reservation.try_grow(bytes, purpose) {
+        return Ok(false);
+    }
+    let grown = Box::pin(reservation.grow(bytes, &context.session, || purpose));
+    match context.node.shutdown.until_stopped(grown).await {
+        Some(()) => Ok(true),
+        None => Err(CloseConnection {
+            cause: "the node stops while the request waits for memory".to_owned(),
+            client_id: context.client_id.clone(),
+        }),
+    }
 }

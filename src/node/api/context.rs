@@ -139,6 +139,8 @@ pub struct NodeContext {
     pub version: i16,
     /// The memory that the elements and texts of the request need.
     pub(crate) estimated_bytes: u32,
+    /// Whether an injected fault will change the response, so that no part may be encoded early.
+    pub(crate) amends_response: bool,
     pub client_id: Option<StrBytes>,
     /// The cluster metadata when the request began. Using no newer one keeps a response consistent.
     pub metadata: WorkerRef<PublishedImage>,

@@ -179,6 +179,7 @@ fn immediate_context(
         metadata: handles.metadata(),
         throttle: None,
         estimated_bytes: 0,
+        amends_response: false,
     };
     // Under a quota, each request decides whether the next may be executed.
     if client_throttle(&common, api).is_some() {
@@ -271,6 +272,7 @@ fn accept_request<'a, H>(
         metadata,
         throttle: None,
         estimated_bytes: 0,
+        amends_response: false,
     };
     log_request(&context, correlation_id);
     if !matches!(origin, RequestOrigin::ThisNode) {

@@ -27,6 +27,7 @@
 //! What all handlers share:
 //! - `serve`: decodes requests and encodes responses.
 //! - `boxed_response`: any response behind one type.
+//! - `listing`: builds a long list in pieces.
 //! - `summary`: what a request has cost.
 //! - `stats`: counts requests for metrics.
 //! - `activity`: clients, refusals and rebalances, for the console.
@@ -63,6 +64,7 @@ pub mod faults;
 mod forward;
 mod groups;
 mod interceptor;
+mod listing;
 mod local_client;
 mod private;
 mod refusals;

@@ -54,6 +54,7 @@ impl LocalClient {
             metadata,
             throttle: None,
             estimated_bytes: 0,
+            amends_response: false,
         };
         context.forward_on(&self.channel, request, version).await
     }

@@ -36,7 +36,7 @@ pub(crate) trait ResponseErrors {
 }
 
 /// A code other than NONE, with what the response has about it.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Default, PartialEq)]
 pub(crate) struct ResponseError<'a> {
     pub code: i16,
     pub(crate) topic: Option<&'a str>,
@@ -50,6 +50,52 @@ impl ResponseError<'_> {
         Self {
             code,
             ..Self::default()
+        }
+    }
+}
+
+/// The errors of entries that are encoded already, each with the number of its repetitions.
+#[derive(Default)]
+pub(crate) struct KeptErrors(Vec<(KeptError, usize)>);
+
+struct KeptError {
+    code: i16,
+    topic_id: Option<TopicId>,
+    texts: [Option<Box<str>>; 3],
+}
+
+impl KeptError {
+    fn as_error(&self) -> ResponseError<'_> {
+        let [topic, group, message] = self.texts.each_ref().map(Option::as_deref);
+        ResponseError {
+            code: self.code,
+            topic,
+            topic_id: self.topic_id,
+            group,
+            message,
+        }
+    }
+}
+
+impl KeptErrors {
+    pub(crate) fn push(&mut self, error: &ResponseError<'_>) {
+        if let Some((_, count)) = self.0.last_mut().filter(|it| it.0.as_error() == *error) {
+            *count += 1;
+            return;
+        }
+        let kept = KeptError {
+            code: error.code,
+            topic_id: error.topic_id,
+            texts: [error.topic, error.group, error.message].map(|it| it.map(Box::from)),
+        };
+        self.0.push((kept, 1));
+    }
+}
+
+impl ResponseErrors for KeptErrors {
+    fn visit_errors(&self, visit: &mut dyn FnMut(&ResponseError<'_>)) {
+        for (kept, count) in &self.0 {
+            (0..*count).for_each(|_| visit(&kept.as_error()));
         }
     }
 }

@@ -12,6 +12,7 @@ use futures_util::future::BoxFuture;
 use kafka_protocol::protocol::{Decodable, StrBytes};
 
 use super::activity::RequestWatcher;
+use super::boxed_response::BoxedResponse;
 use super::context::NodeContext;
 use super::response_errors::{ResponseError, ResponseErrors};
 use super::stats::RequestMeter;
@@ -33,6 +34,8 @@ pub(crate) type ReplyFuture = BoxFuture<'static, Result<EncodedReply, CloseConne
 /// The result of a request handler.
 pub enum Reply<T> {
     Now(T),
+    /// Like `Now`, for a response that is partly encoded.
+    Boxed(BoxedResponse),
     Pending(BoxFuture<'static, T>),
     /// The response is pending, and the connection's next request is executed only after it.
     PendingInOrder(BoxFuture<'static, T>),
@@ -205,6 +208,9 @@ impl Execution {
         }
         let (mut response, allows_pipelining) = match reply {
             Reply::Now(response) => {
+                return self.end(Some(&mut Some(response))).map(EncodedReply::Now);
+            }
+            Reply::Boxed(response) => {
                 return self.end(Some(&mut Some(response))).map(EncodedReply::Now);
             }
             Reply::Pending(response) => (response, self.allows_pipelining),

@@ -31,11 +31,13 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const MEASUREMENT_INTERVAL: Duration = Duration::from_millis(100);
 /// Users share these counters by their hashes, so that invented names take no memory.
 const USERS: usize = 256;
-const PURPOSES: usize = 5;
+const PURPOSES: usize = 6;
 
 /// What memory is reserved for, by rising level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
+    /// A response that is built in pieces. Unsent responses above its level would stop all reading.
+    Listing,
     /// A write to a directory whose disk is slow. It would only keep its memory, so it never exceeds its level.
     WriteToSlowDisk,
     Frame,
@@ -51,6 +53,7 @@ impl Purpose {
     /// The sixteenths of the capacity that it may fill.
     fn level(self) -> usize {
         match self {
+            Self::Listing => 8,
             Self::WriteToSlowDisk | Self::Frame => 12,
             Self::Execution => 14,
             Self::FrameBesideSlowDisk => 15,
@@ -251,7 +254,7 @@ struct Reserved {
 }
 
 impl Reservation {
-    pub(super) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         self.0.bytes
     }
 
@@ -346,7 +349,10 @@ impl Reserved {
                     || (used <= capacity && account.in_responses.load(SeqCst) <= capacity / 2)
             }
             // A large one first gives the others the time to make room.
-            Purpose::Frame | Purpose::Execution | Purpose::FrameBesideSlowDisk => {
+            Purpose::Listing
+            | Purpose::Frame
+            | Purpose::Execution
+            | Purpose::FrameBesideSlowDisk => {
                 let has_waited = |since| clock::now() >= since + CHECK_INTERVAL;
                 has_few_responses
                     && (used.saturating_sub(self.bytes) <= capacity / 4

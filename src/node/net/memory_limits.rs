@@ -21,6 +21,8 @@ pub struct MemoryLimits {
     /// A follower cannot shorten its Fetch, so no option lowers this limit.
     pub one_request_of_node: usize,
     pub one_response: u32,
+    /// A response that is built in pieces is in memory only once, so it may be larger.
+    pub one_listing: usize,
     pub(crate) logins: usize,
     pub fetch_sessions: usize,
 }
@@ -39,6 +41,7 @@ impl MemoryLimits {
         if let Ok(bytes) = usize::try_from(config.request_memory_max_bytes) {
             limits.one_request = bytes.max(REQUEST_BYTES_MIN);
             limits.one_request_of_node = limits.one_request_of_node.max(bytes);
+            limits.one_listing = limits.one_listing.max(frame_size(bytes) as usize);
             limits.one_response = limits.one_response.max(frame_size(bytes));
         }
         limits
@@ -50,6 +53,7 @@ impl MemoryLimits {
             one_request: DEFAULT_REQUEST_BYTES_MAX.min(node / 4),
             one_request_of_node: DEFAULT_BYTES_MAX.min(node / 4),
             one_response: frame_size(node / 8),
+            one_listing: frame_size(node / 4) as usize,
             logins: LOGINS_BYTES,
             fetch_sessions: node / 8,
         }

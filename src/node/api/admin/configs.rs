@@ -15,10 +15,11 @@ use kafka_protocol::messages::{
     DescribeConfigsRequest, DescribeConfigsResponse, ListConfigResourcesRequest,
     ListConfigResourcesResponse,
 };
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::protocol::{Encodable, StrBytes};
 
 use super::loggers;
 use crate::context::NodeContext;
+use crate::listing::Listing;
 use crate::serve::{Refuse, Reply};
 use crate::text::{error_message, invalid_request};
 use barnabas_config::OptionValues;
@@ -31,8 +32,8 @@ use barnabas_security::acl::{self, Operation};
 
 /// The memory of one described option, with its synonyms, its documentation and their encoding.
 const ENTRY_BYTES: usize = 1024;
-/// So many resources take a few milliseconds. More would delay the other connections of the thread.
-const INLINE_RESOURCES_MAX: usize = 16;
+/// The usual size of the description of a topic. Even a short one takes the time of this.
+const RESOURCE_BYTES: usize = 2 << 10;
 
 impl Refuse for DescribeConfigsRequest {
     type Response = DescribeConfigsResponse;
@@ -51,77 +52,50 @@ pub(crate) async fn describe(
     if request.resources.iter().any(|it| kind_of(it).is_none()) {
         return Err(ErrorCode::InvalidRequest.into());
     }
-    let response = match request.resources.len() <= INLINE_RESOURCES_MAX {
-        true => describe_all(&ctx, &request),
-        false => {
-            let _turn = ctx.node.budgets.listings.acquire().await;
-            Box::pin(ctx.compute(move |ctx| describe_all(ctx, &request))).await?
+    let (options, limits) = (ctx.node.options.current(), &ctx.node.budgets.limits);
+    let mut listing = Listing::new(&ctx);
+    listing
+        .expect(request.resources.len() * RESOURCE_BYTES)
+        .await;
+    let (mut seen, mut topics) = (HashSet::new(), HashSet::new());
+    let mut entries_left = limits.one_request / ENTRY_BYTES;
+    // The rest is for the refusals.
+    let mut bytes_left = limits.one_listing / 8 * 7;
+    for resource in &request.resources {
+        let (name, keys) = (&resource.resource_name, &resource.configuration_keys);
+        // Duplicates in a request are described once, since a description is much larger than a name.
+        if !seen.insert((resource.resource_type, name, keys)) {
+            continue;
         }
-    };
-    Ok(response.into())
-}
-
-fn kind_of(resource: &DescribeConfigsResource) -> Option<ResourceType> {
-    ResourceType::from_code(resource.resource_type)
-}
-
-fn describe_all(ctx: &NodeContext, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
-    let options = ctx.node.options.current();
-    // Duplicates in a request are described once, since a description is much larger than a name.
-    let mut seen = HashSet::new();
-    let distinct = request.resources.iter().filter(|resource| {
-        let name = resource.resource_name.as_str();
-        seen.insert((
-            resource.resource_type,
-            name,
-            resource.configuration_keys.as_deref(),
-        ))
-    });
-    // A topic has to exist, but a request can invent any number of other resources.
-    let mut topics = HashSet::new();
-    let mut entries_left = ctx.node.budgets.limits.one_request / ENTRY_BYTES;
-    let limits = &ctx.node.budgets.limits;
-    let mut bytes_left = limits.one_request.max(ctx.node.budgets.node_bytes / 4);
-    let results = distinct.map(|resource| {
-        let is_counted = kind_of(resource) != Some(ResourceType::Topic)
-            || !topics.insert(&resource.resource_name);
-        if (is_counted && entries_left == 0) || bytes_left == 0 {
-            return refused_resource(
-                resource,
-                &invalid_request("The response exceeds request.memory.max.bytes."),
-            );
-        }
-        match describe_resource(ctx, &options, resource) {
+        // A topic has to exist, but a request can invent any number of other resources.
+        let is_counted = kind_of(resource) != Some(ResourceType::Topic) || !topics.insert(name);
+        let described = if (is_counted && entries_left == 0) || bytes_left == 0 {
+            Err(invalid_request(
+                "The response exceeds request.memory.max.bytes.",
+            ))
+        } else {
+            describe_resource(&ctx, &options, resource)
+        };
+        let result = match described {
             Ok(entries) => {
                 if is_counted {
                     entries_left = entries_left.saturating_sub(entries.len());
                 }
-                let keys = resource.configuration_keys.iter().flatten();
-                let keys: Vec<String> = keys.map(|key| key.to_string()).collect();
+                let keys = Vec::from_iter(keys.iter().flatten().map(|key| key.to_string()));
                 let entries = describe::retain_named(entries, &keys);
-                let result = described_resource(request, ctx.version, resource, entries);
-                bytes_left = bytes_left.saturating_sub(memory_of(&result));
-                result
+                described_resource(&request, ctx.version, resource, entries)
             }
             Err(refusal) => refused_resource(resource, &refusal),
-        }
-    });
-    DescribeConfigsResponse::default().with_results(results.collect())
+        };
+        let bytes = result.compute_size(ctx.version).unwrap_or(0);
+        bytes_left = bytes_left.saturating_sub(bytes);
+        listing.push(result, bytes.max(RESOURCE_BYTES)).await;
+    }
+    Ok(listing.finish(DescribeConfigsResponse::default()).await)
 }
 
-/// Stored values can be long. Each text is in the result, and once more in its encoding.
-fn memory_of(result: &DescribeConfigsResult) -> usize {
-    let texts = |name: &StrBytes, value: &Option<StrBytes>| {
-        2 * (name.len() + value.as_ref().map_or(0, |it| it.len()))
-    };
-    let of_option = |option: &DescribeConfigsResourceResult| {
-        let synonyms = option.synonyms.iter();
-        size_of_val(option)
-            + texts(&option.name, &option.value)
-            + option.documentation.as_ref().map_or(0, |it| it.len())
-            + (synonyms.map(|it| size_of_val(it) + texts(&it.name, &it.value))).sum::<usize>()
-    };
-    result.configs.iter().map(of_option).sum()
+fn kind_of(resource: &DescribeConfigsResource) -> Option<ResourceType> {
+    ResourceType::from_code(resource.resource_type)
 }
 
 /// Returns an error if the client may not describe or change the options of a resource. Those of

@@ -24,6 +24,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::auto_creation;
 use crate::context::{NodeAddress, NodeContext, RequestContext};
+use crate::listing::Listing;
 use crate::serve::{Refuse, Reply};
 use crate::state::reachability;
 use crate::text::{to_str_bytes, topic_name};
@@ -93,11 +94,16 @@ pub(crate) async fn metadata(
     request: Arc<MetadataRequest>,
 ) -> Result<Reply<MetadataResponse>, Refusal> {
     let earlier_brokers = wait_for_expected_election(&mut ctx).await;
-    let mut topics: Vec<_> = match requested_topics(&request, ctx.version)? {
+    let mut listing = Listing::new(&ctx);
+    let topics: Vec<_> = match requested_topics(&request, ctx.version)? {
         RequestedTopics::All => {
+            // Even the list of all topics is too much for each request of a waiting crowd.
+            let sizes = ctx.image().topics.iter().map(|it| usual_bytes(&Ok(it)));
+            let bytes = sizes.sum();
+            listing.expect(bytes).await;
             let topics = ctx.image().topics.sorted().into_iter();
             let visible = topics.filter(|topic| ctx.visible(Resource::Topic(&topic.name)));
-            visible.map(|topic| topic_response(&ctx, topic)).collect()
+            visible.map(|topic| Ok(&**topic)).collect()
         }
         RequestedTopics::Names(names) => {
             let config = ctx.node.options.startup_config();
@@ -108,26 +114,31 @@ pub(crate) async fn metadata(
                 refused = create_missing_topics(&ctx, &names).await;
             }
             let topics = names.into_iter().map(|name| match refused.contains(name) {
-                true => refused_name(name).with_is_internal(is_coordinator_topic(name)),
+                true => Err(refused_name(name)
+                    .with_is_internal(is_coordinator_topic(name))
+                    .into()),
                 false => by_name(&ctx, name),
             });
             topics.collect()
         }
         RequestedTopics::Ids(ids) => ids.into_iter().map(|id| by_id(&ctx, id)).collect(),
     };
-    for topic in &mut topics {
+    listing.expect(topics.iter().map(usual_bytes).sum()).await;
+    for found in topics {
+        let bytes = usual_bytes(&found);
+        let mut topic = found.map_or_else(|refused| *refused, |it| topic_response(&ctx, it));
         // A name that the client may see has its operations, even if no topic has it.
         let is_refused = topic.error_code == ErrorCode::TopicAuthorizationFailed.code();
         let requested =
             request.include_topic_authorized_operations && topic.name.is_some() && !is_refused;
         let resource = Resource::Topic(topic.name.as_deref().map_or("", |name| name.as_str()));
         topic.topic_authorized_operations = ctx.operations_if(requested, resource);
+        listing.push(topic, bytes).await;
     }
     let mut response = MetadataResponse::default()
         .with_brokers(alive_brokers(&ctx))
         .with_cluster_id(Some(to_str_bytes(&ctx.node.cluster_id)))
-        .with_controller_id(BrokerId(random_alive_broker(&ctx)))
-        .with_topics(topics);
+        .with_controller_id(BrokerId(random_alive_broker(&ctx)));
     // If one response removes a broker and moves its partitions, librdkafka loses their new leaders.
     for broker in earlier_brokers {
         if response
@@ -142,7 +153,15 @@ pub(crate) async fn metadata(
         let requested = request.include_cluster_authorized_operations;
         response.cluster_authorized_operations = ctx.cluster_operations_if(requested);
     }
-    Ok(response.into())
+    Ok(listing.finish(response).await)
+}
+
+/// A topic to describe, or the entry with its error.
+type FoundTopic<'a> = Result<&'a Topic, Box<MetadataResponseTopic>>;
+
+/// The size of its encoding with three replicas.
+fn usual_bytes(found: &FoundTopic<'_>) -> usize {
+    32 + (found.as_ref()).map_or(0, |it| it.name.len() + 42 * it.partitions.len())
 }
 
 /// Gives `ctx` the metadata after the fencing of a leader that was just lost. If that needs a wait,
@@ -219,17 +238,18 @@ fn refused_name(name: &str) -> MetadataResponseTopic {
         .with_name(Some(topic_name(name)))
 }
 
-fn by_name(ctx: &RequestContext, name: &str) -> MetadataResponseTopic {
+fn by_name<'a>(ctx: &'a RequestContext, name: &str) -> FoundTopic<'a> {
     if !ctx.may(Operation::Describe, Resource::Topic(name)) {
-        return refused_name(name);
+        return Err(refused_name(name).into());
     }
     if let Some(topic) = ctx.image().topics.topic_by_name(name) {
-        return topic_response(ctx, topic);
+        return Ok(topic);
     }
-    MetadataResponseTopic::default()
+    let unknown = MetadataResponseTopic::default()
         .with_error_code(unknown_topic_error(name).code())
         .with_name(Some(topic_name(name)))
-        .with_is_internal(is_coordinator_topic(name))
+        .with_is_internal(is_coordinator_topic(name));
+    Err(unknown.into())
 }
 
 fn unknown_topic_error(name: &str) -> ErrorCode {
@@ -237,19 +257,20 @@ fn unknown_topic_error(name: &str) -> ErrorCode {
     invalid.map_or(ErrorCode::UnknownTopicOrPartition, |refusal| refusal.code)
 }
 
-fn by_id(ctx: &RequestContext, id: TopicId) -> MetadataResponseTopic {
+fn by_id(ctx: &RequestContext, id: TopicId) -> FoundTopic<'_> {
     let code = match ctx.image().topics.topic_by_id(id) {
         Some(topic) if ctx.may(Operation::Describe, Resource::Topic(&topic.name)) => {
-            return topic_response(ctx, topic);
+            return Ok(topic);
         }
         // Ids are not secret, but names are.
         Some(_) => ErrorCode::TopicAuthorizationFailed,
         None => ErrorCode::UnknownTopicId,
     };
-    MetadataResponseTopic::default()
+    let refused = MetadataResponseTopic::default()
         .with_error_code(code.code())
         .with_name(None)
-        .with_topic_id(id.0.into())
+        .with_topic_id(id.0.into());
+    Err(refused.into())
 }
 
 fn topic_response(ctx: &RequestContext, topic: &Topic) -> MetadataResponseTopic {

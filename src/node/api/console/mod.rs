@@ -183,6 +183,7 @@ fn context(node: Arc<NodeServices>, kind: ListenerKind, caller: &Caller) -> Node
         metadata,
         throttle: None,
         estimated_bytes: 0,
+        amends_response: false,
     }
 }
 

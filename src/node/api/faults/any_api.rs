@@ -93,7 +93,7 @@ impl<R: Injectable<Response: Response>> AnyRequest for Decoded<R> {
 
     fn execute(
         self: Box<Self>,
-        ctx: RequestContext,
+        mut ctx: RequestContext,
         failure: Option<&Failure>,
     ) -> BoxFuture<'static, Reply<BoxedResponse>> {
         let (request, amend) = match failure {
@@ -105,11 +105,13 @@ impl<R: Injectable<Response: Response>> AnyRequest for Decoded<R> {
                 Injection::Partly(rest, amend) => (rest, Some(amend)),
             },
         };
+        ctx.common.amends_response = amend.is_some();
         let (request, version) = (Arc::new(request), ctx.version);
         let handling = (self.handler)(ctx, request.clone());
         Box::pin(handling.map(move |handled| match handled {
             Err(refusal) => Reply::Now(erase(request.refuse(version, &refusal), amend)),
             Ok(Reply::Now(response)) => Reply::Now(erase(response, amend)),
+            Ok(Reply::Boxed(response)) => Reply::Now(response),
             Ok(Reply::Pending(response)) => Reply::Pending(erase_later(response, amend)),
             Ok(Reply::PendingInOrder(response)) => {
                 Reply::PendingInOrder(erase_later(response, amend))

@@ -96,7 +96,7 @@ impl Interception {
         let reply = request.execute(self.ctx.clone(), failure.as_ref()).await;
         let disconnects = self.effects().disconnect.is_some();
         let mut response = match reply {
-            Reply::Now(response) => response,
+            Reply::Now(response) | Reply::Boxed(response) => response,
             Reply::Pending(response) | Reply::PendingInOrder(response)
                 if disconnects || is_incremental_fetch.is_some() =>
             {

@@ -11,9 +11,11 @@ use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
+use kafka_protocol::protocol::Encodable;
 
 use super::offsets::TopicsBy;
 use crate::context::RequestContext;
+use crate::listing::Listing;
 use crate::serve::{Refuse, Reply};
 use crate::text::{stored_text, to_arc_str, to_str_bytes, topic_name};
 use barnabas_base::TopicId;
@@ -64,7 +66,7 @@ pub(crate) async fn fetch(
     ctx: RequestContext,
     request: Arc<OffsetFetchRequest>,
 ) -> Result<Reply<OffsetFetchResponse>, Refusal> {
-    let mut results = Vec::new();
+    let mut listing = Listing::new(&ctx);
     let mut whole_groups = HashMap::new();
     for requested in requested_groups(&request, ctx.version) {
         // A few bytes ask for all offsets of a group, so these are repeated only once.
@@ -83,9 +85,15 @@ pub(crate) async fn fetch(
             Ok(topics) => (topics, ErrorCode::None),
             Err(code) => refused_group_offsets(ctx.version, &requested, code),
         };
-        results.push((requested.group, fetched));
+        // The offsets of one group arrive at once, so pieces would save nothing.
+        if request.groups.len() <= 1 {
+            return Ok(fetch_response(ctx.version, vec![(requested.group, fetched)]).into());
+        }
+        let group = group_response((requested.group, fetched));
+        let bytes = group.compute_size(ctx.version).unwrap_or(0);
+        listing.push(group, bytes).await;
     }
-    Ok(fetch_response(ctx.version, results).into())
+    Ok(listing.finish(OffsetFetchResponse::default()).await)
 }
 
 fn requested_groups(request: &OffsetFetchRequest, version: i16) -> Vec<RequestedGroup<'_>> {
@@ -174,12 +182,7 @@ fn refused_group_offsets(
 
 fn fetch_response(version: i16, results: Vec<(&str, GroupOffsets)>) -> OffsetFetchResponse {
     if carries_many_groups(version) {
-        let groups = results.into_iter().map(|(group, (topics, code))| {
-            OffsetFetchResponseGroup::default()
-                .with_group_id(to_str_bytes(group).into())
-                .with_topics(topics.iter().map(topic_response).collect())
-                .with_error_code(code.code())
-        });
+        let groups = results.into_iter().map(group_response);
         return OffsetFetchResponse::default().with_groups(groups.collect());
     }
     let mut response = OffsetFetchResponse::default();
@@ -192,6 +195,13 @@ fn fetch_response(version: i16, results: Vec<(&str, GroupOffsets)>) -> OffsetFet
         }
     }
     response
+}
+
+fn group_response((group, (topics, code)): (&str, GroupOffsets)) -> OffsetFetchResponseGroup {
+    OffsetFetchResponseGroup::default()
+        .with_group_id(to_str_bytes(group).into())
+        .with_topics(topics.iter().map(topic_response).collect())
+        .with_error_code(code.code())
 }
 
 fn topic_response((id, topic): &(TopicId, FetchedTopic)) -> OffsetFetchResponseTopics {

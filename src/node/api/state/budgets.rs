@@ -17,8 +17,6 @@ pub struct Budgets {
     pub memory: Arc<MemoryAccount>,
     /// The threads that compute for requests beside the workers.
     pub(crate) threads: Arc<Semaphore>,
-    /// Admits one long description at a time, since only its result shows how much memory it takes.
-    pub(crate) listings: Semaphore,
     pub node_bytes: usize,
     pub(crate) growth: Mutex<GrowthLedger>,
     /// The requests that were refused because they would store more.
@@ -33,7 +31,6 @@ impl Budgets {
             limits,
             memory: MemoryAccount::new(node_bytes),
             threads: Semaphore::new(per_worker::worker_count().div_ceil(2)).into(),
-            listings: Semaphore::new(1),
             node_bytes,
             growth: GrowthLedger::new(node_bytes).into(),
             refusals: 0.into(),
