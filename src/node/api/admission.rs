@@ -1,10 +1,12 @@
-//! Starts a large request once the memory that it will need is free, whatever its API.
+//! Starts a large request once the memory that it will need is free, whatever its API. A read whose
+//! response turns out too large for the moment waits for that memory, and starts again.
 
 use super::context::NodeContext;
 use super::serve::ReplyFuture;
 use barnabas_net::memory_account::{Holder, Purpose, Reservation};
 use barnabas_net::{CloseConnection, EncodedReply};
 use barnabas_os::per_worker::WorkerRef;
+use barnabas_protocol::chunk::Chunk;
 
 /// A request that needs no more than this starts at once.
 pub(crate) const UNRESERVED_BYTES: usize = 64 << 10;
@@ -42,6 +44,31 @@ async fn admit_large(
         context.metadata = WorkerRef::new(context.node.metadata.borrow().clone());
     }
     start(context).await
+}
+
+/// Like [`admit`], for a request that only reads. Many of them can begin before the first shows its size.
+pub(crate) async fn admit_repeatable(
+    demand: Option<Demand>,
+    context: NodeContext,
+    start: impl FnOnce(NodeContext) -> ReplyFuture + Clone + Send + 'static,
+) -> Result<EncodedReply, CloseConnection> {
+    let of_request = demand.as_ref().map_or(0, |it| it.bytes);
+    let reply = admit(demand, context.clone(), start.clone()).await?;
+    let account = &context.node.budgets.memory;
+    let size = match &reply {
+        EncodedReply::Now(chunks) => chunks.iter().map(Chunk::len).sum(),
+        EncodedReply::Pending { .. } | EncodedReply::NoResponse => 0,
+    };
+    if size <= UNRESERVED_BYTES || account.has_room_for_responses() {
+        return Ok(reply);
+    }
+    drop(reply);
+    let demand = Demand {
+        holder: account.holder_of(&context.session),
+        // The entries and their encoding are in memory together.
+        bytes: of_request.max(2 * size),
+    };
+    admit(Some(demand), context, start).await
 }
 
 /// Grows a reservation to `bytes`, and returns whether that has needed a wait.

@@ -27,6 +27,8 @@ pub struct Api {
     /// The lowest version that ApiVersions reports; it may be lower than `min`.
     pub advertised_min: i16,
     pub pipelining: Pipelining,
+    /// Whether the request only reads, and waits for a coordinator or a log before its size is known.
+    pub is_repeatable: bool,
     pub is_flexible: fn(i16) -> bool,
     pub handlers: Handlers,
     /// Decodes the body of a request, and encodes its refusal.

@@ -8,7 +8,7 @@ use tracing::{Level, enabled};
 
 use super::activity;
 use super::admin::loggers::REQUEST_LOG_TARGET;
-use super::admission::{Demand, UNRESERVED_BYTES, admit};
+use super::admission::{Demand, UNRESERVED_BYTES, admit, admit_repeatable};
 use super::context::{NodeContext, NodeServices, RequestContext};
 use super::controller::{ControllerContext, ControllerServices, RequestOrigin};
 use super::data::simple_fetch::fetch_immediately;
@@ -78,6 +78,7 @@ fn enter_broker(
     session: &Arc<Session>,
     frame: Bytes,
     execute: impl FnOnce(&Api, Handler<RequestContext>, RequestContext, ReceivedRequest) -> ReplyFuture
+    + Clone
     + Send
     + 'static,
 ) -> ReplyFuture {
@@ -98,9 +99,11 @@ fn enter_broker(
         broker.reachability.request_received(session);
     }
     let broker = broker.clone();
-    admit(demand, common, move |common| {
-        execute(api, handler, RequestContext { broker, common }, call)
-    })
+    let start = move |common| execute(api, handler, RequestContext { broker, common }, call);
+    if api.is_repeatable {
+        return Box::pin(admit_repeatable(demand, common, start));
+    }
+    admit(demand, common, start)
 }
 
 /// Executes a request with the session and the metadata of `outer`, which is none of a listener.

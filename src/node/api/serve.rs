@@ -75,6 +75,7 @@ pub(crate) trait Refuse {
 }
 
 /// A request whose header was decoded; the body is checked, but not decoded yet.
+#[derive(Clone)]
 pub struct ReceivedRequest {
     pub facts: RequestFacts,
     pub body: Bytes,

@@ -70,7 +70,7 @@ use barnabas_protocol::private_apis::{
 macro_rules! apis {
     ($($request:ident $key:literal
        [$min:literal ..= $max:literal $(, listed from $advertised:literal)?]
-       $roles:ident $($pipelining:ident)?; $($handler:path),+;)*) => {
+       $roles:ident $($mode:ident)?; $($handler:path),+;)*) => {
         /// All APIs, sorted by key.
         pub static APIS: &[Api] = &[$(Api {
             key: $key,
@@ -78,7 +78,8 @@ macro_rules! apis {
             min: $min,
             max: $max,
             advertised_min: advertised_min!($min $(, $advertised)?),
-            pipelining: pipelining!($($pipelining)?),
+            pipelining: pipelining!($($mode)?),
+            is_repeatable: is_repeatable!($($mode)?),
             is_flexible: |version| $request::header_version(version) >= 2,
             handlers: handlers!($request, $roles, $($handler),+),
             refuse: security::sasl::encode_refusal::<$request>,
@@ -213,8 +214,17 @@ macro_rules! advertised_min {
     };
 }
 
+macro_rules! is_repeatable {
+    (repeatable) => {
+        true
+    };
+    ($($mode:ident)?) => {
+        false
+    };
+}
+
 macro_rules! pipelining {
-    () => {
+    ($(repeatable)?) => {
         Pipelining::Never
     };
     (pipelined_if_small) => {
@@ -234,14 +244,14 @@ apis! {
     ListOffsetsRequest                   2 [1..=11]                Broker; data::list_offsets::list_offsets;
     MetadataRequest                      3 [0..=13]                Broker; cluster::metadata::metadata;
     OffsetCommitRequest                  8 [2..=10]                Broker; groups::offsets::commit;
-    OffsetFetchRequest                   9 [1..=10]                Broker; groups::offset_fetch::fetch;
+    OffsetFetchRequest                   9 [1..=10]                Broker repeatable; groups::offset_fetch::fetch;
     FindCoordinatorRequest              10 [0..=6]                 Broker; groups::find_coordinator::find;
     JoinGroupRequest                    11 [0..=9]                 Broker; groups::classic::join;
     HeartbeatRequest                    12 [0..=4]                 Broker; groups::classic::heartbeat;
     LeaveGroupRequest                   13 [0..=5]                 Broker; groups::classic::leave;
     SyncGroupRequest                    14 [0..=5]                 Broker; groups::classic::sync;
-    DescribeGroupsRequest               15 [0..=6]                 Broker; groups::classic::describe;
-    ListGroupsRequest                   16 [0..=5]                 Broker; groups::classic::list;
+    DescribeGroupsRequest               15 [0..=6]                 Broker repeatable; groups::classic::describe;
+    ListGroupsRequest                   16 [0..=5]                 Broker repeatable; groups::classic::list;
     SaslHandshakeRequest                17 [0..=1]                 Both; security::sasl::handshake;
     ApiVersionsRequest                  18 [0..=5]                 Both; api_versions;
     CreateTopicsRequest                 19 [2..=7]                 Forwarded; forward::forward_timed::<CreateTopicsRequest>, admin::topics::create;
@@ -260,7 +270,7 @@ apis! {
     DescribeConfigsRequest              32 [1..=4]                 Both; admin::configs::describe;
     AlterConfigsRequest                 33 [0..=2]                 Forwarded; admin::config_changes::forward_alter, admin::config_changes::alter;
     AlterReplicaLogDirsRequest          34 [1..=2]                 Broker; admin::log_dirs::alter;
-    DescribeLogDirsRequest              35 [1..=5]                 Broker; admin::log_dirs::describe;
+    DescribeLogDirsRequest              35 [1..=5]                 Broker repeatable; admin::log_dirs::describe;
     SaslAuthenticateRequest             36 [0..=2]                 Both; security::sasl::authenticate;
     CreatePartitionsRequest             37 [0..=3]                 Forwarded; forward::forward_timed::<CreatePartitionsRequest>, admin::topics::create_partitions;
     CreateDelegationTokenRequest        38 [1..=3]                  Forwarded; security::tokens::forward_create, security::tokens::create;
@@ -283,15 +293,15 @@ apis! {
     EnvelopeRequest                     58 [0..=0]                 Controller; open_envelope;
     FetchSnapshotRequest                59 [0..=1]                 Controller; cluster::metadata_log::fetch_snapshot;
     DescribeClusterRequest              60 [0..=2]                 Both; cluster::metadata::describe_cluster;
-    DescribeProducersRequest            61 [0..=0]                 Broker; transactions::producers::describe_producers;
+    DescribeProducersRequest            61 [0..=0]                 Broker repeatable; transactions::producers::describe_producers;
     BrokerRegistrationRequest           62 [0..=4]                 Controller; cluster::registration::register_broker;
     BrokerHeartbeatRequest              63 [0..=2]                 Controller; cluster::registration::heartbeat;
     UnregisterBrokerRequest             64 [0..=0]                 Forwarded; cluster::quorum::unregister_broker;
-    DescribeTransactionsRequest         65 [0..=0]                 Broker; transactions::listing::describe;
-    ListTransactionsRequest             66 [0..=2]                 Broker; transactions::listing::list;
+    DescribeTransactionsRequest         65 [0..=0]                 Broker repeatable; transactions::listing::describe;
+    ListTransactionsRequest             66 [0..=2]                 Broker repeatable; transactions::listing::list;
     AllocateProducerIdsRequest          67 [0..=0]                 Controller; transactions::producers::allocate_producer_ids;
     ConsumerGroupHeartbeatRequest       68 [0..=1]                 Broker; groups::consumer::heartbeat;
-    ConsumerGroupDescribeRequest        69 [0..=1]                 Broker; groups::consumer::describe;
+    ConsumerGroupDescribeRequest        69 [0..=1]                 Broker repeatable; groups::consumer::describe;
     ControllerRegistrationRequest       70 [0..=0]                 Controller; cluster::registration::register_controller;
     GetTelemetrySubscriptionsRequest    71 [0..=0]                 Broker; telemetry::get_subscriptions;
     PushTelemetryRequest                72 [0..=0]                 Broker; telemetry::push;
@@ -299,7 +309,7 @@ apis! {
     ListConfigResourcesRequest          74 [0..=1]                 Broker; admin::configs::list_resources;
     DescribeTopicPartitionsRequest      75 [0..=0]                 Broker; cluster::metadata::describe_topic_partitions;
     ShareGroupHeartbeatRequest          76 [1..=1]                 Broker; groups::share::heartbeat;
-    ShareGroupDescribeRequest           77 [1..=1]                 Broker; groups::share::describe;
+    ShareGroupDescribeRequest           77 [1..=1]                 Broker repeatable; groups::share::describe;
     ShareFetchRequest                   78 [1..=2]                 Broker; data::share::fetch::share_fetch;
     ShareAcknowledgeRequest             79 [1..=2]                 Broker; data::share::acknowledge::share_acknowledge;
     AddRaftVoterRequest                 80 [0..=1]                 Forwarded; cluster::voters::forward_add_voter, cluster::voters::add_voter;
@@ -310,8 +320,8 @@ apis! {
     DeleteShareGroupStateRequest        86 [0..=0]                 Broker; groups::share_state::serve::<DeleteState>;
     ReadShareGroupStateSummaryRequest   87 [0..=1]                 Broker; groups::share_state::serve::<ReadSummary>;
     StreamsGroupHeartbeatRequest        88 [0..=1]                 Broker; groups::streams::heartbeat;
-    StreamsGroupDescribeRequest         89 [0..=1]                 Broker; groups::streams::describe;
-    DescribeShareGroupOffsetsRequest    90 [0..=1]                 Broker; groups::share_offsets::describe;
+    StreamsGroupDescribeRequest         89 [0..=1]                 Broker repeatable; groups::streams::describe;
+    DescribeShareGroupOffsetsRequest    90 [0..=1]                 Broker repeatable; groups::share_offsets::describe;
     AlterShareGroupOffsetsRequest       91 [0..=0]                 Broker; groups::share_offsets::alter;
     DeleteShareGroupOffsetsRequest      92 [0..=0]                 Broker; groups::share_offsets::delete;
     StreamsGroupTopologyDescriptionUpdateRequest 93 [0..=0]        Broker; groups::streams::update_description;

@@ -200,6 +200,11 @@ impl MemoryAccount {
         }
     }
 
+    /// Unless this holds, only users who hold little may begin a request.
+    pub fn has_room_for_responses(&self) -> bool {
+        self.in_responses.load(SeqCst) <= self.capacity.load(Relaxed) / 2
+    }
+
     /// Whether requests that had all begun in time have got more responses than the node can keep.
     /// `own` are the bytes of the caller.
     pub(super) fn is_overrun(&self, own: usize) -> bool {
@@ -326,7 +331,7 @@ impl Reserved {
         };
         let holds_little = account.held_by(self.holder).load(Relaxed) + bytes <= little;
         let may_pass = holds_little && purpose != Purpose::WriteToSlowDisk;
-        let is_next = is_first && account.in_responses.load(SeqCst) <= capacity / 2;
+        let is_next = is_first && account.has_room_for_responses();
         if (may_pass && account.take_within(bytes, limit))
             || (is_next && account.take_within(bytes, capacity / 16 * purpose.level()))
         {
@@ -345,8 +350,7 @@ impl Reserved {
             Purpose::WriteToSlowDisk => return false,
             Purpose::SmallRequest => return has_few_responses,
             _ if bytes <= capacity / 16 => {
-                has_few_responses
-                    || (used <= capacity && account.in_responses.load(SeqCst) <= capacity / 2)
+                has_few_responses || (used <= capacity && account.has_room_for_responses())
             }
             // A large one first gives the others the time to make room.
             Purpose::Listing
