@@ -93,16 +93,42 @@ impl<'a> ProduceTarget<'a> {
 
 /// The first partition of any Produce request, which is known long before its records have arrived.
 pub fn first_partition<'a>(start: &RequestStart<'a>) -> Option<(RequestedTopic<'a>, i32)> {
+    read_first_partition(start, usize::MAX).map(|(partition, _)| partition)
+}
+
+/// The frame of a Produce request for one partition without its records, from its first bytes.
+pub fn without_records(received: &[u8]) -> Option<Vec<u8>> {
+    let (_, fields) = read_first_partition(&RequestStart::read(received)?, 1)?;
+    // An empty field for the records; in flexible versions, three structures end without tags.
+    let end = [u8::from(fields.is_flexible), 0, 0, 0];
+    Some(
+        [
+            &received[SIZE_LEN..received.len() - fields.rest.len()],
+            &end,
+        ]
+        .concat(),
+    )
+}
+
+/// Also returns the fields after it. `count_max` limits the topics, and the partitions of the first.
+fn read_first_partition<'a>(
+    start: &RequestStart<'a>,
+    count_max: usize,
+) -> Option<((RequestedTopic<'a>, i32), Fields<'a>)> {
     let version = start.prefix.api_version;
     (start.prefix.api_key == PRODUCE_KEY && VERSIONS.contains(&version)).then_some(())?;
     let mut fields = Fields::new(start.rest, version >= FLEXIBLE_SINCE);
     fields.no_tags()?;
     let _transactional_id = fields.string()?;
     let _acks_and_timeout: [u8; 6] = fields.array()?;
-    fields.length().filter(|topics| *topics > 0)?;
+    fields
+        .length()
+        .filter(|topics| (1..=count_max).contains(topics))?;
     let topic = fields.topic(version >= TOPIC_IDS_SINCE)?;
-    fields.length().filter(|partitions| *partitions > 0)?;
-    Some((topic, i32::from_be_bytes(fields.array()?)))
+    fields
+        .length()
+        .filter(|partitions| (1..=count_max).contains(partitions))?;
+    Some(((topic, i32::from_be_bytes(fields.array()?)), fields))
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The entries through which requests reach the handlers: from listeners, and from the node itself.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -15,9 +16,10 @@ use super::route::find_route;
 use super::serve::{self, ReplyFuture};
 use super::workers::BrokerHandles;
 use barnabas_client::LocalController;
+use barnabas_metadata::image::configs::ResourceType;
 use barnabas_net::activity::Activity;
 use barnabas_net::memory_account::MemoryAccount;
-use barnabas_net::{Received, Replies, Route, Service};
+use barnabas_net::{LargeFrame, Received, Replies, Route, Service};
 use barnabas_protocol::chunk::Chunks;
 use barnabas_protocol::error::Refusal;
 use barnabas_protocol::header::{self, RequestPrefix};
@@ -72,7 +74,26 @@ impl ApiDispatcher {
 
 impl Service for ApiDispatcher {
     fn frame_limit(&self) -> usize {
-        self.node().budgets.limits.one_frame
+        self.node().budgets.frame_limit.load(Ordering::Relaxed)
+    }
+
+    fn review_frame(&self, size: usize) -> LargeFrame {
+        let (node, options) = (self.node(), self.node().options.current());
+        let of_socket = options.config.socket_request_max_bytes.unsigned_abs() as usize;
+        if size > of_socket || matches!(self.role, Role::Controller(_)) {
+            return LargeFrame::Forbidden;
+        }
+        let image = node.metadata.borrow().image.clone();
+        let topics = image.configs.of_type(ResourceType::Topic);
+        let sizes = topics.filter_map(|it| it.1.get("max.message.bytes")?.trim().parse().ok());
+        let of_broker = options.config.message_max_bytes.unsigned_abs() as usize;
+        let limit = (node.budgets.limits).frame_for_batch(sizes.fold(of_broker, usize::max));
+        node.budgets.frame_limit.fetch_max(limit, Ordering::Relaxed);
+        if size <= limit {
+            LargeFrame::Allowed
+        } else {
+            LargeFrame::BeyondMemory
+        }
     }
 
     fn address_limits(&self) -> Arc<AddressLimits> {

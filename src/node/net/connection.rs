@@ -33,7 +33,7 @@ use super::stall::{StallWatch, close_stalled};
 use super::stats::ListenerStats;
 use super::transport::Transport;
 use super::writer::Progress;
-use super::{CloseConnection, EncodedReply, Received, Service};
+use super::{CloseConnection, EncodedReply, LargeFrame, Received, Service};
 use barnabas_authentication::sasl::step::Rejection;
 use barnabas_authentication::tls::ListenerTls;
 use barnabas_base::logging::{debug, warn};
@@ -42,6 +42,7 @@ use barnabas_os::net::TcpStream;
 use barnabas_os::tasks::Tasks;
 use barnabas_os::{clock, wake_ups};
 use barnabas_protocol::chunk::Chunks;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::frame::{BadFrame, FrameBuffer, SIZE_LEN};
 use barnabas_security::session::Session;
 
@@ -290,6 +291,7 @@ enum NextFrame {
     Incomplete,
     /// A frame of this size has to wait for memory.
     OverBudget(usize),
+    Bad(BadFrame),
 }
 
 impl Connection {
@@ -372,13 +374,7 @@ impl Connection {
             authenticate::log_expiry(&**service, &self.session, log_limit, &previous);
             return Err(EndReason::NotAuthenticated);
         }
-        // The responses to earlier requests come first.
-        while !self.responses.is_empty() {
-            if !self.write_ready_responses().await? {
-                let response = self.responses.first_pending().await;
-                self.responses.set_ready(response)?;
-            }
-        }
+        self.send_earlier_responses().await?;
         let handshake = frame;
         let renewal = Renewal {
             handshake,
@@ -416,7 +412,7 @@ impl Connection {
         let stopping = self.context.tasks.is_stopping();
         let mut refused = None;
         while !stopping && self.may_execute_next() {
-            match self.next_frame()? {
+            match self.next_frame() {
                 NextFrame::Complete(size, taken) => {
                     wake_ups::hold();
                     let requests = self.execute(size, taken).await?;
@@ -425,6 +421,7 @@ impl Connection {
                 NextFrame::Interrupting(admission, frame) => {
                     Box::pin(self.interrupt(admission, frame)).await?;
                 }
+                NextFrame::Bad(bad) => Box::pin(self.review_frame(bad)).await?,
                 NextFrame::Incomplete => break,
                 NextFrame::OverBudget(size) => {
                     refused = Some(size);
@@ -454,39 +451,87 @@ impl Connection {
         self.wait_for_event(stopping).await
     }
 
-    fn next_frame(&mut self) -> Result<NextFrame, EndReason> {
-        let service = &self.context.service;
-        let size = self
+    fn next_frame(&mut self) -> NextFrame {
+        if self.frames.received().is_empty() {
+            return NextFrame::Incomplete;
+        }
+        let size = match self
             .frames
-            .next_frame_size(service.frame_limit())
-            .map_err(|bad| self.context.refuse_frame(&self.session, bad))?;
-        let Some(size) = size else {
-            return Ok(NextFrame::Incomplete);
+            .next_frame_size(self.context.service.frame_limit())
+        {
+            Ok(Some(size)) => size,
+            Ok(None) => return NextFrame::Incomplete,
+            Err(bad) => return NextFrame::Bad(bad),
         };
         let taken = self.reserved_bytes.take();
         let Some(mut reserved) = taken.or_else(|| self.context.budget.try_reserve(size)) else {
-            return Ok(NextFrame::OverBudget(size));
+            return NextFrame::OverBudget(size);
         };
         let is_complete = self.frames.has_frame(size);
         if !is_complete || self.kept.account().is_tight() {
             let has_memory = self.reserve_frame(size, &mut reserved);
             if !is_complete || !has_memory {
                 self.reserved_bytes = Some(reserved);
-                return Ok(match has_memory {
+                return match has_memory {
                     true => NextFrame::Incomplete,
                     false => NextFrame::OverBudget(size),
-                });
+                };
             }
         }
         let frame = self.frames.complete_frame(size).unwrap_or_default();
-        Ok(
-            match self.session_limit.as_ref().map(|it| it.admit(frame)) {
-                None | Some(Admission::Execute) => NextFrame::Complete(size, reserved),
-                Some(admission) => {
-                    NextFrame::Interrupting(admission, self.frames.remove_frame(size))
-                }
-            },
-        )
+        match self.session_limit.as_ref().map(|it| it.admit(frame)) {
+            None | Some(Admission::Execute) => NextFrame::Complete(size, reserved),
+            Some(admission) => NextFrame::Interrupting(admission, self.frames.remove_frame(size)),
+        }
+    }
+
+    /// Fails unless the frame is allowed after all, or has been skipped and answered.
+    async fn review_frame(&mut self, bad: BadFrame) -> Result<(), EndReason> {
+        let (size, verdict) = match bad {
+            BadFrame::TooLarge { size, .. } => (size, self.context.service.review_frame(size)),
+            BadFrame::NotPositive(_) => (0, LargeFrame::Forbidden),
+        };
+        if verdict == LargeFrame::Allowed {
+            return Ok(());
+        }
+        let close = self.context.refuse_frame(&self.session, bad);
+        if verdict == LargeFrame::Forbidden {
+            return Err(close.into());
+        }
+        self.send_earlier_responses().await?;
+        self.kept.set(0, 0);
+        let context = &*self.context;
+        let mut socket = Socket {
+            guard: &self.guard,
+            transport: &mut self.transport,
+            frames: &mut self.frames,
+            memory: &context.budget.logins,
+            session: &self.session,
+        };
+        let request = context.tasks.until_stopped(socket.skip_records(size)).await;
+        let is_in_session = |request: &Bytes| {
+            (self.session_limit.as_ref()).is_none_or(|it| it.admit(request) == Admission::Execute)
+        };
+        let request = request.flatten().filter(is_in_session);
+        let refusal = Refusal::new(ErrorCode::MessageTooLarge, close.cause.clone());
+        let Some(response) = request.and_then(|it| context.service.refuse(it, &refusal)) else {
+            return Err(close.into());
+        };
+        let Session { listener, peer, .. } = &*self.session;
+        warn!(%listener, %peer, cause = close.cause, "refused a batch");
+        self.responses.push(EncodedReply::Now(response));
+        Ok(())
+    }
+
+    async fn send_earlier_responses(&mut self) -> Result<(), EndReason> {
+        while !self.responses.is_empty() {
+            if !self.write_ready_responses().await? {
+                self.count_kept(0);
+                let response = self.responses.first_pending().await;
+                self.responses.set_ready(response)?;
+            }
+        }
+        Ok(())
     }
 
     /// Gets the memory for the next read of a frame, or for its execution. Returns false if that has to wait.

@@ -56,7 +56,7 @@ impl Service for EchoService {
         Box::pin(std::future::ready(reply))
     }
 
-    fn refuse(&self, _: Bytes, refusal: &barnabas_protocol::error::Refusal) -> Option<Chunks> {
+    fn refuse(&self, _: Bytes, refusal: &Refusal) -> Option<Chunks> {
         Some(vec![Chunk::Bytes(
             encode_frames(&[refusal.code.name()]).into(),
         )])
@@ -109,7 +109,7 @@ impl Service for RecordingService {
         EchoService.call(session, frame)
     }
 
-    fn refuse(&self, frame: Bytes, refusal: &barnabas_protocol::error::Refusal) -> Option<Chunks> {
+    fn refuse(&self, frame: Bytes, refusal: &Refusal) -> Option<Chunks> {
         EchoService.refuse(frame, refusal)
     }
 }

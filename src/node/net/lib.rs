@@ -69,6 +69,11 @@ pub trait Service: Send + Sync + 'static {
     /// The most bytes that a request frame may have (`socket.request.max.bytes`).
     fn frame_limit(&self) -> usize;
 
+    /// Decides about a frame above that limit, which options may have raised since.
+    fn review_frame(&self, _size: usize) -> LargeFrame {
+        LargeFrame::Forbidden
+    }
+
     /// The current quotas of IP addresses.
     fn address_limits(&self) -> Arc<AddressLimits> {
         Arc::default()
@@ -102,6 +107,16 @@ pub trait Service: Send + Sync + 'static {
 
     /// The error response to a request, without executing it; `None` if it has no response.
     fn refuse(&self, frame: Bytes, refusal: &Refusal) -> Option<Chunks>;
+}
+
+/// The verdict on a frame above [`Service::frame_limit`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LargeFrame {
+    /// The limit is high enough now.
+    Allowed,
+    /// Kafka would read the frame, so a producer gets an error instead of a closed connection.
+    BeyondMemory,
+    Forbidden,
 }
 
 /// What decides how soon a request gets memory.

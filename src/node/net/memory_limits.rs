@@ -17,6 +17,8 @@ const LOGIN_MESSAGES: usize = 16;
 #[derive(Clone, Copy, Debug)]
 pub struct MemoryLimits {
     pub one_frame: usize,
+    /// The options of a topic can raise `one_frame` to this.
+    one_frame_max: usize,
     pub one_request: usize,
     /// A follower cannot shorten its Fetch, so no option lowers this limit.
     pub one_request_of_node: usize,
@@ -31,10 +33,10 @@ impl MemoryLimits {
     pub fn of(config: &BrokerConfig) -> Self {
         let node = memory::of_node(config.node_memory_bytes);
         let mut limits = Self::within(node);
-        // As a follower, a node receives such batches from several leaders at once.
-        let asked = asked_frame_bytes(config).min(node / 4);
         let of_socket = config.socket_request_max_bytes.try_into().unwrap_or(0);
-        limits.one_frame = limits.one_frame.max(asked).min(of_socket);
+        limits.one_frame_max = limits.one_frame_max.min(of_socket);
+        limits.one_frame =
+            (limits.one_frame.max(asked_frame_bytes(config))).min(limits.one_frame_max);
         let login_message = usize::try_from(config.sasl_server_max_receive_size).unwrap_or(0);
         let logins = login_message.saturating_mul(LOGIN_MESSAGES);
         limits.logins = limits.logins.max(logins.min(node / 8));
@@ -47,9 +49,16 @@ impl MemoryLimits {
         limits
     }
 
+    /// The limit of a frame if a topic allows batches of this size.
+    pub fn frame_for_batch(&self, bytes: usize) -> usize {
+        (bytes.saturating_add(BATCH_OVERHEAD_BYTES)).clamp(self.one_frame, self.one_frame_max)
+    }
+
     pub(crate) fn within(node: usize) -> Self {
         Self {
             one_frame: node / 8,
+            // As a follower, a node receives such batches from several leaders at once.
+            one_frame_max: node / 4,
             one_request: DEFAULT_REQUEST_BYTES_MAX.min(node / 4),
             one_request_of_node: DEFAULT_BYTES_MAX.min(node / 4),
             one_response: frame_size(node / 8),

@@ -9,12 +9,14 @@ use bytes::Bytes;
 use bytes::buf::Limit;
 
 use super::buffers;
+use super::frame_memory::SMALL_FRAME_BYTES;
 use super::login_memory::LoginMemory;
 use super::registry::ConnectionGuard;
 use super::transport::Transport;
 use barnabas_os::net::TcpStream;
 use barnabas_protocol::chunk::Chunks;
-use barnabas_protocol::frame::{BadFrame, FrameBuffer};
+use barnabas_protocol::frame::{BadFrame, FrameBuffer, SIZE_LEN};
+use barnabas_protocol::simple_produce::without_records;
 use barnabas_security::session::Session;
 
 /// The part of an unfinished message that is not counted. Usual messages are smaller.
@@ -60,6 +62,33 @@ impl Socket<'_> {
             }
             self.guard.record_activity();
         }
+    }
+
+    /// Reads past the next frame, which has this size, if it is a Produce request for one partition.
+    /// Returns that request without its records.
+    pub(super) async fn skip_records(&mut self, size: usize) -> Option<Bytes> {
+        while self.frames.received().len() < SMALL_FRAME_BYTES.min(size) {
+            fit_buffer(self.frames, SMALL_FRAME_BYTES);
+            self.read_at_most(SMALL_FRAME_BYTES).await?;
+        }
+        let (request, mut left) = (without_records(self.frames.received())?, SIZE_LEN + size);
+        loop {
+            let arrived = left.min(self.frames.received().len());
+            self.frames.discard(arrived);
+            left -= arrived;
+            if left == 0 {
+                return Some(request.into());
+            }
+            self.read_at_most(left).await?;
+        }
+    }
+
+    /// Returns `None` if the connection has ended.
+    async fn read_at_most(&mut self, bytes: usize) -> Option<()> {
+        self.release_buffer();
+        tokio::task::coop::consume_budget().await;
+        let read = read_available(self.guard.stream(), self.transport, self.frames, |_| bytes);
+        (read.await.ok()? > 0).then(|| self.guard.record_activity())
     }
 
     pub(super) async fn write(&mut self, mut chunks: Chunks) -> io::Result<()> {

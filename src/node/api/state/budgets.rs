@@ -1,7 +1,7 @@
 //! What the requests of one role may use together.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -14,6 +14,8 @@ use barnabas_os::{memory, per_worker};
 
 pub struct Budgets {
     pub(crate) limits: MemoryLimits,
+    /// `limits.one_frame`, or more once a client has sent what the options of a topic allow.
+    pub(crate) frame_limit: AtomicUsize,
     pub memory: Arc<MemoryAccount>,
     /// The threads that compute for requests beside the workers.
     pub(crate) threads: Arc<Semaphore>,
@@ -29,6 +31,7 @@ impl Budgets {
         let node_bytes = memory::of_node(config.node_memory_bytes);
         Self {
             limits,
+            frame_limit: limits.one_frame.into(),
             memory: MemoryAccount::new(node_bytes),
             threads: Semaphore::new(per_worker::worker_count().div_ceil(2)).into(),
             node_bytes,
