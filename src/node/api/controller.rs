@@ -13,7 +13,6 @@ use barnabas_controller::requests::Audited;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_quorum::PublishedImage;
 use barnabas_security::acl::Operation;
-use barnabas_security::audit::Requester;
 use barnabas_state_machine::handle::{Handle, SendError};
 use barnabas_state_machine::request::Request;
 
@@ -80,8 +79,7 @@ impl ControllerContext {
             // A node requests only its internal topics, and logs the client that has caused them.
             RequestOrigin::ThisNode => self.controller.active.send(request).await,
             RequestOrigin::Connection | RequestOrigin::Forwarded { .. } => {
-                let active = &self.controller.active;
-                active.send_audited(self.requester(), request).await
+                self.controller.active.send_audited(self, request).await
             }
         };
         let reply = match reply {
@@ -146,13 +144,20 @@ impl ActiveController {
 
     /// The same for the request of a client. The controller logs the changes once they are
     /// committed, even if the client no longer waits.
-    async fn send_audited<T, A>(&self, requester: Requester, request: A) -> Result<T, Refusal>
+    async fn send_audited<T, A>(&self, ctx: &ControllerContext, request: A) -> Result<T, Refusal>
     where
         A: Request<Controller, Response = Result<T, Refusal>>,
     {
-        let request = Box::new(request.into_event());
-        let response = self.send(Audited { requester, request }).await?;
-        A::extract_response(*response)
+        let (requester, request) = (ctx.requester(), Box::new(request.into_event()));
+        let response = self.send(Audited { requester, request }).await;
+        // The refusals of the request itself are within the response.
+        if response
+            .as_ref()
+            .is_err_and(|it| it.code == ErrorCode::PolicyViolation)
+        {
+            ctx.report_refusal_to_store();
+        }
+        A::extract_response(*response?)
             .unwrap_or(Err(Refusal::from_code(ErrorCode::UnknownServerError)))
     }
 

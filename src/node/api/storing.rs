@@ -54,32 +54,29 @@ impl NodeContext {
     }
 
     fn admit(&self, growth: Growth, code: ErrorCode) -> Result<(), Refusal> {
-        static LIMIT: LazyLock<LogLimit> = LazyLock::new(LogLimit::default);
         memory::expect_growth(growth.bytes());
-        let (user, peer, client) = (
-            self.session.principal.name(),
-            self.session.peer,
-            self.client_id.as_deref(),
-        );
-        let admit = |used| {
-            self.node
-                .budgets
-                .growth
-                .lock()
-                .admit(user, (peer.ip(), client), growth, used)
-        };
+        let (budgets, user) = (&self.node.budgets, self.session.principal.name());
+        let client = (self.session.peer.ip(), self.client_id.as_deref());
+        let admit = |used| budgets.growth.lock().admit(user, client, growth, used);
         // Memory may have been freed since the last measurement.
         if admit(memory::used()) || admit(memory::measure()) {
             return Ok(());
         }
+        self.report_refusal_to_store();
+        Err(Refusal::new(code, MESSAGE))
+    }
+
+    pub(crate) fn report_refusal_to_store(&self) {
+        static LIMIT: LazyLock<LogLimit> = LazyLock::new(LogLimit::default);
         self.node.budgets.refusals.fetch_add(1, Ordering::Relaxed);
         if let Some(line) = LIMIT.admit() {
+            let (user, peer) = (self.session.principal.name(), self.session.peer);
             warn!(
-                api = self.api_name, user, %peer, client, used = memory::used(), omitted = line.omitted,
+                api = self.api_name, user, %peer, client = self.client_id.as_deref(),
+                used = memory::used(), omitted = line.omitted,
                 "refused to store more for a client, since memory is short (node.memory.bytes)"
             );
         }
-        Err(Refusal::new(code, MESSAGE))
     }
 }
 

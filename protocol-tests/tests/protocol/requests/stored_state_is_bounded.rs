@@ -29,16 +29,9 @@ const NOT_ENOUGH_REPLICAS: i16 = 19;
 const POLICY_VIOLATION: i16 = 44;
 const HEAVY: &str = "heavy";
 
-/// Calls `store` with new numbers until it returns `refusal`. Returns the node and the last number.
-fn fill(refusal: i16, store: impl Fn(&mut Connection, i64) -> i16) -> (Broker, i64) {
-    let (node, last) = fill_until(refusal, store);
-    assert!(node.wait_for_log("refused to store more").contains(HEAVY));
-    (node, last)
-}
-
-/// The same for the metadata, whose snapshots must fit into the memory too.
+/// Fills the metadata, whose snapshots must fit into the memory too.
 fn fill_metadata(store: impl Fn(&mut Connection, i64) -> i16) -> Broker {
-    let (mut node, _) = fill_until(POLICY_VIOLATION, store);
+    let (mut node, _) = fill(POLICY_VIOLATION, store);
     for _ in 0..2 {
         let peak = (node.peak_mib() as u64) << 20;
         println!("a peak of {peak} bytes");
@@ -49,7 +42,8 @@ fn fill_metadata(store: impl Fn(&mut Connection, i64) -> i16) -> Broker {
     node
 }
 
-fn fill_until(refusal: i16, store: impl Fn(&mut Connection, i64) -> i16) -> (Broker, i64) {
+/// Calls `store` with new numbers until it returns `refusal`. Returns the node and the last number.
+fn fill(refusal: i16, store: impl Fn(&mut Connection, i64) -> i16) -> (Broker, i64) {
     let node = Broker::start_with(&[
         ("node.memory.bytes", &NODE_BYTES.to_string()),
         ("offset.metadata.max.bytes", "32000"),
@@ -77,6 +71,7 @@ fn fill_until(refusal: i16, store: impl Fn(&mut Connection, i64) -> i16) -> (Bro
     });
     let (last, code) = first_error.unwrap();
     assert_eq!(code, refusal, "at {last}");
+    assert!(node.wait_for_log("refused to store more").contains(HEAVY));
     assert_eq!(produce(&mut client, HEAVY, (0, 1)), 0);
     assert_eq!(commit_as(&mut client, HEAVY, "running", ""), 0);
     // Two clients may share a counter by chance.
