@@ -153,7 +153,7 @@ impl GroupMachine {
             self.offsets.remove(key);
             return;
         };
-        self.offsets.commit_offset(key, value.clone());
+        self.offsets.commit_offset(key, value);
         self.create_group_if_missing(&key.group);
     }
 
@@ -217,7 +217,7 @@ impl GroupMachine {
             Some(value) => FetchedOffset {
                 offset: value.offset,
                 leader_epoch: value.leader_epoch.0,
-                metadata: value.metadata.clone(),
+                metadata: value.metadata(),
             },
         })
     }
@@ -270,7 +270,7 @@ impl GroupMachine {
             for (name, id) in &req.topics {
                 for (partition, stored) in topics.get(name).into_iter().flatten() {
                     // A new topic of the same name may already exist and have offsets of its own.
-                    let known = stored.value.topic_id;
+                    let known = stored.topic_id;
                     if known == TopicId::ZERO || known == *id {
                         deleted.insert((group, name, *partition));
                     }
@@ -317,8 +317,8 @@ impl GroupMachine {
                 let topic_id = image.topics.topic_id(topic).unwrap_or(TopicId::ZERO);
                 for (partition, stored) in partitions {
                     let is_needed =
-                        is_subscribed || !expiration.is_expired(&stored.value, ctx.now, keep_ms);
-                    let stays = (is_needed && !stored.value.is_stale(topic_id))
+                        is_subscribed || !expiration.is_expired(stored, ctx.now, keep_ms);
+                    let stays = (is_needed && !stored.is_stale(topic_id))
                         || self.offsets.is_pending(id, topic, *partition);
                     if stays {
                         keeps_any = true;

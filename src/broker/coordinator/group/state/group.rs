@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use super::classic::{ClassicGroup, ClassicGroupState};
 use super::consumer::ConsumerGroup;
+use super::offsets::StoredOffset;
 use super::share::ShareGroup;
 use super::streams::StreamsGroup;
-use crate::group::records::{GroupRecord, OffsetCommitValue};
+use crate::group::records::GroupRecord;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::subscription;
 use barnabas_state_machine::Now;
@@ -58,13 +59,13 @@ pub(crate) enum OffsetExpiration {
 
 impl OffsetExpiration {
     /// Whether a committed offset has expired.
-    pub(crate) fn is_expired(self, value: &OffsetCommitValue, now: Now, keep_ms: i64) -> bool {
+    pub(crate) fn is_expired(self, value: &StoredOffset, now: Now, keep_ms: i64) -> bool {
         let since = match self {
             Self::Never => return false,
             Self::SinceCommit => value.commit_timestamp,
             Self::Since(ms) => ms,
         };
-        match value.expire_timestamp {
+        match value.expire_timestamp() {
             crate::group::records::NO_EXPIRY => now.age_ms(since) >= keep_ms,
             own => now.age_ms(value.commit_timestamp) >= own.saturating_sub(value.commit_timestamp),
         }

@@ -3,27 +3,67 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use crate::group::records::{GroupRecord, OffsetCommitKey, OffsetCommitValue};
-use barnabas_base::{ProducerId, TopicId};
+use crate::group::records::{GroupRecord, NO_EXPIRY, OffsetCommitKey, OffsetCommitValue};
+use barnabas_base::{LeaderEpoch, ProducerId, TopicId};
 use barnabas_metadata::image::MetadataImage;
 
-/// Stored offsets by group id, topic name and partition.
-type OffsetsByGroup = BTreeMap<Arc<str>, BTreeMap<Arc<str>, BTreeMap<i32, StoredOffset>>>;
+/// Stored offsets by group id, topic name and partition. They are boxed, since the nodes of a tree are
+/// half empty.
+type OffsetsByGroup = BTreeMap<Arc<str>, BTreeMap<Arc<str>, BTreeMap<i32, Box<StoredOffset>>>>;
 
-/// A committed or pending offset.
-#[derive(Clone, Debug, PartialEq)]
+/// The memory of an offset and of a topic in these trees, without their texts.
+const OFFSET_BYTES: usize = 96;
+const TOPIC_BYTES: usize = 256;
+
+/// A committed or pending offset, in less memory than its record.
+#[derive(Debug)]
 pub(crate) struct StoredOffset {
-    pub(crate) value: OffsetCommitValue,
+    pub(crate) offset: i64,
+    pub(crate) leader_epoch: LeaderEpoch,
+    pub(crate) commit_timestamp: i64,
+    pub(crate) topic_id: TopicId,
+    /// The metadata and the time of expiry, which few clients set.
+    rare: Option<Box<(Arc<str>, i64)>>,
     /// The position of this commit among all replayed commits. The latest commit of a partition
     /// wins, even if the transaction of an earlier one ends after it.
     order: u64,
 }
 
-impl OffsetCommitValue {
+impl StoredOffset {
+    fn new(value: &OffsetCommitValue, order: u64) -> Self {
+        let is_usual = value.metadata.is_empty() && value.expire_timestamp == NO_EXPIRY;
+        Self {
+            offset: value.offset,
+            leader_epoch: value.leader_epoch,
+            commit_timestamp: value.commit_timestamp,
+            topic_id: value.topic_id,
+            rare: (!is_usual).then(|| Box::new((value.metadata.clone(), value.expire_timestamp))),
+            order,
+        }
+    }
+
+    pub(crate) fn metadata(&self) -> Arc<str> {
+        self.rare
+            .as_ref()
+            .map_or_else(Arc::default, |it| it.0.clone())
+    }
+
+    pub(crate) fn expire_timestamp(&self) -> i64 {
+        self.rare.as_ref().map_or(NO_EXPIRY, |it| it.1)
+    }
+
     /// Whether this was committed for another topic than the one that has its name now. Offsets of
     /// Kafka 4.1 and of earlier releases may have no id, and then count for any topic.
     pub(crate) fn is_stale(&self, current: TopicId) -> bool {
         self.topic_id != current && ![self.topic_id, current].contains(&TopicId::ZERO)
+    }
+
+    fn bytes(&self) -> usize {
+        OFFSET_BYTES
+            + self
+                .rare
+                .as_ref()
+                .map_or(0, |it| OFFSET_BYTES / 2 + it.0.len())
     }
 }
 
@@ -33,6 +73,8 @@ pub(crate) struct Offsets {
     pub(crate) committed: OffsetsByGroup,
     pub(crate) open: HashMap<ProducerId, OffsetsByGroup>,
     order: u64,
+    /// The estimated memory of `committed`.
+    pub(crate) bytes: usize,
 }
 
 impl Offsets {
@@ -41,13 +83,18 @@ impl Offsets {
         self.order
     }
 
-    pub(crate) fn commit_offset(&mut self, key: &OffsetCommitKey, value: OffsetCommitValue) {
+    pub(crate) fn commit_offset(&mut self, key: &OffsetCommitKey, value: &OffsetCommitValue) {
         let order = self.next_order();
-        insert_offset(&mut self.committed, key, StoredOffset { value, order });
+        insert_offset(
+            &mut self.committed,
+            key,
+            StoredOffset::new(value, order),
+            &mut self.bytes,
+        );
     }
 
     pub(crate) fn remove(&mut self, key: &OffsetCommitKey) {
-        remove_offset(&mut self.committed, key);
+        self.bytes -= remove_offset(&mut self.committed, key);
         // Deleting an offset also deletes the pending offsets of the partition.
         for open in self.open.values_mut() {
             remove_offset(open, key);
@@ -62,9 +109,8 @@ impl Offsets {
             return;
         };
         let order = self.next_order();
-        let value = value.clone();
         let open = self.open.entry(producer).or_default();
-        insert_offset(open, key, StoredOffset { value, order });
+        insert_offset(open, key, StoredOffset::new(value, order), &mut 0);
     }
 
     /// Ends a transaction and commits or discards its pending offsets.
@@ -74,25 +120,24 @@ impl Offsets {
         };
         for (group, topics) in open {
             for (topic, partitions) in topics {
-                let at = self.committed.entry(group.clone()).or_default();
-                let at = at.entry(topic).or_default();
                 for (partition, pending) in partitions {
-                    if at.get(&partition).is_none_or(|it| it.order < pending.order) {
-                        at.insert(partition, pending);
+                    if (self.get(&group, &topic, partition))
+                        .is_none_or(|it| it.order < pending.order)
+                    {
+                        let key = OffsetCommitKey {
+                            group: group.clone(),
+                            topic: topic.clone(),
+                            partition,
+                        };
+                        insert_offset(&mut self.committed, &key, *pending, &mut self.bytes);
                     }
                 }
             }
         }
     }
 
-    pub(crate) fn get(
-        &self,
-        group: &str,
-        topic: &str,
-        partition: i32,
-    ) -> Option<&OffsetCommitValue> {
-        let found = self.committed.get(group)?.get(topic)?.get(&partition)?;
-        Some(&found.value)
+    pub(crate) fn get(&self, group: &str, topic: &str, partition: i32) -> Option<&StoredOffset> {
+        Some(self.committed.get(group)?.get(topic)?.get(&partition)?)
     }
 
     /// The committed offsets of a group by topic, without the stale ones.
@@ -104,8 +149,8 @@ impl Offsets {
         let topics = self.committed.get(group).into_iter().flatten();
         topics.filter_map(move |(name, partitions)| {
             let id = image.topics.topic_id(name).unwrap_or(TopicId::ZERO);
-            let current = partitions.iter().filter(|(_, it)| !it.value.is_stale(id));
-            let offsets = Vec::from_iter(current.map(|(index, it)| (*index, it.value.offset)));
+            let current = partitions.iter().filter(|(_, it)| !it.is_stale(id));
+            let offsets = Vec::from_iter(current.map(|(index, it)| (*index, it.offset)));
             (!offsets.is_empty()).then_some((name, offsets))
         })
     }
@@ -154,7 +199,11 @@ impl Offsets {
                     let described = partitions.iter().map(|(partition, stored)| {
                         format!(
                             "{group} {topic}-{partition} {producer:?} {:?}",
-                            stored.value
+                            StoredOffset {
+                                order: 0,
+                                rare: stored.rare.clone(),
+                                ..**stored
+                            }
                         )
                     });
                     all.extend(described);
@@ -166,23 +215,47 @@ impl Offsets {
     }
 }
 
-fn insert_offset(map: &mut OffsetsByGroup, key: &OffsetCommitKey, stored: StoredOffset) {
+/// `bytes` follows the memory of the map.
+fn insert_offset(
+    map: &mut OffsetsByGroup,
+    key: &OffsetCommitKey,
+    stored: StoredOffset,
+    bytes: &mut usize,
+) {
+    *bytes += stored.bytes();
+    let known =
+        (map.get_mut(&key.group)).and_then(|it| it.get_mut(&key.topic)?.get_mut(&key.partition));
+    if let Some(known) = known {
+        *bytes -= std::mem::replace(&mut **known, stored).bytes();
+        return;
+    }
     let topics = map.entry(key.group.clone()).or_default();
     let partitions = topics.entry(key.topic.clone()).or_default();
-    partitions.insert(key.partition, stored);
+    if partitions.is_empty() {
+        *bytes += topic_bytes(key);
+    }
+    partitions.insert(key.partition, Box::new(stored));
 }
 
-fn remove_offset(map: &mut OffsetsByGroup, key: &OffsetCommitKey) {
+/// Returns the memory that this frees.
+fn remove_offset(map: &mut OffsetsByGroup, key: &OffsetCommitKey) -> usize {
     let Some(topics) = map.get_mut(&key.group) else {
-        return;
+        return 0;
     };
+    let mut bytes = 0;
     if let Some(partitions) = topics.get_mut(&key.topic) {
-        partitions.remove(&key.partition);
+        bytes = partitions.remove(&key.partition).map_or(0, |it| it.bytes());
         if partitions.is_empty() {
             topics.remove(&key.topic);
+            bytes += topic_bytes(key);
         }
     }
     if topics.is_empty() {
         map.remove(&key.group);
     }
+    bytes
+}
+
+fn topic_bytes(key: &OffsetCommitKey) -> usize {
+    TOPIC_BYTES + key.group.len() + key.topic.len()
 }
