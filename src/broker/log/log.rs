@@ -241,6 +241,10 @@ impl Log {
         self.producers.has_predecessor_of(batch)
     }
 
+    pub fn producer_count(&self) -> usize {
+        self.producers.count()
+    }
+
     pub fn has_producers(&self) -> bool {
         !self.producers.is_empty()
     }

@@ -41,6 +41,12 @@ fn count_allocation(bytes: usize) {
     ALLOCATED_BYTES.set(ALLOCATED_BYTES.get().wrapping_add(bytes));
 }
 
+/// Returns free pages to the system. By itself, mimalloc does so only while the process goes on allocating.
+pub(crate) fn release_free_pages() {
+    // SAFETY: the function has no preconditions, and leaves all live blocks alone.
+    unsafe { libmimalloc_sys::mi_collect(true) };
+}
+
 /// Whether mmap(2) serves this layout. Blocks are freed by the same rule.
 fn is_large_block(layout: Layout) -> bool {
     layout.size() >= LARGE_BLOCK_BYTES && layout.align() <= MIN_PAGE_BYTES

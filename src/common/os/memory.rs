@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use nix::sys::resource::{Resource, getrlimit};
 
-use super::{node_threads, process, system};
+use super::{allocator, node_threads, process, system};
 
 /// The memory of a machine that does not report it.
 const ASSUMED_BYTES: u64 = 4 << 30;
@@ -17,6 +17,7 @@ const NODE_BYTES_MIN: usize = 128 << 20;
 const UNMEASURED_BYTES_MAX: usize = 1 << 20;
 
 static USED_BYTES: AtomicUsize = AtomicUsize::new(0);
+static FREED_BYTES: AtomicUsize = AtomicUsize::new(0);
 static UNMEASURED_BYTES: AtomicUsize = AtomicUsize::new(0);
 
 /// The memory of a node with this value of `node.memory.bytes`.
@@ -54,6 +55,21 @@ pub fn expect_growth(bytes: usize) {
     if UNMEASURED_BYTES.fetch_add(bytes, Ordering::Relaxed) + bytes >= UNMEASURED_BYTES_MAX {
         measure();
     }
+}
+
+/// Lets the memory of expired or deleted state return to the system, also on a node that is idle afterwards.
+pub fn note_freed(bytes: usize) {
+    if FREED_BYTES.fetch_add(bytes, Ordering::Relaxed) + bytes >= UNMEASURED_BYTES_MAX {
+        release();
+    }
+}
+
+/// Returns free memory to the system, and measures what remains.
+#[cold]
+pub fn release() -> usize {
+    FREED_BYTES.store(0, Ordering::Relaxed);
+    allocator::release_free_pages();
+    measure()
 }
 
 /// Updates [`used`] and returns it.

@@ -59,7 +59,7 @@ impl NodeContext {
         let client = (self.session.peer.ip(), self.client_id.as_deref());
         let admit = |used| budgets.growth.lock().admit(user, client, growth, used);
         // Memory may have been freed since the last measurement.
-        if admit(memory::used()) || admit(memory::measure()) {
+        if admit(memory::used()) || admit(memory::release()) {
             return Ok(());
         }
         self.report_refusal_to_store();

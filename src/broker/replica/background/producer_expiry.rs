@@ -11,6 +11,7 @@ use crate::changed_partitions::WallClockMs;
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
 use crate::partition::config::duration_from_ms;
+use barnabas_log::producers::PRODUCER_BYTES;
 use barnabas_os::tasks::Tasks;
 use barnabas_os::{clock, memory};
 
@@ -20,7 +21,8 @@ const CHECK_INTERVAL_MAX_MS: i64 = 10 * 60_000;
 impl Partition {
     /// Returns the wall-clock time in milliseconds of the next check.
     pub(super) fn expire_producers(&self, now_ms: WallClockMs) -> Option<WallClockMs> {
-        self.with_log(|log| {
+        let (next_ms, removed) = self.with_log(|log| {
+            let before = log.producer_count();
             log.check_producers(now_ms, self.high_watermark());
             let node_bytes = usize::try_from(log.config().node_bytes).unwrap_or(usize::MAX);
             if memory::is_scarce(memory::used(), node_bytes) {
@@ -32,8 +34,10 @@ impl Partition {
             // expiry again.
             self.is_producer_expiry_scheduled
                 .store(next_ms.is_some(), Ordering::Release);
-            next_ms
-        })
+            (next_ms, before - log.producer_count())
+        });
+        memory::note_freed(removed * PRODUCER_BYTES);
+        next_ms
     }
 }
 
