@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::entry::{Header, JournalEntry, Producer, StoredRecord};
+use super::failover::FailoverRoom;
 use barnabas_base::LeaderEpoch;
 use barnabas_base::logging::error;
 use barnabas_os::clock;
@@ -36,6 +37,7 @@ pub(super) struct PartitionJournal<R> {
     pub(super) partition: Arc<Partition>,
     epoch: LeaderEpoch,
     compression: Compression,
+    room: FailoverRoom,
     records: PhantomData<fn(R)>,
 }
 
@@ -81,6 +83,10 @@ impl<R: StoredRecord + Send + Sync + 'static> Journal for PartitionJournal<R> {
         Ok(count)
     }
 
+    fn note_state(&mut self, bytes: usize) {
+        self.room.update(&self.partition, bytes);
+    }
+
     fn committed(&mut self) -> CommitFuture {
         let end = self.end_offset();
         if matches!(self.partition.is_committed(end, self.epoch), Ok(true))
@@ -106,6 +112,7 @@ impl<R: StoredRecord> PartitionJournal<R> {
             partition,
             epoch,
             compression,
+            room: FailoverRoom::default(),
             records: PhantomData,
         }
     }

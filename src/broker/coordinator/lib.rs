@@ -5,6 +5,7 @@
 //! - `entry`: the entries in the log of a coordinator.
 //! - `journal`: appends the records of a state machine to its partition.
 //! - `load`: replays a partition into its state machine.
+//! - `failover`: keeps memory free for the state machines of another broker.
 //! - `group_coordinator`: the coordinator of all groups.
 //! - `share_changes`: passes the changes of share groups to the share coordinator.
 //! - `share_progress`: the start offsets and the lag of share groups.
@@ -20,6 +21,7 @@
 
 pub mod dead_letters;
 pub mod entry;
+mod failover;
 pub mod group;
 pub mod group_coordinator;
 pub mod hosted;

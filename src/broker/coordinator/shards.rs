@@ -517,6 +517,9 @@ async fn load_machine<M: Hosted>(
     bytes: usize,
 ) -> Option<M> {
     let (name, content) = (partition.name.clone(), M::CONTENT);
+    // Dozens of partitions load at once, and a smaller buffer only needs more reads.
+    let share = partition.reader().config().node_bytes / 1024;
+    let bytes = bytes.min(share.try_into().unwrap_or(usize::MAX));
     let work = tasks::spawn_blocking(move || {
         let loaded = load::load(&mut machine, &partition, bytes);
         loaded.map(|loaded| (machine, loaded))

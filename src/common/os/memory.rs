@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::LazyLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicIsize, AtomicUsize, Ordering};
 
 use nix::sys::resource::{Resource, getrlimit};
 
@@ -17,6 +17,7 @@ const NODE_BYTES_MIN: usize = 128 << 20;
 const UNMEASURED_BYTES_MAX: usize = 1 << 20;
 
 static USED_BYTES: AtomicUsize = AtomicUsize::new(0);
+static FAILOVER_BYTES: AtomicIsize = AtomicIsize::new(0);
 static FREED_BYTES: AtomicUsize = AtomicUsize::new(0);
 static UNMEASURED_BYTES: AtomicUsize = AtomicUsize::new(0);
 
@@ -27,10 +28,25 @@ pub fn of_node(option: i64) -> usize {
         .max(NODE_BYTES_MIN)
 }
 
-/// The anonymous memory of this process at the last measurement, divided among its nodes.
+/// The anonymous memory of this process at the last measurement, divided among its nodes, plus
+/// [`kept_for_failover`].
 #[inline]
 pub fn used() -> usize {
     USED_BYTES.load(Ordering::Relaxed)
+}
+
+/// The memory that stays free for the coordinators of another broker.
+pub fn kept_for_failover() -> usize {
+    share_of_node(
+        FAILOVER_BYTES
+            .load(Ordering::Relaxed)
+            .try_into()
+            .unwrap_or(0),
+    )
+}
+
+pub fn keep_for_failover(change: isize) {
+    FAILOVER_BYTES.fetch_add(change, Ordering::Relaxed);
 }
 
 /// Whether a node has to choose who may store more.
@@ -77,7 +93,10 @@ pub fn release() -> usize {
 pub fn measure() -> usize {
     UNMEASURED_BYTES.store(0, Ordering::Relaxed);
     if let Some(bytes) = process::anonymous_bytes() {
-        USED_BYTES.store(share_of_node(bytes), Ordering::Relaxed);
+        USED_BYTES.store(
+            share_of_node(bytes) + kept_for_failover(),
+            Ordering::Relaxed,
+        );
     }
     used()
 }

@@ -80,6 +80,7 @@ where
         task_wakeup: Notify::new(),
     });
     let handle = Handle::new(sender, slot.clone());
+    journal.note_state(machine.state_bytes());
     let replayed = journal.committed();
     let mut driver = Box::new(Driver {
         machine,
@@ -480,6 +481,7 @@ where
         for record in outcome.records.drain(..count) {
             self.machine.replay(&record);
         }
+        self.journal.note_state(self.machine.state_bytes());
     }
 
     /// Collects the results of an event after its append. Returns the outcome of the changes that

@@ -34,6 +34,9 @@ pub trait Journal: Send {
 
     /// Returns a future for the commit of all records that were appended before this call.
     fn committed(&mut self) -> CommitFuture;
+
+    /// Gets [`Machine::state_bytes`](crate::Machine::state_bytes) after each replay.
+    fn note_state(&mut self, _bytes: usize) {}
 }
 
 /// Why records were not appended. The log is unchanged.

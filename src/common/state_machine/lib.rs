@@ -43,6 +43,11 @@ pub trait Machine: Sized + 'static {
     /// Applies a record. Durable state changes only here.
     fn replay(&mut self, record: &Self::Record);
 
+    /// An estimate of the memory that the next leader needs for the durable state, if clients can make that large.
+    fn state_bytes(&self) -> usize {
+        0
+    }
+
     /// The next time at which `expire_timer` must be called.
     fn next_deadline(&self) -> Option<Instant>;
 

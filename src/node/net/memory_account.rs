@@ -191,7 +191,8 @@ impl MemoryAccount {
         if last.is_none_or(|at| now >= at + MEASUREMENT_INTERVAL) {
             *last = Some(now);
             let used = self.used.load(Relaxed);
-            let capacity = capacity_beside(memory::measure().saturating_sub(used), self.node_bytes);
+            let other = memory::measure().saturating_sub(used + memory::kept_for_failover());
+            let capacity = capacity_beside(other, self.node_bytes);
             // Reserved bytes that have not arrived would pass for freed state.
             match used.saturating_sub(self.in_responses.load(Relaxed)) <= self.node_bytes / 32 {
                 true => self.capacity.store(capacity, Relaxed),

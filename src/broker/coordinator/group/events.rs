@@ -45,6 +45,11 @@ impl Machine for GroupMachine {
         }
     }
 
+    fn state_bytes(&self) -> usize {
+        const GROUP_BYTES: usize = 1 << 10;
+        self.offsets.bytes + self.groups.len() * GROUP_BYTES
+    }
+
     fn next_deadline(&self) -> Option<Instant> {
         self.timers.next()
     }

@@ -397,6 +397,11 @@ impl Machine for TxnMachine {
         };
     }
 
+    fn state_bytes(&self) -> usize {
+        const ID_BYTES: usize = 320;
+        self.ids.len() * ID_BYTES
+    }
+
     fn next_deadline(&self) -> Option<Instant> {
         self.timers.next()
     }

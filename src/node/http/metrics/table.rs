@@ -454,7 +454,7 @@ metrics! {
     "Memory" {
         /// The memory of the node, from `node.memory.bytes`, its control group or its machine.
         MemoryLimit: Gauge "barnabas_memory_limit_bytes";
-        /// Anonymous memory without that of requests. From about 62 % of the limit on, clients cannot store more.
+        /// Anonymous memory without that of requests, plus the room for a failover. From about 62 % of the limit on, clients cannot store more.
         StateMemory: Gauge "barnabas_memory_state_bytes";
         /// Requests that were refused because they would store more.
         MemoryRefusals: Counter "barnabas_memory_refusals_total" [role];

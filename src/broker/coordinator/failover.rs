@@ -1,0 +1,49 @@
+//! Keeps memory free for the state that this broker loads when another one stops.
+//!
+//! Keys are spread evenly, and in a rolling restart a broker leads up to twice as many partitions as
+//! usual. So each replicated partition of which it is the preferred leader keeps its own size free once
+//! more, and each other one that it leads uses that room. A failover then changes nobody's admission.
+
+use barnabas_os::memory;
+use barnabas_replica::partition::Partition;
+
+/// Smaller changes are not worth a write to memory that all threads share.
+const STEP_BYTES: usize = 16 << 10;
+
+/// The part of one state machine in that room, until it is dropped.
+#[derive(Default)]
+pub(super) struct FailoverRoom {
+    state_bytes: usize,
+    kept: isize,
+}
+
+impl FailoverRoom {
+    #[inline]
+    pub(super) fn update(&mut self, partition: &Partition, state_bytes: usize) {
+        if state_bytes.abs_diff(self.state_bytes) < STEP_BYTES {
+            return;
+        }
+        let role = partition.leader_and_isr();
+        let factor = match role.replicas[..] {
+            [] | [_] => 0,
+            [preferred, ..] if preferred == role.leader => 1,
+            _ => -1,
+        };
+        self.set(state_bytes, factor * state_bytes.cast_signed());
+    }
+
+    fn set(&mut self, state_bytes: usize, kept: isize) {
+        memory::keep_for_failover(kept - self.kept);
+        match state_bytes.checked_sub(self.state_bytes) {
+            Some(growth) => memory::expect_growth(growth),
+            None => memory::note_freed(self.state_bytes - state_bytes),
+        }
+        (self.state_bytes, self.kept) = (state_bytes, kept);
+    }
+}
+
+impl Drop for FailoverRoom {
+    fn drop(&mut self) {
+        self.set(0, 0);
+    }
+}
