@@ -171,6 +171,11 @@ impl MemoryAccount {
         }))
     }
 
+    /// All reserved and kept bytes.
+    pub fn used(&self) -> usize {
+        self.used.load(Relaxed)
+    }
+
     pub fn stats(&self) -> AccountStats {
         self.measure();
         AccountStats {

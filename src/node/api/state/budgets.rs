@@ -29,13 +29,14 @@ impl Budgets {
     pub fn new(config: &BrokerConfig) -> Self {
         let limits = MemoryLimits::of(config);
         let node_bytes = memory::of_node(config.node_memory_bytes);
+        let memory = MemoryAccount::new(node_bytes);
         Self {
             limits,
             frame_limit: limits.one_frame.into(),
-            memory: MemoryAccount::new(node_bytes),
+            memory: memory.clone(),
             threads: Semaphore::new(per_worker::worker_count().div_ceil(2)).into(),
             node_bytes,
-            growth: GrowthLedger::new(node_bytes).into(),
+            growth: GrowthLedger::new(node_bytes, memory).into(),
             refusals: 0.into(),
         }
     }

@@ -3,10 +3,13 @@
 //! Kafka's records do not say who created a group or a producer. So this ledger counts what each
 //! user has asked to store since memory became scarce. A user may take as much as it leaves free,
 //! and one of its clients half of that. Nobody is charged more than the memory has really grown, so
-//! clients that only replace what they have stored are not refused.
+//! clients that only replace what they have stored are not refused. What a node has loaded at its start has
+//! no known owner, so it counts against each who goes on to store more than a little.
 
 use std::hash::{BuildHasher, Hash, RandomState};
+use std::sync::Arc;
 
+use barnabas_net::memory_account::MemoryAccount;
 use barnabas_os::memory::{free_for_clients, is_scarce, share_of_user};
 
 /// Users and clients share these counters by their hashes, so that invented names take no memory.
@@ -14,13 +17,23 @@ const COUNTERS: usize = 4096;
 
 pub(crate) struct GrowthLedger {
     node_bytes: usize,
+    requests: Arc<MemoryAccount>,
     hasher: RandomState,
     /// The least use since memory became scarce.
     lowest: usize,
+    /// What the node had stored beyond half of its memory before the counters began.
+    inherited: usize,
     /// Those of a user and of a client at each index; empty while memory is not scarce.
-    counters: Vec<[usize; 2]>,
+    counters: Vec<[Counter; 2]>,
     /// The counters of the last admitted request, and the use that it was expected to leave.
     last: Option<([usize; 2], usize)>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Counter {
+    /// It includes growth that has only followed a request, and may have another cause.
+    charged: usize,
+    requested: usize,
 }
 
 /// What a request may store.
@@ -39,11 +52,13 @@ impl Growth {
 }
 
 impl GrowthLedger {
-    pub(crate) fn new(node_bytes: usize) -> Self {
+    pub(crate) fn new(node_bytes: usize, requests: Arc<MemoryAccount>) -> Self {
         Self {
             node_bytes,
+            requests,
             hasher: RandomState::new(),
             lowest: usize::MAX,
+            inherited: 0,
             counters: Vec::new(),
             last: None,
         }
@@ -61,8 +76,11 @@ impl GrowthLedger {
             (self.lowest, self.counters, self.last) = (usize::MAX, Vec::new(), None);
             return true;
         }
-        self.lowest = self.lowest.min(used);
-        self.counters.resize(COUNTERS, [0; 2]);
+        if used < self.lowest {
+            self.lowest = used;
+            self.inherited = (used - self.node_bytes / 2).saturating_sub(self.requests.used());
+        }
+        self.counters.resize(COUNTERS, Default::default());
         // A small request can cause much, such as the assignment of a large topic. The growth may also
         // have another cause, such as new connections, so one request is charged only a part of the node.
         if let Some((last, expected)) = self.last.take() {
@@ -79,8 +97,10 @@ impl GrowthLedger {
         );
         let [of_user, of_client] = [0, 1].map(|kind| {
             let counter = &mut self.counters[own[kind]][kind];
-            *counter = (*counter).min(used - self.lowest);
-            *counter + bytes
+            counter.charged = counter.charged.min(used - self.lowest);
+            let is_little =
+                counter.charged.min(counter.requested) <= self.node_bytes / [128, 256][kind];
+            counter.charged + bytes + if is_little { 0 } else { self.inherited }
         });
         let fits = (of_user <= share && of_client <= share / 2)
             || (matches!(growth, Growth::OfRunning(_)) && 16 * bytes <= free);
@@ -91,14 +111,17 @@ impl GrowthLedger {
                 Growth::OfRunning(_) => 0,
             };
             self.add(own, counted);
+            for (kind, index) in own.into_iter().enumerate() {
+                self.counters[index][kind].requested += counted;
+            }
             self.last = Some((own, used + counted));
         }
         fits
     }
 
     fn add(&mut self, [user, client]: [usize; 2], bytes: usize) {
-        self.counters[user][0] += bytes;
-        self.counters[client][1] += bytes;
+        self.counters[user][0].charged += bytes;
+        self.counters[client][1].charged += bytes;
     }
 
     fn index(&self, key: impl Hash) -> usize {
@@ -112,6 +135,10 @@ mod tests {
 
     const NODE: usize = 1024;
 
+    fn ledger() -> GrowthLedger {
+        GrowthLedger::new(NODE, MemoryAccount::new(NODE))
+    }
+
     /// Stores byte after byte, and returns the use at the first refusal.
     fn fill(ledger: &mut GrowthLedger, client: fn(usize) -> usize, from: usize) -> usize {
         (from..2 * NODE)
@@ -121,11 +148,11 @@ mod tests {
 
     #[test]
     fn a_heavy_client_is_refused_first_and_then_its_user() {
-        let mut ledger = GrowthLedger::new(NODE);
-        assert_eq!(fill(&mut ledger, |_| 0, 0), 641);
+        let mut ledger = ledger();
+        assert_eq!(fill(&mut ledger, |_| 0, 0), 640);
         let heavy = ledger.index(("ann", 0_usize));
-        ledger.counters[heavy][1] = 0;
-        assert_eq!(fill(&mut ledger, |used| used, 641), 705);
+        ledger.counters[heavy][1].charged = 0;
+        assert_eq!(fill(&mut ledger, |used| used, 640), 704);
         assert!(ledger.admit("ann", 0, Growth::OfRunning(1), 705));
         assert!(!ledger.admit("ann", 0, Growth::OfRunning(1), NODE));
         let mut others = (0..).map(|it| format!("user {it}"));
@@ -137,14 +164,25 @@ mod tests {
     }
 
     #[test]
+    fn a_restart_hardly_raises_the_limit() {
+        assert_eq!(fill(&mut ledger(), |_| 0, 641), 646);
+        let mut ledger = ledger();
+        assert!(
+            [660, 670]
+                .iter()
+                .all(|used| ledger.admit("bob", 0, Growth::New(1), *used))
+        );
+    }
+
+    #[test]
     fn a_client_that_causes_no_growth_is_not_refused() {
-        let mut ledger = GrowthLedger::new(NODE);
+        let mut ledger = ledger();
         assert!((0..NODE).all(|_| ledger.admit("ann", 0, Growth::New(10), 800)));
     }
 
     #[test]
     fn a_running_client_is_not_charged_for_the_growth_of_others() {
-        let mut ledger = GrowthLedger::new(NODE);
+        let mut ledger = ledger();
         assert!(
             [520, 680]
                 .iter()
@@ -156,16 +194,16 @@ mod tests {
 
     #[test]
     fn a_request_counts_for_what_it_has_really_stored() {
-        let mut ledger = GrowthLedger::new(NODE);
+        let mut ledger = ledger();
         let refused = (0..NODE)
             .step_by(10)
             .find(|used| !ledger.admit("ann", 0, Growth::New(1), *used));
-        assert_eq!(refused, Some(660));
+        assert_eq!(refused, Some(650));
     }
 
     #[test]
     fn growth_from_another_cause_does_not_lock_out_the_last_client() {
-        let mut ledger = GrowthLedger::new(NODE);
+        let mut ledger = ledger();
         assert!(
             [530, 800]
                 .iter()
@@ -175,7 +213,7 @@ mod tests {
 
     #[test]
     fn freed_memory_ends_the_refusals() {
-        let mut ledger = GrowthLedger::new(NODE);
+        let mut ledger = ledger();
         let used = fill(&mut ledger, |_| 0, 0);
         assert!(ledger.admit("ann", 0_usize, Growth::New(1), used - 10));
         assert!(
