@@ -158,6 +158,10 @@ impl ReplicaManager {
         self.partitions.read().values().cloned().collect()
     }
 
+    pub fn partition_count(&self) -> usize {
+        self.partitions.read().len()
+    }
+
     pub(super) fn partitions_in(&self, dir: &Arc<LogDir>) -> Vec<Arc<Partition>> {
         let mut partitions = self.partitions();
         partitions.retain(|it| Arc::ptr_eq(&it.dir(), dir));

@@ -7,8 +7,9 @@ use std::sync::atomic::Ordering;
 use super::context::{NodeContext, RequestContext};
 use super::state::growth::Growth;
 use barnabas_base::logging::warn;
-use barnabas_coordinator::group::requests::HasMembers;
+use barnabas_coordinator::group::requests::HasGroup;
 use barnabas_coordinator::txn::requests::DescribeTransaction;
+use barnabas_log::producers::PRODUCER_BYTES;
 use barnabas_os::log_limit::LogLimit;
 use barnabas_os::memory;
 use barnabas_protocol::error::{ErrorCode, Refusal};
@@ -81,15 +82,29 @@ impl NodeContext {
 }
 
 impl RequestContext {
-    /// Admits a member to a group. One that joins others takes the place of a former one, as after a
-    /// restart of an application, or at least belongs to work that is running.
+    /// Admits a member to a group. One that joins a known group mostly takes the place of a former one,
+    /// as after a restart of an application.
     pub(crate) async fn admit_member(&self, group: &str, is_joining: bool) -> Result<(), Refusal> {
         let mut is_new = is_joining;
         if is_new && self.is_memory_scarce() {
-            let request = HasMembers(group.into());
+            let request = HasGroup(group.into());
             is_new = !Box::pin(self.broker.groups.send(group, request)).await?;
         }
         self.admit_to_coordinator(is_new)
+    }
+
+    /// Admits a new producer to a partition that has so many. Finished jobs cannot be told from living
+    /// applications by their clients, but they crowd only their own partitions.
+    pub(crate) fn admit_producer(&self, producers: usize, code: ErrorCode) -> Result<(), Refusal> {
+        // `PRODUCER_BYTES` is a generous bound, so these producers take about a sixteenth of the node.
+        let share =
+            self.node.budgets.node_bytes / 4 / self.broker.replicas.partition_count().max(1);
+        let growth = if producers * PRODUCER_BYTES < share {
+            Growth::OfRunning
+        } else {
+            Growth::New
+        };
+        self.admit(growth(PRODUCER_BYTES), code)
     }
 
     /// Admits a transactional producer. One with a known id adds nothing.

@@ -155,13 +155,17 @@ fn running_groups_and_known_ids_go_on_while_their_client_is_refused() {
             .call_as_client(HEAVY, 0, &join.clone().with_group_id(group_id(it)))
             .error_code
     };
-    assert_eq!(["joined", "unknown"].map(join_code), [0, refused]);
+    assert_eq!(
+        ["joined", "running", "unknown"].map(join_code),
+        [0, 0, refused]
+    );
     let init_code = |it| {
         client
             .call_as_client(HEAVY, 4, &init_request(it, 60_000))
             .error_code
     };
     assert_eq!(["running", "unknown"].map(init_code), [0, refused]);
+    assert!((1..100).all(|producer| produce(&mut client, HEAVY, (producer, 0)) == 0));
 }
 
 #[test]

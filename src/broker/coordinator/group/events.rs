@@ -175,10 +175,7 @@ impl GroupMachine {
             Event::FetchOffsets(req) => Answer::FetchOffsets(self.fetch(&req)),
             Event::DeleteOffsets(req) => Answer::DeleteOffsets(self.delete_offsets(ctx, &req)),
             Event::ListGroups(req) => Answer::ListGroups(self.list(&req)),
-            Event::HasMembers(req) => {
-                let group = self.groups.get(&req.0);
-                Answer::HasMembers(group.is_some_and(|it| it.size_and_epoch().0 > 0))
-            }
+            Event::HasGroup(req) => Answer::HasGroup(self.groups.contains_key(&req.0)),
             Event::SummarizeGroups(_) => {
                 // Metrics are needed most while commits wait for other replicas.
                 let answer = Answer::SummarizeGroups(self.summarize());

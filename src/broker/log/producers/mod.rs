@@ -68,7 +68,8 @@ impl Producer {
     fn new(epoch: i16) -> Self {
         Self {
             check_epoch: epoch,
-            batches: Vec::new(),
+            // Most producers that a log remembers have written to it only once.
+            batches: Vec::with_capacity(1),
             leader_epoch: None,
             former_batches: Box::default(),
             last_timestamp: -1,

@@ -291,4 +291,10 @@ impl Partition {
         let found = self.with_log_async(move |log| log.has_predecessor_of(&batch));
         found.await.unwrap_or(None)
     }
+
+    pub async fn producer_count(self: &Arc<Self>) -> usize {
+        self.with_log_async(|log| log.producer_count())
+            .await
+            .unwrap_or(0)
+    }
 }

@@ -320,7 +320,7 @@ async fn admit_producer(
     batch: &BatchHeader,
 ) -> Result<(), Refusal> {
     if batch.has_producer_id() && partition.has_predecessor_of(*batch).await.is_none() {
-        return ctx.admit_stored(PRODUCER_BYTES, TRY_AGAIN);
+        return ctx.admit_producer(partition.producer_count().await, TRY_AGAIN);
     }
     // The next measurement may show that this check is no longer needed.
     memory::expect_growth(PRODUCER_BYTES);

@@ -9,9 +9,9 @@ use super::client::Client;
 use crate::group::modern::assignment::Assignment;
 use barnabas_base::TopicPartition;
 
-/// Whether a group of any kind has members.
+/// Whether a group of any kind exists.
 #[derive(Clone, Debug)]
-pub struct HasMembers(pub Arc<str>);
+pub struct HasGroup(pub Arc<str>);
 
 /// Lists the groups of this partition (ListGroups). An empty filter matches all groups.
 #[derive(Clone, Debug)]

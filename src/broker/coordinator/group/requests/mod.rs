@@ -20,7 +20,7 @@ mod streams;
 use std::collections::BTreeMap;
 
 pub use self::admin::{
-    DeleteGroups, DescribeGroups, DescribedGroup, GroupSummary, HasMembers, LateMember, ListGroups,
+    DeleteGroups, DescribeGroups, DescribedGroup, GroupSummary, HasGroup, LateMember, ListGroups,
     ListRebalances, ListedRebalance, NamedMember,
 };
 pub(crate) use self::admin::{DescribedMember, ListedGroup, SummarizeGroups};
@@ -64,7 +64,7 @@ define_requests! {
     FetchOffsets -> Result<Vec<FetchedTopic>, ErrorCode>;
     DeleteOffsets -> Result<PerPartition<Result<(), ErrorCode>>, ErrorCode>;
     ListGroups -> Vec<ListedGroup>;
-    HasMembers -> bool;
+    HasGroup -> bool;
     SummarizeGroups -> Vec<GroupSummary>;
     ListRebalances -> Vec<ListedRebalance>;
     DescribeGroups -> Vec<Result<DescribedGroup, Refusal>>;
