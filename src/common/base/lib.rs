@@ -1,7 +1,7 @@
 //! What all other modules use: ids, deadlines, back-offs, rates, histograms, variable-length
 //! integers, a hash, regular expressions of RE2 and Java, macros and short lists for the log,
-//! texts of clients, numbers with units, a map that is cheap to clone, a partial sort, the invariants of
-//! offsets, and the version.
+//! texts of clients, numbers with units, a map that is cheap to clone, a partial sort, packed rows,
+//! the invariants of offsets, and the version.
 //!
 //! This crate does no I/O, reads no clock and uses no random numbers, except to seed hash maps.
 
@@ -15,6 +15,7 @@ mod lock_id;
 pub mod logging;
 pub mod murmur2;
 pub mod order;
+mod packed_rows;
 pub mod rate;
 pub mod re2;
 mod shared_map;
@@ -38,4 +39,5 @@ pub use ids::{
     DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, ProducerId, TopicId, TopicPartition, Uuid,
 };
 pub use lock_id::LockId;
+pub use packed_rows::PackedRows;
 pub use shared_map::SharedMap;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use super::machine::{EventContext, GroupMachine};
 use super::requests::{
     DeleteGroups, DescribeGroups, DescribedGroup, GroupSummary, ListGroups, ListedGroup,
+    TopicOffsets,
 };
 use super::state::group::Group;
-use barnabas_base::TopicPartition;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
 impl GroupMachine {
@@ -36,17 +36,22 @@ impl GroupMachine {
             let (members, epoch) = group.size_and_epoch();
             let share = self.share(id).map(|it| it.partitions.initialized.clone());
             let topics = self.offsets.current_offsets(id, &image);
-            let offsets = topics.flat_map(|(topic, offsets)| {
-                let offsets = offsets.into_iter();
-                offsets.map(|(index, offset)| (TopicPartition::new(topic.clone(), index), offset))
-            });
+            let mut offsets = Vec::from_iter(topics.filter_map(|(topic, offsets)| {
+                TopicOffsets::new(
+                    topic,
+                    offsets
+                        .into_iter()
+                        .map(|(index, offset)| (index, offset, 0)),
+                )
+            }));
+            offsets.shrink_to_fit();
             GroupSummary {
                 group: id.clone(),
                 kind: group.kind(),
                 state: group.state(),
                 members,
                 epoch,
-                offsets: offsets.collect(),
+                offsets,
                 share_partitions: share.unwrap_or_default(),
             }
         });

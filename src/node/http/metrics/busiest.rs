@@ -134,30 +134,46 @@ impl<K: Hash + Eq> Laggards<K> {
     pub(super) fn choose<T>(
         &mut self,
         cap: usize,
-        items: Vec<T>,
+        items: impl IntoIterator<Item = T>,
         describe: impl Fn(&T) -> (K, f64),
     ) -> Vec<T> {
-        let before = std::mem::take(&mut self.0);
-        if items.len() <= cap {
-            return items;
+        let (before, mut items) = (std::mem::take(&mut self.0), items.into_iter());
+        let first = Vec::from_iter(items.by_ref().take(cap.saturating_add(1)));
+        if first.len() <= cap {
+            return first;
         }
         let rank = |(key, lag): (K, f64)| match before.contains_key(&key) {
             true => (lag + LAG_FLOOR) * ADVANTAGE_OF_LISTED,
             false => lag,
         };
         // Floats that are not negative have the order of their bits.
-        let ranked = items
+        let ranked = first
             .into_iter()
+            .chain(items)
             .map(|it| (rank(describe(&it)).abs().to_bits(), it));
-        let listed = largest(ranked.collect(), cap, |(rank, _)| *rank);
+        let listed = largest(ranked, cap, |(rank, _)| *rank);
         self.0
             .extend(listed.iter().map(|(_, it)| (describe(it).0, ())));
         listed.into_iter().map(|(_, item)| item).collect()
     }
 }
 
-/// Keeps the `cap` items with the largest keys, in their order. Earlier items win a tie.
-pub(super) fn largest<T, K: Ord>(mut items: Vec<T>, cap: usize, key: impl Fn(&T) -> K) -> Vec<T> {
+/// Keeps the `cap` items with the largest keys, in their order. Earlier items win a tie. Only a few
+/// times as many are in memory at once.
+pub(super) fn largest<T, K: Ord>(
+    items: impl IntoIterator<Item = T>,
+    cap: usize,
+    key: impl Fn(&T) -> K,
+) -> Vec<T> {
+    let (mut items, mut kept) = (items.into_iter().peekable(), Vec::new());
+    while items.peek().is_some() {
+        kept.extend(items.by_ref().take(cap.saturating_mul(3).max(1)));
+        kept = keep_largest(kept, cap, &key);
+    }
+    kept
+}
+
+fn keep_largest<T, K: Ord>(mut items: Vec<T>, cap: usize, key: impl Fn(&T) -> K) -> Vec<T> {
     if items.len() <= cap {
         return items;
     }
@@ -239,6 +255,7 @@ mod tests {
     #[test]
     fn the_largest_keep_their_order() {
         assert_eq!(largest(vec![3, 9, 1, 5, 3], 3, |it| *it), [3, 9, 5]);
+        assert_eq!(largest(0..100, 2, |it| it % 30), [29, 59]);
         assert_eq!(largest(vec![3, 9], 0, |it| *it), [0; 0]);
     }
 }

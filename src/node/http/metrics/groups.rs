@@ -1,5 +1,5 @@
 //! The metrics of the groups that a broker coordinates. A lag that is unknown has no sample, and
-//! neither has a sum that would contain it.
+//! neither has a sum that would contain it. Of each offset, a scrape keeps only a packed copy.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,8 +7,8 @@ use std::sync::Arc;
 use super::busiest::Laggards;
 use super::caps::Caps;
 use super::exposition::{Exposition, LabelValue, Sample};
-use super::lag::{Lag, LagHistory};
-use super::share_groups::ShareOffsets;
+use super::lag::{Lag, LagHistory, Lags};
+use super::share_groups::read_start_offsets;
 use super::table::Metric;
 use barnabas_api::context::BrokerServices;
 use barnabas_base::TopicPartition;
@@ -28,12 +28,36 @@ pub(super) struct GroupMetrics {
     commits: Laggards<(Arc<str>, TopicPartition)>,
 }
 
-/// A group with the lag at each of its committed offsets.
-struct ListedGroup {
-    summary: GroupSummary,
-    lags: Vec<Lag>,
-    label: LabelValue,
+/// The lags at some offsets together.
+#[derive(Clone, Copy, Default)]
+struct Total {
+    offsets: usize,
+    unknown_offsets: usize,
+    known_records: i64,
+    oldest_seconds: f64,
+    lacks_seconds: bool,
+    weight: f64,
 }
+
+impl Total {
+    fn of(lags: impl Iterator<Item = Lag>) -> Self {
+        lags.fold(Self::default(), |sum, lag| Self {
+            offsets: sum.offsets + 1,
+            unknown_offsets: sum.unknown_offsets + usize::from(lag.records.is_none()),
+            known_records: sum.known_records.saturating_add(lag.records.unwrap_or(0)),
+            oldest_seconds: sum.oldest_seconds.max(lag.seconds.unwrap_or(0.0)),
+            lacks_seconds: sum.lacks_seconds || lag.seconds.is_none(),
+            weight: sum.weight + weight(lag),
+        })
+    }
+
+    fn records(&self) -> Option<i64> {
+        (self.unknown_offsets == 0).then_some(self.known_records)
+    }
+}
+
+/// A group that has series of its own.
+type ListedGroup<'a> = (&'a GroupSummary, LabelValue);
 
 impl GroupMetrics {
     pub(super) async fn collect(
@@ -45,121 +69,117 @@ impl GroupMetrics {
         let (mut summaries, unavailable) = broker.groups.summaries().await;
         out.set(Metric::UnavailableGroupPartitions, unavailable);
         count_groups(out, &summaries);
-        summaries.sort_by(|a, b| a.group.cmp(&b.group));
-        for summary in &mut summaries {
-            // A negative offset stands for none.
-            summary.offsets.retain(|(_, offset)| *offset >= 0);
-        }
-        let shares = ShareOffsets::add_to(&mut summaries, broker).await;
-        let mut lags = self.lags.lags(&summaries, &broker.lag).await;
-        shares.subtract_finished(&summaries, &mut lags);
-        let unknown = lags.iter().flatten().filter(|it| it.records.is_none());
-        out.set(Metric::UnknownLags, unknown.count() + shares.unknown);
-        let commit_count: usize = lags.iter().map(Vec::len).sum();
+        summaries.sort_unstable_by(|a, b| a.group.cmp(&b.group));
+        let mut unknown = read_start_offsets(&mut summaries, broker).await;
+        let lags = self
+            .lags
+            .lags(&summaries, &broker.lag, broker.node.budgets.node_bytes)
+            .await;
 
-        out.omit("groups", summaries.len().saturating_sub(caps.groups));
-        let groups = summaries.into_iter().zip(lags).collect();
-        let groups = self.groups.choose(caps.groups, groups, |(summary, lags)| {
+        let mut commit_count = 0;
+        let totals = summaries.iter().map(|group| {
+            let total = Total::of(group.positions().map(|it| lags.of(&it)));
+            commit_count += total.offsets;
+            unknown += total.unknown_offsets;
+            (group, total)
+        });
+        let groups = self.groups.choose(caps.groups, totals, |(summary, total)| {
             let weight = match summary.members {
                 // Abandoned groups have the largest lags, which must only order them among each other.
-                0 => weight(lags).ln_1p(),
-                _ => weight(lags) + WEIGHT_OF_MEMBERS,
+                0 => total.weight.ln_1p(),
+                _ => total.weight + WEIGHT_OF_MEMBERS,
             };
             (summary.group.clone(), weight)
         });
-        let groups = groups.into_iter().map(|(summary, lags)| ListedGroup {
-            label: LabelValue::from(&*summary.group),
-            summary,
-            lags,
-        });
-        let groups: Vec<_> = groups.collect();
-        groups.iter().for_each(|group| group.collect(out));
-        self.collect_topics(out, &groups, caps.topics);
-        let listed = self.collect_commits(out, &groups, caps.partitions);
+        out.set(Metric::UnknownLags, unknown);
+        out.omit("groups", summaries.len() - groups.len());
+        let groups = Vec::from_iter(
+            groups
+                .iter()
+                .map(|(it, total)| collect_group(out, it, total)),
+        );
+        collect_topics(out, (&groups, &lags), &mut self.topics, caps.topics);
+        let listed = collect_commits(out, (&groups, &lags), &mut self.commits, caps.partitions);
         out.omit("group_partitions", commit_count - listed);
-    }
-
-    fn collect_topics(&mut self, out: &mut Exposition, groups: &[ListedGroup], cap: usize) {
-        let mut topics = Vec::new();
-        for group in groups {
-            let mut rest = &group.lags[..];
-            for offsets in group
-                .summary
-                .offsets
-                .chunk_by(|a, b| a.0.topic == b.0.topic)
-            {
-                let lags;
-                (lags, rest) = rest.split_at(offsets.len());
-                topics.push((group, &offsets[0].0.topic, lags));
-            }
-        }
-        out.omit("group_topics", topics.len().saturating_sub(cap));
-        let listed = self.topics.choose(cap, topics, |(group, topic, lags)| {
-            (
-                (group.summary.group.clone(), Arc::clone(topic)),
-                weight(lags),
-            )
-        });
-        for (group, topic, lags) in listed {
-            if let Some(total) = total_records(lags) {
-                out.add(
-                    Metric::TopicLag,
-                    &[&group.label, &LabelValue::from(&**topic)],
-                    total,
-                );
-            }
-        }
-    }
-
-    /// Returns the number of committed offsets that are listed.
-    fn collect_commits(
-        &mut self,
-        out: &mut Exposition,
-        groups: &[ListedGroup],
-        cap: usize,
-    ) -> usize {
-        let commits = groups.iter().flat_map(|group| {
-            let commits = group.summary.offsets.iter().zip(&group.lags);
-            commits.map(move |(commit, lag)| (group, commit, *lag))
-        });
-        let listed = self
-            .commits
-            .choose(cap, commits.collect(), |(group, (name, _), lag)| {
-                ((group.summary.group.clone(), name.clone()), weight(&[*lag]))
-            });
-        for (group, (name, offset), lag) in &listed {
-            let mut samples = vec![(Metric::CommittedOffset, offset.value())];
-            samples.extend(lag.records.map(|records| (Metric::Lag, records.value())));
-            samples.extend(lag.seconds.map(|seconds| (Metric::LagSeconds, seconds)));
-            let topic = LabelValue::from(&*name.topic);
-            out.add_all(&[&group.label, &topic, &name.partition.into()], &samples);
-        }
-        listed.len()
     }
 }
 
-impl ListedGroup {
-    fn collect(&self, out: &mut Exposition) {
-        let mut samples = vec![
-            (Metric::GroupMembers, self.summary.members.value()),
-            (Metric::GroupEpoch, self.summary.epoch.value()),
-        ];
-        if !self.summary.share_partitions.is_empty() {
-            // The start offsets of this share group could not be read.
-            return out.add_all(&[&self.label], &samples);
-        }
-        samples.extend(total_records(&self.lags).map(|total| (Metric::GroupLag, total.value())));
+fn collect_group<'a>(
+    out: &mut Exposition,
+    summary: &'a GroupSummary,
+    total: &Total,
+) -> ListedGroup<'a> {
+    let mut samples = vec![
+        (Metric::GroupMembers, summary.members.value()),
+        (Metric::GroupEpoch, summary.epoch.value()),
+    ];
+    // A share group keeps these if its start offsets could not be read.
+    if summary.share_partitions.is_empty() {
+        samples.extend(total.records().map(|it| (Metric::GroupLag, it.value())));
         // The largest known age is a lower bound. A bound of zero would look like a healthy group.
-        let oldest = self
-            .lags
-            .iter()
-            .filter_map(|it| it.seconds)
-            .fold(0.0, f64::max);
-        if oldest > 0.0 || self.lags.iter().all(|it| it.seconds.is_some()) {
-            samples.push((Metric::GroupLagSeconds, oldest));
+        if total.oldest_seconds > 0.0 || !total.lacks_seconds {
+            samples.push((Metric::GroupLagSeconds, total.oldest_seconds));
         }
-        out.add_all(&[&self.label], &samples);
     }
+    let label = LabelValue::from(&*summary.group);
+    out.add_all(&[&label], &samples);
+    (summary, label)
+}
+
+fn collect_topics(
+    out: &mut Exposition,
+    (groups, lags): (&[ListedGroup<'_>], &Lags<'_>),
+    laggards: &mut Laggards<(Arc<str>, Arc<str>)>,
+    cap: usize,
+) {
+    let topics =
+        (groups.iter()).flat_map(|group| group.0.offsets.iter().map(move |it| (group, it)));
+    out.omit("group_topics", topics.clone().count().saturating_sub(cap));
+    let totals = topics.map(|(group, it)| {
+        (
+            group,
+            &it.topic,
+            Total::of(it.positions().map(|it| lags.of(&it))),
+        )
+    });
+    let listed = laggards.choose(cap, totals, |((summary, _), topic, total)| {
+        ((summary.group.clone(), Arc::clone(topic)), total.weight)
+    });
+    for ((_, label), topic, total) in listed {
+        if let Some(records) = total.records() {
+            out.add(
+                Metric::TopicLag,
+                &[label, &LabelValue::from(&**topic)],
+                records,
+            );
+        }
+    }
+}
+
+/// Returns the number of committed offsets that are listed.
+fn collect_commits(
+    out: &mut Exposition,
+    (groups, lags): (&[ListedGroup<'_>], &Lags<'_>),
+    laggards: &mut Laggards<(Arc<str>, TopicPartition)>,
+    cap: usize,
+) -> usize {
+    let commits = (groups.iter()).flat_map(|group| {
+        group
+            .0
+            .positions()
+            .map(move |it| (group, lags.of(&it), it.at))
+    });
+    let listed = laggards.choose(cap, commits, |((summary, _), lag, (name, _))| {
+        ((summary.group.clone(), name.clone()), weight(*lag))
+    });
+    for ((_, label), lag, (name, offset)) in &listed {
+        let mut samples = vec![(Metric::CommittedOffset, offset.value())];
+        samples.extend(lag.records.map(|records| (Metric::Lag, records.value())));
+        samples.extend(lag.seconds.map(|seconds| (Metric::LagSeconds, seconds)));
+        let topic = LabelValue::from(&*name.topic);
+        out.add_all(&[label, &topic, &name.partition.into()], &samples);
+    }
+    listed.len()
 }
 
 fn count_groups(out: &mut Exposition, groups: &[GroupSummary]) {
@@ -176,17 +196,9 @@ fn count_groups(out: &mut Exposition, groups: &[GroupSummary]) {
     }
 }
 
-/// The sum of lags in records, if all are known.
-fn total_records(lags: &[Lag]) -> Option<i64> {
-    lags.iter()
-        .try_fold(0_i64, |sum, lag| Some(sum.saturating_add(lag.records?)))
-}
-
-/// The known lags as one number of records.
-fn weight(lags: &[Lag]) -> f64 {
-    let records = |lag: &Lag| lag.records.unwrap_or(0).value();
-    let of_age = |lag: &Lag| lag.seconds.unwrap_or(0.0) * RECORDS_PER_SECOND;
-    lags.iter().map(|lag| records(lag) + of_age(lag)).sum()
+/// What is known of a lag as one number of records.
+fn weight(lag: Lag) -> f64 {
+    lag.records.unwrap_or(0).value() + lag.seconds.unwrap_or(0.0) * RECORDS_PER_SECOND
 }
 
 #[cfg(test)]
@@ -245,17 +257,16 @@ mod tests {
         let connector = NodeConnector::new("PLAINTEXT", None);
         let image = Arc::new(move || image.clone());
         let lookup = LagLookup::new(NODE_ID, node.replicas.clone(), connector, image);
-        let lags = LagHistory::default().lags(&summaries, &lookup).await;
+        let mut history = LagHistory::default();
+        let lags = history.lags(&summaries, &lookup, usize::MAX).await;
         let mut out = Exposition::new();
         count_groups(&mut out, &summaries);
-        for (summary, lags) in summaries.into_iter().zip(lags) {
-            let label = LabelValue::from(&*summary.group);
-            let group = ListedGroup {
-                summary,
-                lags,
-                label,
-            };
-            group.collect(&mut out);
+        for group in &summaries {
+            collect_group(
+                &mut out,
+                group,
+                &Total::of(group.positions().map(|it| lags.of(&it))),
+            );
         }
         let text = out.into_text();
         for sample in [

@@ -1,17 +1,20 @@
 //! Computes the lag at each committed offset of a coordinator, in records and in seconds.
 //!
 //! One scrape looks up a limited number of timestamps. Offsets that have not moved since the last
-//! scrape come first and their timestamps are kept, so a stuck partition is found among any number.
+//! scrape come first and their timestamps are kept, so a stuck partition is found among many.
 
 use std::cmp::Reverse;
 
 use super::busiest::largest;
 use super::exposition::Sample;
 use barnabas_base::{FastMap, TopicPartition};
-use barnabas_coordinator::group::requests::GroupSummary;
+use barnabas_coordinator::group::requests::{GroupPosition, GroupSummary};
 use barnabas_coordinator::lag::LagLookup;
 use barnabas_os::clock;
 use barnabas_protocol::tags::RECORD_TIMESTAMPS_MAX;
+
+/// A node remembers one offset that is behind for each so many bytes of its memory. Each takes up to 300.
+const NODE_BYTES_PER_OFFSET: usize = 8 << 10;
 
 /// How far a committed offset is behind; `None` where that is unknown.
 #[derive(Clone, Copy, Debug)]
@@ -41,52 +44,82 @@ struct Lookup {
     scrape: u64,
 }
 
+/// The lags of one scrape, which are computed on demand.
+pub(super) struct Lags<'a> {
+    history: &'a LagHistory,
+    ends: FastMap<TopicPartition, i64>,
+    now_ms: i64,
+}
+
+impl Lags<'_> {
+    pub(super) fn of(&self, position: &GroupPosition) -> Lag {
+        let records =
+            records_after(&position.at, &self.ends).map(|it| (it - position.finished).max(0));
+        let seconds = match records {
+            Some(0) => Some(0.0),
+            Some(_) | None => self.history.seconds(&position.at, self.now_ms),
+        };
+        Lag { records, seconds }
+    }
+}
+
+fn records_after(
+    (name, offset): &(TopicPartition, i64),
+    ends: &FastMap<TopicPartition, i64>,
+) -> Option<i64> {
+    Some((ends.get(name)? - offset).max(0))
+}
+
 impl LagHistory {
-    /// Returns the lags of each group, in the order of its offsets.
+    /// Looks up what the lags of these groups are computed from.
     pub(super) async fn lags(
         &mut self,
         groups: &[GroupSummary],
         lookup: &LagLookup,
-    ) -> Vec<Vec<Lag>> {
-        let commits = groups.iter().flat_map(|group| &group.offsets);
-        let partitions: FastMap<_, _> = commits.clone().map(|(name, _)| (name, ())).collect();
+        node_bytes: usize,
+    ) -> Lags<'_> {
+        let positions = groups.iter().flat_map(GroupSummary::positions);
+        let partitions: FastMap<_, _> = positions.map(|it| (it.at.0, ())).collect();
         // The high watermarks are read after the offsets, so that they are not older.
         let ends = lookup
-            .high_watermarks(partitions.into_keys().cloned().collect())
+            .high_watermarks(partitions.into_keys().collect())
             .await;
-        let records =
-            |(name, offset): &(TopicPartition, i64)| Some((ends.get(name)? - offset).max(0));
-        let behind = commits.filter_map(|it| Some((it, records(it).filter(|lag| *lag > 0)?)));
-        let wanted = self.begin_scrape(behind);
+        let wanted = {
+            // Abandoned groups must not take the places of running ones.
+            let (running, empty): (Vec<_>, Vec<_>) = groups.iter().partition(|it| it.members > 0);
+            let positions = running
+                .into_iter()
+                .chain(empty)
+                .flat_map(GroupSummary::positions);
+            let behind = positions.filter_map(|it| {
+                let records = records_after(&it.at, &ends).filter(|lag| *lag > 0)?;
+                Some((it.at, records))
+            });
+            self.begin_scrape(behind, node_bytes / NODE_BYTES_PER_OFFSET)
+        };
         for (position, timestamp) in lookup.next_timestamps(wanted).await {
             self.record(&position, timestamp);
         }
-        let now_ms = clock::wall_ms();
-        let lag = |commit| match records(commit) {
-            records @ Some(0) => Lag {
-                records,
-                seconds: Some(0.0),
-            },
-            records => Lag {
-                records,
-                seconds: self.seconds(commit, now_ms),
-            },
-        };
-        groups
-            .iter()
-            .map(|it| it.offsets.iter().map(lag).collect())
-            .collect()
+        Lags {
+            history: self,
+            ends,
+            now_ms: clock::wall_ms(),
+        }
     }
 
     /// Replaces the offsets that are behind, and returns those whose timestamps are due.
-    fn begin_scrape<'a>(
+    fn begin_scrape(
         &mut self,
-        behind: impl Iterator<Item = (&'a (TopicPartition, i64), i64)>,
+        behind: impl Iterator<Item = ((TopicPartition, i64), i64)>,
+        count_max: usize,
     ) -> Vec<(TopicPartition, i64)> {
         self.scrapes += 1;
         let before = std::mem::take(&mut self.behind);
         for (position, records) in behind {
-            let known = before.get(position);
+            if self.behind.len() == count_max {
+                break;
+            }
+            let known = before.get(&position);
             // A record may have followed the markers.
             let holds = |it: &&Behind| {
                 it.records == records || it.lookup.is_some_and(|found| found.timestamp.is_some())
@@ -96,7 +129,7 @@ impl LagHistory {
                 known.filter(holds).and_then(|it| it.lookup),
             );
             self.behind.insert(
-                position.clone(),
+                position,
                 Behind {
                     records,
                     has_moved,
@@ -104,17 +137,13 @@ impl LagHistory {
                 },
             );
         }
-        let due = largest(
-            self.behind.iter().collect(),
-            RECORD_TIMESTAMPS_MAX,
-            |(_, it)| {
-                (
-                    Reverse(it.lookup.map(|it| it.scrape)),
-                    !it.has_moved,
-                    it.records,
-                )
-            },
-        );
+        let due = largest(&self.behind, RECORD_TIMESTAMPS_MAX, |(_, it)| {
+            (
+                Reverse(it.lookup.map(|it| it.scrape)),
+                !it.has_moved,
+                it.records,
+            )
+        });
         due.into_iter()
             .map(|(position, _)| position.clone())
             .collect()
@@ -154,8 +183,8 @@ mod tests {
         let positions: Vec<_> = (0..=5000).map(position).collect();
         let behind = positions
             .iter()
-            .map(|it| (it, 1 + i64::from(it.0.partition)));
-        let due = history.begin_scrape(behind);
+            .map(|it| (it.clone(), 1 + i64::from(it.0.partition)));
+        let due = history.begin_scrape(behind, usize::MAX);
         assert_eq!(
             (due.len(), history.behind.len()),
             (RECORD_TIMESTAMPS_MAX, 5001)
@@ -174,11 +203,11 @@ mod tests {
     #[test]
     fn markers_without_a_record_count_only_until_the_log_grows() {
         let (mut history, position) = (LagHistory::default(), (TopicPartition::new("t", 0), 7));
-        history.begin_scrape([(&position, 1)].into_iter());
+        history.begin_scrape([(position.clone(), 1)].into_iter(), 1);
         history.record(&position, None);
-        history.begin_scrape([(&position, 1)].into_iter());
+        history.begin_scrape([(position.clone(), 1)].into_iter(), 1);
         assert_eq!(history.seconds(&position, 9000), Some(0.0));
-        history.begin_scrape([(&position, 2)].into_iter());
+        history.begin_scrape([(position.clone(), 2)].into_iter(), 1);
         assert_eq!(history.seconds(&position, 9000), None);
     }
 }

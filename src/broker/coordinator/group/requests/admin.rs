@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::client::Client;
 use crate::group::modern::assignment::Assignment;
-use barnabas_base::TopicPartition;
+use barnabas_base::{PackedRows, TopicPartition};
 
 /// Whether a group of any kind exists.
 #[derive(Clone, Debug)]
@@ -75,10 +75,55 @@ pub struct GroupSummary {
     pub members: usize,
     /// The generation of a classic group, or the group epoch of another type.
     pub epoch: i32,
-    /// The committed offsets, sorted by partition.
-    pub offsets: Vec<(TopicPartition, i64)>,
+    /// The committed offsets, sorted by topic.
+    pub offsets: Vec<TopicOffsets>,
     /// The initialized partitions of a share group, whose offsets are at the share coordinator.
     pub share_partitions: Assignment,
+}
+
+/// The offsets of a group in one topic. A copy of all takes a few percent of the coordinator's memory.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TopicOffsets {
+    pub topic: Arc<str>,
+    rows: PackedRows<3>,
+}
+
+/// How far a group has come in a partition.
+pub struct GroupPosition {
+    pub at: (TopicPartition, i64),
+    /// The records above the offset that a share group has finished.
+    pub finished: i64,
+}
+
+impl TopicOffsets {
+    /// Takes the index, the offset and the finished records of each partition. A negative offset
+    /// stands for none.
+    pub fn new(topic: &Arc<str>, rows: impl Iterator<Item = (i32, i64, i64)>) -> Option<Self> {
+        let rows = PackedRows::from_iter(
+            rows.filter(|it| it.1 >= 0)
+                .map(|it| [it.0.into(), it.1, it.2]),
+        );
+        (!rows.is_empty()).then(|| Self {
+            topic: topic.clone(),
+            rows,
+        })
+    }
+
+    pub fn positions(&self) -> impl Iterator<Item = GroupPosition> {
+        self.rows.iter().filter_map(|[index, offset, finished]| {
+            let at = (
+                TopicPartition::new(self.topic.clone(), index.try_into().ok()?),
+                offset,
+            );
+            Some(GroupPosition { at, finished })
+        })
+    }
+}
+
+impl GroupSummary {
+    pub fn positions(&self) -> impl Iterator<Item = GroupPosition> {
+        self.offsets.iter().flat_map(TopicOffsets::positions)
+    }
 }
 
 /// Returns the latest rebalances of a group, newest first, for the console.

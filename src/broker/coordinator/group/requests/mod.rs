@@ -20,8 +20,8 @@ mod streams;
 use std::collections::BTreeMap;
 
 pub use self::admin::{
-    DeleteGroups, DescribeGroups, DescribedGroup, GroupSummary, HasGroup, LateMember, ListGroups,
-    ListRebalances, ListedRebalance, NamedMember,
+    DeleteGroups, DescribeGroups, DescribedGroup, GroupPosition, GroupSummary, HasGroup,
+    LateMember, ListGroups, ListRebalances, ListedRebalance, NamedMember, TopicOffsets,
 };
 pub(crate) use self::admin::{DescribedMember, ListedGroup, SummarizeGroups};
 pub(crate) use self::classic::JoinedMember;
