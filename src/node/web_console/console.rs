@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use serde_json::Value;
 use tokio::sync::Semaphore;
 
 use crate::brokers::{Brokers, Role};
 use crate::calls::{Call, Effect};
 use crate::context::{Context, Shared};
 use crate::controller::{self, Progress};
-use crate::failure::{Answer, Failure};
+use crate::failure::Failure;
 use crate::worker::Worker;
 use barnabas_api::context::NodeServices;
 use barnabas_api::definition::Api;
@@ -124,7 +125,7 @@ async fn execute_on_controller(
     call: &Call,
     body: &[u8],
     needs_login: bool,
-) -> Answer {
+) -> Result<String, Failure> {
     let found = controller::first_broker(&ctx.shared.brokers, &ctx.caller).await;
     // The first broker may have registered since the port admitted the call.
     if !needs_login {
@@ -132,13 +133,15 @@ async fn execute_on_controller(
     }
     let progress = match (found, call.without_brokers) {
         (Ok(progress), _) => progress,
-        (Err(why), Some(answer)) => return Ok(answer(ctx, Failure::from(why).message)),
+        (Err(why), Some(answer)) => return Ok(answer(ctx, Failure::from(why).message).to_string()),
         (Err(why), None) => return Err(why.into()),
     };
     let mut answer = (call.execute)(ctx, body).await?;
     if progress == Progress::Behind {
         // Not among the warnings, which in a read of records name what was left out.
-        answer["behind"] = BROKERS_BEHIND.into();
+        let mut fields: Value = answer.parse().expect("a call returns JSON");
+        fields["behind"] = BROKERS_BEHIND.into();
+        answer = fields.to_string();
     }
     Ok(answer)
 }

@@ -14,6 +14,7 @@ use crate::failure::Failure;
 use crate::registry::{Process, RegistrySearch};
 use crate::samples::{Samples, TimedSample};
 use barnabas_admin::sampling::sample::{BrokerState, Sample};
+use barnabas_admin::sampling::sampler::GroupScope;
 use barnabas_admin::topics::Topic;
 use barnabas_admin::{Admin, Attempts};
 use barnabas_api::console::{Permissions, Task, has_registry};
@@ -80,12 +81,12 @@ impl Context {
         Ok(admin)
     }
 
-    pub(crate) async fn sample(&self) -> Result<Arc<TimedSample>, Failure> {
+    pub(crate) async fn sample(&self, scope: GroupScope) -> Result<Arc<TimedSample>, Failure> {
         let Shared {
             samples, brokers, ..
         } = &*self.shared;
         samples
-            .recent(brokers, &self.caller, self.sees(Resource::Cluster))
+            .recent(brokers, &self.caller, self.sees(Resource::Cluster), scope)
             .await
     }
 
@@ -133,6 +134,10 @@ impl Context {
             if let BrokerState::Unreachable(why) = state {
                 warnings.push(format!("The figures of broker {id} are missing: {why}."));
             }
+        }
+        if sample.omitted_groups > 0 {
+            let text = "Some groups are missing, because this node has too little memory to list all (node.memory.bytes).";
+            warnings.push(text.to_owned());
         }
         if sample.lacks_groups {
             warnings.push(

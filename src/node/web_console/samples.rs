@@ -2,6 +2,7 @@
 //! it, since the ACLs have decided what it contains.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -9,7 +10,7 @@ use parking_lot::Mutex;
 use crate::brokers::{Brokers, Role};
 use crate::failure::Failure;
 use barnabas_admin::sampling::sample::Sample;
-use barnabas_admin::sampling::sampler::{Omissions, Sampler};
+use barnabas_admin::sampling::sampler::{GroupScope, Omissions, Sampler};
 use barnabas_os::clock;
 use barnabas_security::session::Caller;
 
@@ -19,12 +20,23 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The page polls more often than that.
 const UNUSED_MAX: Duration = Duration::from_secs(6);
 const USERS_MAX: usize = 16;
+/// All samples together have one group for each so many bytes of the node's memory. It takes about 800.
+const NODE_BYTES_PER_GROUP: usize = 8 << 10;
 
 pub(crate) struct TimedSample {
     pub(crate) sample: Sample,
     /// The milliseconds since 1970, for the rates on the page.
     pub(crate) time: i64,
     ended: Instant,
+    scope: GroupScope,
+}
+
+impl TimedSample {
+    fn serves(&self, scope: &GroupScope) -> bool {
+        let has_all = self.scope == GroupScope::All && self.sample.omitted_groups == 0;
+        clock::now() - self.ended <= AGE_MAX
+            && (has_all || [&self.scope, &GroupScope::None].contains(&scope))
+    }
 }
 
 struct Entry {
@@ -39,9 +51,15 @@ struct State {
     last: Option<Arc<TimedSample>>,
 }
 
-/// The entry that was used last is the last one.
 #[derive(Default)]
-pub(crate) struct Samples(Mutex<Vec<Entry>>);
+pub(crate) struct Samples {
+    /// The entry that was used last is the last one.
+    entries: Mutex<Vec<Entry>>,
+    /// The most groups that a sample has had.
+    most_groups: AtomicUsize,
+    /// Where all users together would have too many groups, they take turns, and only the last sample is kept.
+    turn: tokio::sync::Mutex<()>,
+}
 
 impl Samples {
     pub(crate) async fn recent(
@@ -49,25 +67,43 @@ impl Samples {
         brokers: &Arc<Brokers>,
         caller: &Caller,
         sees_cluster: bool,
+        scope: GroupScope,
     ) -> Result<Arc<TimedSample>, Failure> {
         let state = self.state_of(brokers, caller, sees_cluster)?;
         let mut state = state.lock().await;
-        state.last.take_if(|it| clock::now() - it.ended > AGE_MAX);
+        state.last.take_if(|it| !it.serves(&scope));
         if let Some(last) = &state.last {
             return Ok(last.clone());
         }
+        let groups_max = brokers.node()?.budgets.node_bytes / NODE_BYTES_PER_GROUP;
+        let _turn = self.make_room(groups_max).await;
         let time = clock::wall_ms();
-        let sample = Box::pin(state.sampler.sample()).await;
+        let sample = Box::pin(state.sampler.sample_of(&scope, groups_max)).await;
         let sample = Arc::new(TimedSample {
             sample: sample.map_err(Failure::unavailable)?,
             time,
             ended: clock::now(),
+            scope,
         });
+        (self.most_groups).fetch_max(sample.sample.listed_groups.len(), Ordering::Relaxed);
         // Only the broker behind the bootstrap address is checked for the newest metadata.
         if matches!(brokers.role, Role::Controller(_)) && state.sampler.has_left_bootstrap() {
             self.forget(caller);
         }
         Ok(state.last.insert(sample).clone())
+    }
+
+    async fn make_room(&self, groups_max: usize) -> Option<tokio::sync::MutexGuard<'_, ()>> {
+        if self.most_groups.load(Ordering::Relaxed) * self.entries.lock().len() <= groups_max {
+            return None;
+        }
+        let turn = self.turn.lock().await;
+        for entry in self.entries.lock().iter() {
+            if let Ok(mut state) = entry.state.try_lock() {
+                state.last = None;
+            }
+        }
+        Some(turn)
     }
 
     fn state_of(
@@ -76,7 +112,7 @@ impl Samples {
         caller: &Caller,
         sees_cluster: bool,
     ) -> Result<Arc<tokio::sync::Mutex<State>>, Failure> {
-        let mut entries = self.0.lock();
+        let mut entries = self.entries.lock();
         entries.retain(|it| it.caller != *caller || it.sees_cluster == sees_cluster);
         let state = match entries.iter().position(|it| it.caller == *caller) {
             Some(index) => entries.remove(index).state,
@@ -111,12 +147,12 @@ impl Samples {
 
     /// Lets the next list show a change that this user has made.
     pub(crate) fn forget(&self, caller: &Caller) {
-        self.0.lock().retain(|it| it.caller != *caller);
+        self.entries.lock().retain(|it| it.caller != *caller);
     }
 
     /// Frees the samples of users who no longer look, and returns whether any are left.
     pub(crate) fn sweep(&self) -> bool {
-        let mut entries = self.0.lock();
+        let mut entries = self.entries.lock();
         entries.retain(|it| clock::now() - it.used < UNUSED_MAX);
         !entries.is_empty()
     }

@@ -54,3 +54,19 @@ impl TryFrom<String> for Base64 {
         bytes.map_err(|_| "bytes must be in Base64")
     }
 }
+
+/// The text of an object that has fields, with a list as one more. As values, all its rows together would
+/// take ten times the memory.
+pub(crate) fn with_list(
+    object: &serde_json::Value,
+    name: &str,
+    rows: impl Iterator<Item = serde_json::Value>,
+) -> String {
+    let mut text = object.to_string();
+    text.pop();
+    text += &format!(",\"{name}\":[");
+    for (index, row) in rows.enumerate() {
+        text.extend([if index == 0 { "" } else { "," }, &row.to_string()]);
+    }
+    text + "]}"
+}

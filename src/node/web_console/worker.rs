@@ -9,7 +9,8 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::failure::{Answer, Failure};
+use crate::calls::JsonFuture;
+use crate::failure::Failure;
 use barnabas_base::logging::error;
 use barnabas_os::clock;
 use barnabas_os::tasks::Tasks;
@@ -43,10 +44,10 @@ impl Worker {
     }
 
     /// Returns the answer as JSON.
-    pub(crate) async fn run(&self, call: BoxFuture<'static, Answer>) -> Result<String, Failure> {
+    pub(crate) async fn run(&self, call: JsonFuture<'static>) -> Result<String, Failure> {
         let (mut result, answer) = oneshot::channel();
         let job = async move {
-            let call = AssertUnwindSafe(call.map(|it| Ok(it?.to_string()))).catch_unwind();
+            let call = AssertUnwindSafe(call).catch_unwind();
             let ended = tokio::select! {
                 biased;
                 () = result.closed() => return,

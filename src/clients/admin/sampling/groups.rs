@@ -1,29 +1,42 @@
-//! The requests to each broker for the groups that it coordinates and for their offsets: two, and a
-//! third if it has share groups.
+//! The requests to each broker for the groups that it coordinates and for their offsets. Very many offsets
+//! are read in pieces, since a response takes fifty times the memory of what is kept of it.
 
-use std::collections::BTreeMap;
 use std::time::Instant;
 
 use super::gaps::Subject;
 use super::link::{Client, Query};
 use super::sample::{Group, GroupKind, Position, Sample};
+use super::sampler::GroupScope;
 use crate::group_offsets::NextOffset;
 use crate::groups::ListedGroup;
 use crate::share_offsets::ShareOffset;
 use crate::{Outcome, Results};
 use barnabas_client::{ClientError, Target};
 use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::subscription::PROTOCOL_TYPE;
 
-pub(super) struct GroupsQuery;
+/// The groups in the first request for offsets, which shows how many each has.
+const FIRST_PIECE_GROUPS: usize = 64;
+/// The next groups may be much larger than the last.
+const PIECE_GROUPS_MAX: usize = 256;
+const PIECE_OFFSETS: usize = 10_000;
+
+/// The default reads no offsets, and keeps nothing.
+#[derive(Default)]
+pub(super) struct GroupsQuery {
+    pub(super) scope: GroupScope,
+    pub(super) groups_max: usize,
+}
 
 /// The responses of one broker.
 pub(super) struct Groups {
     /// Whether the broker has listed all its groups.
     listing: Outcome,
     listed: Vec<ListedGroup>,
-    groups: Vec<(ListedGroup, GroupKind, Outcome<Results<Position>>)>,
-    read_at: Instant,
+    omitted: usize,
+    /// With the errors in place of offsets.
+    groups: Vec<(String, Group, Vec<ErrorCode>)>,
 }
 
 impl Query for GroupsQuery {
@@ -31,41 +44,95 @@ impl Query for GroupsQuery {
 
     async fn ask(&self, client: &mut Client) -> Result<Groups, ClientError> {
         let read_at = clock::now();
-        let (listed, listing) = client.list_groups_at(Target::Any).await?;
-        let (mut shares, mut others) = (Vec::new(), Vec::new());
-        for group in listed.iter().cloned() {
-            match kind_of(&group) {
-                Some(kind @ GroupKind::Share) => shares.push((group, kind)),
-                Some(kind @ (GroupKind::Consumer | GroupKind::Streams)) => {
-                    others.push((group, kind))
+        let (mut listed, listing) = client.list_groups_at(Target::Any).await?;
+        let omitted = listed.len().saturating_sub(self.groups_max);
+        if omitted > 0 {
+            listed.sort_by_key(|it| (!self.scope.has(&it.id), it.state == "Empty"));
+            listed.truncate(self.groups_max);
+            listed.shrink_to_fit();
+        }
+        let wanted = listed.iter().filter(|it| self.scope.has(&it.id));
+        let (shares, others): (Vec<_>, Vec<_>) = wanted
+            .filter_map(|it| Some((it, kind_of(it)?)))
+            .partition(|it| it.1 == GroupKind::Share);
+        let mut groups = Vec::with_capacity(shares.len() + others.len());
+        for mut rest in [&others[..], &shares] {
+            let mut count = FIRST_PIECE_GROUPS;
+            while !rest.is_empty() {
+                let piece;
+                (piece, rest) = rest.split_at(count.min(rest.len()));
+                let found = read_positions(client, piece).await?;
+                let offsets: usize = found.iter().flatten().map(Results::len).sum();
+                count = (count * PIECE_OFFSETS / offsets.max(1)).clamp(1, PIECE_GROUPS_MAX);
+                for (group, positions) in piece.iter().zip(found) {
+                    groups.push(pack(*group, positions, read_at));
                 }
-                None => {}
             }
-        }
-        let committed = client
-            .committed_offsets_at(Target::Any, &ids(&others))
-            .await?;
-        let starts = client.share_offsets_at(Target::Any, &ids(&shares)).await?;
-        let mut groups = Vec::new();
-        for ((group, kind), offsets) in others.into_iter().zip(committed) {
-            let position = |index, it: NextOffset| Position::new(index, Some(it.offset));
-            groups.push((group, kind, offsets.map(|it| positions(it, position))));
-        }
-        for ((group, kind), offsets) in shares.into_iter().zip(starts) {
-            let position = |index, it: ShareOffset| Position {
-                index,
-                offset: it.start,
-                unfinished: it.lag,
-            };
-            groups.push((group, kind, offsets.map(|it| positions(it, position))));
         }
         Ok(Groups {
             listing,
             listed,
+            omitted,
             groups,
-            read_at,
         })
     }
+}
+
+/// The groups are all share groups, or none is.
+async fn read_positions(
+    client: &mut Client,
+    groups: &[(&ListedGroup, GroupKind)],
+) -> Result<Vec<Outcome<Results<Position>>>, ClientError> {
+    let ids = Vec::from_iter(groups.iter().map(|it| it.0.id.as_str()));
+    if groups[0].1 == GroupKind::Share {
+        let position = |index, it: ShareOffset| Position {
+            index,
+            offset: it.start,
+            unfinished: it.lag,
+        };
+        let starts = client.share_offsets_at(Target::Any, &ids).await?;
+        return Ok(starts
+            .into_iter()
+            .map(|it| Ok(positions(it?, position)))
+            .collect());
+    }
+    let position = |index, it: NextOffset| Position::new(index, Some(it.offset));
+    let committed = client.committed_offsets_at(Target::Any, &ids).await?;
+    Ok(committed
+        .into_iter()
+        .map(|it| Ok(positions(it?, position)))
+        .collect())
+}
+
+fn pack(
+    (listed, kind): (&ListedGroup, GroupKind),
+    positions: Outcome<Results<Position>>,
+    read_at: Instant,
+) -> (String, Group, Vec<ErrorCode>) {
+    let mut errors = Vec::new();
+    let positions = positions.map_err(|refusal| errors.push(refusal.code)).ok();
+    let committed = positions.map(|positions| {
+        let rows = Vec::from_iter(positions.into_iter().map(|((topic, index), position)| {
+            let position = position.map_err(|refusal| errors.push(refusal.code));
+            (
+                topic,
+                position.unwrap_or_else(|()| Position::new(index, None)),
+            )
+        }));
+        let topics = rows.chunk_by(|a, b| a.0 == b.0);
+        let mut topics =
+            Vec::from_iter(topics.map(|it| (it[0].0.clone(), it.iter().map(|it| it.1).collect())));
+        topics.shrink_to_fit();
+        topics
+    });
+    errors.dedup();
+    let group = Group {
+        kind,
+        state: listed.state.clone(),
+        committed,
+        read_at,
+    };
+    (listed.id.clone(), group, errors)
 }
 
 /// `None` for a group without offsets, such as one of Kafka Connect.
@@ -77,10 +144,6 @@ fn kind_of(group: &ListedGroup) -> Option<GroupKind> {
         "streams" => Some(GroupKind::Streams),
         _ => None,
     }
-}
-
-fn ids(groups: &[(ListedGroup, GroupKind)]) -> Vec<&str> {
-    groups.iter().map(|(group, _)| group.id.as_str()).collect()
 }
 
 fn positions<T>(offsets: Results<T>, position: fn(i32, T) -> Position) -> Results<Position> {
@@ -100,34 +163,14 @@ impl Groups {
         for listed in self.listed {
             sample.listed_groups.insert(listed.id.clone(), listed);
         }
-        for (listed, kind, positions) in self.groups {
-            let positions = positions.map_err(|refusal| {
-                sample
-                    .gaps
-                    .add_error(Subject::Lag, refusal.code, &listed.id);
-            });
-            let committed = positions.ok().map(|positions| {
-                let mut topics: BTreeMap<String, Vec<Position>> = BTreeMap::new();
-                for ((topic, index), position) in positions {
-                    let position = position.unwrap_or_else(|refusal| {
-                        sample
-                            .gaps
-                            .add_error(Subject::Lag, refusal.code, &listed.id);
-                        Position::new(index, None)
-                    });
-                    topics.entry(topic).or_default().push(position);
-                }
-                topics
-            });
+        sample.omitted_groups += self.omitted;
+        for (id, group, errors) in self.groups {
+            for code in errors {
+                sample.gaps.add_error(Subject::Lag, code, &id);
+            }
             // Two brokers may list a group while its coordinator moves.
-            let group = sample.groups.entry(listed.id).or_insert(Group {
-                kind,
-                state: listed.state,
-                committed: None,
-                read_at: self.read_at,
-            });
-            if committed.is_some() {
-                group.committed = committed;
+            if group.committed.is_some() || !sample.groups.contains_key(&id) {
+                sample.groups.insert(id, group);
             }
         }
     }
@@ -137,7 +180,6 @@ impl Groups {
 mod tests {
     use super::super::testkit::Story;
     use super::*;
-    use barnabas_protocol::error::ErrorCode;
 
     /// The lag of a share group in two partitions of 100 records.
     fn lag(positions: [Outcome<(Option<i64>, Option<i64>)>; 2]) -> String {
@@ -163,8 +205,12 @@ mod tests {
         let groups = Groups {
             listing: Ok(()),
             listed: Vec::new(),
-            groups: vec![(listed, GroupKind::Share, Ok(positions.collect()))],
-            read_at: clock::now(),
+            groups: vec![pack(
+                (&listed, GroupKind::Share),
+                Ok(positions.collect()),
+                clock::now(),
+            )],
+            omitted: 0,
         };
         let mut sample = story.sample();
         groups.add_to(&mut sample, 1);

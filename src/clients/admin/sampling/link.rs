@@ -181,7 +181,11 @@ mod tests {
         let mut link = Link::new(("127.0.0.1".to_owned(), frozen.local_addr().unwrap().port()));
         for round in 0..6 {
             let started = clock::now();
-            let reason = link.ask(&connector, GroupsQuery).await.err().unwrap();
+            let reason = link
+                .ask(&connector, GroupsQuery::default())
+                .await
+                .err()
+                .unwrap();
             assert!(reason.ends_with("did not respond in time"), "{reason}");
             assert_eq!(clock::now() > started, round == 0);
             clock::sleep(Duration::from_secs(2)).await;

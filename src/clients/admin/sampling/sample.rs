@@ -8,6 +8,7 @@ use uuid::Uuid;
 use super::figure::Figure;
 use super::gaps::Gaps;
 use crate::groups::ListedGroup;
+use barnabas_base::PackedRows;
 
 /// The state of a cluster. Names are as clients have chosen them, and not safe to print.
 #[derive(Clone, Debug, Default)]
@@ -31,6 +32,8 @@ pub struct Sample {
     pub listed_groups: BTreeMap<String, ListedGroup>,
     /// Whether a coordinator has not listed its groups.
     pub lacks_groups: bool,
+    /// The number of groups beyond the limit of the sampler.
+    pub omitted_groups: usize,
     pub disks: Vec<Disk>,
     pub gaps: Gaps,
 }
@@ -98,9 +101,45 @@ pub struct Offsets {
 pub struct Group {
     pub kind: GroupKind,
     pub state: String,
-    /// The partitions of each topic in which the group has a position.
-    pub committed: Option<BTreeMap<String, Vec<Position>>>,
+    /// The partitions of each topic in which the group has a position, sorted by topic.
+    pub committed: Option<Vec<(String, Positions)>>,
     pub read_at: Instant,
+}
+
+impl Group {
+    pub fn positions_in(&self, topic: &str) -> Option<&Positions> {
+        let topics = self.committed.as_ref()?;
+        Some(&topics[topics.binary_search_by_key(&topic, |it| &it.0).ok()?].1)
+    }
+}
+
+/// The positions of a group in one topic. They are packed, since a cluster can have millions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Positions(PackedRows<3>);
+
+impl Positions {
+    const UNKNOWN: i64 = i64::MIN;
+
+    pub fn iter(&self) -> impl Iterator<Item = Position> {
+        self.0.iter().filter_map(|[index, offset, unfinished]| {
+            let [offset, unfinished] =
+                [offset, unfinished].map(|it| (it != Self::UNKNOWN).then_some(it));
+            Some(Position {
+                index: index.try_into().ok()?,
+                offset,
+                unfinished,
+            })
+        })
+    }
+}
+
+impl FromIterator<Position> for Positions {
+    fn from_iter<I: IntoIterator<Item = Position>>(positions: I) -> Self {
+        let row = |it: Position| {
+            [Some(it.index.into()), it.offset, it.unfinished].map(|it| it.unwrap_or(Self::UNKNOWN))
+        };
+        Self(positions.into_iter().map(row).collect())
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,4 +1,5 @@
-//! Takes samples of a cluster. The number of requests depends only on the number of brokers.
+//! Takes samples of a cluster. Apart from very many offsets, the number of requests depends only on the
+//! number of brokers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +23,25 @@ pub struct Omissions {
     /// Sizes and reassignments, which need Describe on the cluster.
     pub cluster: bool,
     pub topic_options: bool,
+}
+
+/// The groups whose offsets a sample has.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum GroupScope {
+    #[default]
+    None,
+    One(String),
+    All,
+}
+
+impl GroupScope {
+    pub(super) fn has(&self, group: &str) -> bool {
+        match self {
+            Self::None => false,
+            Self::One(id) => id == group,
+            Self::All => true,
+        }
+    }
 }
 
 pub struct Sampler {
@@ -70,17 +90,30 @@ impl Sampler {
 
     /// Takes a sample. Fails, with a printable reason, only if no broker describes the cluster.
     pub async fn sample(&mut self) -> Result<Sample, String> {
+        self.sample_of(&GroupScope::All, usize::MAX).await
+    }
+
+    /// The same with fewer offsets, and at most so many groups. Those without members are omitted first.
+    pub async fn sample_of(
+        &mut self,
+        scope: &GroupScope,
+        groups_max: usize,
+    ) -> Result<Sample, String> {
         let layout = Box::pin(self.read_layout()).await;
         let (source, mut sample) = layout.map_err(|error| printable(&error.to_string()))?;
         self.forwarding.take_if(|link| *link.address() != source);
         let forwarding = self.forwarding.get_or_insert_with(|| Link::new(source));
         let (connector, omits_cluster) = (&self.connector, self.omissions.cluster);
         let mut queries = LogsQuery::by_leader(&sample);
+        let groups_max = groups_max.div_ceil(self.brokers.len().max(1));
         let answers = self.brokers.iter_mut().map(|(id, links)| {
             let mut query = queries.remove(id).unwrap_or_default();
             query.omits_sizes = omits_cluster;
             let logs = links.logs.ask(connector, query);
-            let groups = links.groups.ask(connector, GroupsQuery);
+            let scope = scope.clone();
+            let groups = links
+                .groups
+                .ask(connector, GroupsQuery { scope, groups_max });
             Box::pin(async move { (*id, join(logs, groups).await) })
         });
         let reassignments = Box::pin(async {
@@ -215,7 +248,9 @@ impl Sampler {
             links
                 .logs
                 .fail(&self.connector, LogsQuery::default(), error);
-            links.groups.fail(&self.connector, GroupsQuery, error);
+            links
+                .groups
+                .fail(&self.connector, GroupsQuery::default(), error);
         }
     }
 }

@@ -89,7 +89,13 @@ impl Story {
         let group = Group {
             kind: GroupKind::Consumer,
             state: "Stable".to_owned(),
-            committed: Some([(topic.to_owned(), vec![Position::new(index, Some(offset))])].into()),
+            committed: Some(
+                [(
+                    topic.to_owned(),
+                    [Position::new(index, Some(offset))].into_iter().collect(),
+                )]
+                .into(),
+            ),
             read_at: self.now,
         };
         self.cluster.groups.insert(name.to_owned(), group);

@@ -188,12 +188,11 @@ fn deleted_records_and_abandoned_groups_are_no_backlog() {
     });
     let mut abandoned = observation.later.groups["billing"].clone();
     abandoned.state = "Empty".to_owned();
-    for offsets in abandoned
-        .committed
-        .iter_mut()
-        .flat_map(|it| it.values_mut())
-    {
-        offsets.insert(0, Position::new(0, Some(0)));
+    for (_, offsets) in abandoned.committed.iter_mut().flatten() {
+        *offsets = [Position::new(0, Some(0))]
+            .into_iter()
+            .chain(offsets.iter())
+            .collect();
     }
     for sample in [&mut observation.earlier, &mut observation.later] {
         sample.groups.insert("old".to_owned(), abandoned.clone());

@@ -133,7 +133,7 @@ impl Observation {
     /// Whether a group with offsets for a topic has members, or has committed in the meantime.
     fn is_reading(&self, group: &str, topic: &str) -> bool {
         let [earlier, later] = [&self.earlier, &self.later]
-            .map(|sample| sample.groups.get(group)?.committed.as_ref()?.get(topic));
+            .map(|sample| sample.groups.get(group)?.positions_in(topic));
         self.later.groups[group].state != "Empty" || earlier != later
     }
 

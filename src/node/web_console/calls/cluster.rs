@@ -8,6 +8,7 @@ use crate::context::Context;
 use crate::failure::Answer;
 use crate::values::Nothing;
 use barnabas_admin::sampling::sample::{BrokerState, Partition, Sample};
+use barnabas_admin::sampling::sampler::GroupScope;
 use barnabas_base::NodeId;
 use barnabas_config::listeners::HttpAddress;
 use barnabas_os::clock;
@@ -16,7 +17,7 @@ use barnabas_security::acl::Resource;
 const TROUBLED_MAX: usize = 200;
 
 pub(super) async fn describe(ctx: &Context, _: Nothing) -> Answer {
-    let timed = ctx.sample().await?;
+    let timed = ctx.sample(GroupScope::None).await?;
     let warnings = ctx.warnings_with_sizes(&timed.sample);
     Ok(to_json(ctx, &timed.sample, timed.time, warnings))
 }
@@ -108,7 +109,7 @@ fn to_json(ctx: &Context, sample: &Sample, time: i64, warnings: Vec<String>) -> 
         "hasController": controller.is_some(),
         "topics": topics,
         "partitions": partitions,
-        "groups": Some(groups.count()).filter(|_| !sample.lacks_groups),
+        "groups": Some(groups.count()).filter(|_| !sample.lacks_groups && sample.omitted_groups == 0),
         "brokers": Value::from_iter(brokers),
         "offline": offline.len(),
         "underReplicated": behind.len(),

@@ -7,10 +7,11 @@ use serde_json::{Value, json};
 
 use crate::context::Context;
 use crate::failure::{Answer, Failure};
-use crate::values::{Exact, Nothing};
+use crate::values::{Exact, Nothing, with_list};
 use barnabas_admin::groups::{Group, ListedGroup};
 use barnabas_admin::sampling::figure::Figure;
-use barnabas_admin::sampling::sample::{Position, Sample};
+use barnabas_admin::sampling::sample::{Positions, Sample};
+use barnabas_admin::sampling::sampler::GroupScope;
 use barnabas_admin::{Admin, Attempts};
 use barnabas_api::console::Task;
 use barnabas_base::NodeId;
@@ -26,33 +27,32 @@ pub(super) struct Named {
     id: String,
 }
 
-pub(super) async fn list(ctx: &Context, _: Nothing) -> Answer {
-    let timed = ctx.sample().await?;
-    let (sample, mut rows) = (&timed.sample, Vec::new());
-    for listed in sample.listed_groups.values() {
-        if ctx.sees(Resource::Group(&listed.id)) {
-            let mut row = summary(sample, listed, &|it| ctx.sees(Resource::Topic(it)));
-            row["topics"] = topics_of(ctx, sample, &listed.id).count().into();
-            rows.push(row);
-        }
-    }
-    let mut answer = json!({"time": timed.time, "warnings": ctx.warnings(sample)});
-    answer["groups"] = rows.into();
-    Ok(answer)
+pub(super) async fn list(ctx: &Context, _: Nothing) -> Result<String, Failure> {
+    let timed = ctx.sample(GroupScope::All).await?;
+    let sample = &timed.sample;
+    let visible = sample
+        .listed_groups
+        .values()
+        .filter(|it| ctx.sees(Resource::Group(&it.id)));
+    let rows = visible.map(|listed| {
+        let mut row = summary(sample, listed, &|it| ctx.sees(Resource::Topic(it)));
+        row["topics"] = topics_of(ctx, sample, &listed.id).count().into();
+        row
+    });
+    let answer = json!({"time": timed.time, "warnings": ctx.warnings(sample)});
+    Ok(with_list(&answer, "groups", rows))
 }
 
 /// The groups that have offsets in a topic, with their lag in it.
-pub(super) fn of_topic(ctx: &Context, sample: &Sample, topic: &str) -> Value {
-    let groups = sample.listed_groups.values().filter(|listed| {
-        let offsets = sample
+pub(super) fn of_topic(ctx: &Context, sample: &Sample, topic: &str) -> impl Iterator<Item = Value> {
+    let groups = sample.listed_groups.values().filter(move |listed| {
+        let positions = sample
             .groups
             .get(&listed.id)
-            .and_then(|it| it.committed.as_ref());
-        offsets.is_some_and(|it| it.contains_key(topic)) && ctx.sees(Resource::Group(&listed.id))
+            .and_then(|it| it.positions_in(topic));
+        positions.is_some() && ctx.sees(Resource::Group(&listed.id))
     });
-    groups
-        .map(|it| summary(sample, it, &|name| name == topic))
-        .collect()
+    groups.map(move |it| summary(sample, it, &|name| name == topic))
 }
 
 fn summary(sample: &Sample, listed: &ListedGroup, counts: &dyn Fn(&str) -> bool) -> Value {
@@ -76,22 +76,23 @@ fn topics_of<'a>(
     ctx: &Context,
     sample: &'a Sample,
     id: &str,
-) -> impl Iterator<Item = (&'a String, &'a Vec<Position>)> {
+) -> impl Iterator<Item = &'a (String, Positions)> {
     let offsets = sample.groups.get(id).and_then(|it| it.committed.as_ref());
     let topics = offsets.into_iter().flatten();
-    topics.filter(|it| sample.topics.contains_key(it.0) && ctx.sees(Resource::Topic(it.0)))
+    topics.filter(|it| sample.topics.contains_key(&it.0) && ctx.sees(Resource::Topic(&it.0)))
 }
 
 pub(super) async fn describe(ctx: &Context, Named { id }: Named) -> Answer {
     if !ctx.sees(Resource::Group(&id)) {
         return Err(ErrorCode::GroupAuthorizationFailed.into());
     }
-    let (mut timed, mut admin) = (ctx.sample().await?, ctx.reader().await?);
+    let scope = GroupScope::One(id.clone());
+    let (mut timed, mut admin) = (ctx.sample(scope.clone()).await?, ctx.reader().await?);
     if !timed.sample.listed_groups.contains_key(&id) {
         // The group may be newer than the sample.
         find(ctx, &mut admin, &id).await?;
         ctx.shared.samples.forget(&ctx.caller);
-        timed = ctx.sample().await?;
+        timed = ctx.sample(scope).await?;
     }
     let (sample, mut warnings) = (&timed.sample, ctx.warnings(&timed.sample));
     let listed = sample.listed_groups.get(&id).ok_or_else(missing)?;
@@ -131,7 +132,7 @@ fn partitions(ctx: &Context, sample: &Sample, id: &str) -> Value {
     }
     let mut rows = Vec::new();
     for (topic, positions) in topics_of(ctx, sample, id) {
-        for it in positions {
+        for it in positions.iter() {
             let partition = sample.topics[topic].partitions.get(&it.index);
             let offsets = partition.and_then(|it| it.offsets);
             rows.push(json!({

@@ -28,7 +28,7 @@ use futures_util::future::BoxFuture;
 use serde_json::Value;
 
 use crate::context::Context;
-use crate::failure::Answer;
+use crate::failure::Failure;
 use crate::values::parse;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -37,12 +37,15 @@ pub(crate) enum Effect {
     Changes,
 }
 
+/// The execution of a call, which returns the text of its answer.
+pub(crate) type JsonFuture<'a> = BoxFuture<'a, Result<String, Failure>>;
+
 pub(crate) struct Call {
     pub(crate) name: &'static str,
     pub(crate) effect: Effect,
     /// The permissions, which Kafka's messages do not name.
     pub(crate) needs: &'static str,
-    pub(crate) execute: for<'a> fn(&'a Context, &'a [u8]) -> BoxFuture<'a, Answer>,
+    pub(crate) execute: for<'a> fn(&'a Context, &'a [u8]) -> JsonFuture<'a>,
     /// The answer of a controller that reaches no broker, given the reason.
     pub(crate) without_brokers: Option<fn(&Context, String) -> Value>,
 }
@@ -53,7 +56,7 @@ macro_rules! calls {
             name: $name,
             effect: Effect::$effect,
             needs: $needs,
-            execute: |ctx, body| Box::pin(async move { $handler(ctx, parse(body)?).await }),
+            execute: |ctx, body| Box::pin(async move { Ok($handler(ctx, parse(body)?).await?.to_string()) }),
             without_brokers: calls!(@option $($fallback)?),
         }),*];
     };

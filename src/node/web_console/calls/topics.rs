@@ -9,9 +9,10 @@ use super::cluster::{broker, is_under_replicated};
 use super::groups;
 use crate::context::{Context, describe_topic, missing_topic};
 use crate::failure::{Answer, Failure};
-use crate::values::{Exact, Nothing};
+use crate::values::{Exact, Nothing, with_list};
 use barnabas_admin::configs::{self, Entry, Keys, own_source};
 use barnabas_admin::sampling::sample::{Offsets, Topic};
+use barnabas_admin::sampling::sampler::GroupScope;
 use barnabas_api::console::Task;
 use barnabas_base::Uuid;
 use barnabas_protocol::error::ErrorCode;
@@ -38,17 +39,19 @@ struct Row<'a> {
     under_replicated: usize,
 }
 
-pub(super) async fn list(ctx: &Context, _: Nothing) -> Answer {
-    let timed = ctx.sample().await?;
-    let mut rows = Vec::new();
-    for (name, topic) in &timed.sample.topics {
-        if ctx.sees(Resource::Topic(name)) {
-            rows.push(row(name, topic));
-        }
-    }
-    Ok(
-        json!({"time": timed.time, "warnings": ctx.warnings_with_sizes(&timed.sample), "topics": rows}),
-    )
+pub(super) async fn list(ctx: &Context, _: Nothing) -> Result<String, Failure> {
+    let timed = ctx.sample(GroupScope::None).await?;
+    let visible = timed
+        .sample
+        .topics
+        .iter()
+        .filter(|it| ctx.sees(Resource::Topic(it.0)));
+    let answer = json!({"time": timed.time, "warnings": ctx.warnings_with_sizes(&timed.sample)});
+    Ok(with_list(
+        &answer,
+        "topics",
+        visible.map(|(name, topic)| json!(row(name, topic))),
+    ))
 }
 
 fn row<'a>(name: &'a str, topic: &Topic) -> Row<'a> {
@@ -69,16 +72,16 @@ fn row<'a>(name: &'a str, topic: &Topic) -> Row<'a> {
     }
 }
 
-pub(super) async fn describe(ctx: &Context, Named { name }: Named) -> Answer {
+pub(super) async fn describe(ctx: &Context, Named { name }: Named) -> Result<String, Failure> {
     if !ctx.sees(Resource::Topic(&name)) {
         return Err(ErrorCode::TopicAuthorizationFailed.into());
     }
-    let mut timed = ctx.sample().await?;
+    let mut timed = ctx.sample(GroupScope::All).await?;
     if !timed.sample.topics.contains_key(&name) {
         // The topic may be newer than the sample.
         describe_topic(&mut ctx.reader().await?, &name).await?;
         ctx.shared.samples.forget(&ctx.caller);
-        timed = ctx.sample().await?;
+        timed = ctx.sample(GroupScope::All).await?;
     }
     let (sample, mut warnings) = (&timed.sample, ctx.warnings_with_sizes(&timed.sample));
     let topic = sample.topics.get(&name).ok_or_else(missing_topic)?;
@@ -105,7 +108,7 @@ pub(super) async fn describe(ctx: &Context, Named { name }: Named) -> Answer {
             "remoteBytes": remote_bytes.get(&Some((*index).into())),
         })
     });
-    Ok(json!({
+    let answer = json!({
         "time": timed.time,
         "warnings": warnings,
         "name": name,
@@ -116,8 +119,12 @@ pub(super) async fn describe(ctx: &Context, Named { name }: Named) -> Answer {
         "tiered": is_tiered,
         "brokers": Value::from_iter(sample.brokers.keys().map(|id| broker(sample, *id))),
         "partitions": Value::from_iter(partitions),
-        "groups": groups::of_topic(ctx, sample, &name),
-    }))
+    });
+    Ok(with_list(
+        &answer,
+        "groups",
+        groups::of_topic(ctx, sample, &name),
+    ))
 }
 
 /// The values of `cleanup.policy` and `remote.storage.enable`, which are empty if they are unknown.
