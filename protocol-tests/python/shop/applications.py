@@ -18,7 +18,7 @@ from confluent_kafka import AcknowledgeType, Consumer, KafkaError, Producer, Sha
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 
 INTERVAL_SECONDS = 0.2
-ORDERS_OF_A_SCHEMA = 10
+ORDERS_OF_A_SCHEMA = int(os.environ.get("PROTOCOL_TESTS_ORDERS_OF_A_SCHEMA", "10"))
 DEADLOCK_SECONDS = 20
 FLUSH_SECONDS = 10
 # src/shop/checker.rs has the same number.

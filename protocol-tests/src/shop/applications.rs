@@ -122,6 +122,15 @@ fn start_programs(machines: &Machines, earlier_starts: u64) -> [(RunningProgram,
     programs.map(|program| (program, 0))
 }
 
+pub(super) fn start_churn(machines: &Machines) -> RunningProgram {
+    let [brokers, registries, authority] = &settings(machines, &FIRST_NODES);
+    start_python_script_at(
+        "shop/churn.py",
+        brokers,
+        &[registries, authority, &machines.administrator()],
+    )
+}
+
 /// Reads all records, and the registered schemas at every broker.
 pub(super) fn audit(machines: &Machines, journal: &Journal) -> String {
     let [brokers, registries, authority] = &settings(machines, &machines.cluster.running_brokers());

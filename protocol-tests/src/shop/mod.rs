@@ -19,6 +19,7 @@ mod applications;
 mod checker;
 mod journal;
 mod services;
+pub mod soak;
 mod steps;
 
 use std::path::Path;
@@ -63,6 +64,8 @@ pub struct Opening<'a> {
     pub is_unsecured: bool,
     /// Another binary than the tested one.
     pub binary: Option<&'a Path>,
+    /// Further lines for the options of all nodes.
+    pub options: &'a str,
 }
 
 /// A running shop. Its fields are dropped in this order, so nothing outlives what it uses.
@@ -83,6 +86,7 @@ impl Shop {
         let mut machines = Machines::new(MACHINES);
         machines.has_pauses = true;
         machines.add_options(OPTIONS);
+        machines.add_options(opening.options);
         machines.add_options(&format!(
             "remote.log.storage.s3.endpoint=http://{}\n{}={}\n{}={}\n",
             store.address(),
@@ -126,6 +130,7 @@ impl Shop {
         let opening = Opening {
             is_unsecured: names.contains(&steps::SECURE),
             binary: previous.as_deref().filter(|_| is_upgraded).map(Path::new),
+            options: "",
         };
         let mut shop = Self::open(opening)?;
         steps.into_iter().for_each(|step| shop.take(step));

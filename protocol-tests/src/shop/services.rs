@@ -16,13 +16,7 @@ pub(super) struct Services {
 impl Services {
     /// `remote_before` is the result of [`remote_orders`] after the step.
     pub(super) fn check(&mut self, machines: &Machines, remote_before: u64) {
-        for id in machines.running() {
-            let metrics = http::get(&machines.address(id, 9404), "/metrics").expect("metrics");
-            assert!(metrics.body.contains("\nkafka_"), "{}", metrics.body);
-        }
-        for id in machines.cluster.running_brokers() {
-            check_console(machines, id);
-        }
+        check_monitoring(machines);
         check_tiering(machines, remote_before);
         if machines.is_secured() {
             self.check_rights(machines);
@@ -36,6 +30,16 @@ impl Services {
         rights.sort();
         assert!(listed.contains("producer_byte_rate"), "{listed}");
         assert_eq!(self.rights.get_or_insert_with(|| rights.clone()), &rights);
+    }
+}
+
+pub(super) fn check_monitoring(machines: &Machines) {
+    for id in machines.running() {
+        let metrics = http::get(&machines.address(id, 9404), "/metrics").expect("metrics");
+        assert!(metrics.body.contains("\nkafka_"), "{}", metrics.body);
+    }
+    for id in machines.cluster.running_brokers() {
+        check_console(machines, id);
     }
 }
 
