@@ -77,7 +77,7 @@ pub struct Broker {
     /// Another binary than [`binary`].
     pub(crate) binary: Option<PathBuf>,
     /// Other options of Apache Kafka's virtual machine than those for a quick start.
-    pub(crate) java_options: Option<&'static [&'static str]>,
+    pub java_options: Option<&'static [&'static str]>,
     /// It is dropped before the directory, in which it would create files again.
     process: Option<RunningProgram>,
     directory: TempDir,

@@ -503,6 +503,15 @@ pub fn commit_request(group: &str, topic: &str, offset: i64) -> OffsetCommitRequ
         .with_topics(vec![topic])
 }
 
+/// Commits the offset 1 for the first partitions of a topic.
+pub fn commit_partitions(group: &str, topic: &str, count: i32) -> OffsetCommitRequest {
+    let mut request = commit_request(group, topic, 1);
+    let one = request.topics[0].partitions.remove(0);
+    (request.topics[0].partitions)
+        .extend((0..count).map(|it| one.clone().with_partition_index(it)));
+    request
+}
+
 pub fn metadata(topic: &str) -> MetadataRequest {
     let topic = MetadataRequestTopic::default().with_name(Some(topic_name(topic)));
     MetadataRequest::default()

@@ -15,7 +15,7 @@ use protocol_tests::log_dirs::{
 };
 use protocol_tests::metrics::{MetricsEndpoint, commit};
 use protocol_tests::slow_disk::HeldCalls;
-use protocol_tests::tools::kcat_with_input;
+use protocol_tests::tools::{kcat_with_input, run_python_script};
 use protocol_tests::topics::create_topic;
 use protocol_tests::wait::pause;
 use protocol_tests::wire::{Connection, fetch, frame, group_id, produce, str_bytes};
@@ -246,5 +246,40 @@ fn options_for_large_records_win_as_far_as_the_memory_allows() {
         kcat_with_input(&node, &Vec::from_iter(arguments.split(' ')), b"");
         assert_eq!(client.end_offset(topic, 0), 1);
     }
+    assert_unharmed(&node);
+}
+
+#[test]
+fn a_topic_raises_the_limit_and_a_batch_beyond_it_gets_an_error() {
+    skip_unless_barnabas!();
+    const MESSAGE_TOO_LARGE: i16 = 10;
+    let mut node = Broker::start_with(&[("node.memory.bytes", "134217728")]);
+    let mut client = Connection::open(&node);
+    create_topic(&mut client, "t", &[("max.message.bytes", "90000000")]);
+    let [allowed, beyond] = [20_000_000, 35_000_000].map(|it| produce("t", -1, &[&vec![0; it]]));
+    for version in [3, 9] {
+        let frames = [&allowed, &beyond, &produce("t", 1, &[b"x"])].map(|it| frame(version, 1, it));
+        client.send(&frames.concat()).unwrap();
+        for code in [0, MESSAGE_TOO_LARGE, 0] {
+            let (_, response): (_, ProduceResponse) = client.receive_response(version);
+            assert_eq!(
+                response.responses[0].partition_responses[0].error_code,
+                code
+            );
+        }
+    }
+    assert_eq!(client.end_offset("t", 0), 4);
+    assert!(
+        node.wait_for_log("refused a batch")
+            .contains("node.memory.bytes")
+    );
+
+    node.stop();
+    node.use_tls("none");
+    node.restart();
+    assert_eq!(
+        run_python_script("crowds.py", &node, &["large_record"]).trim(),
+        "MSG_SIZE_TOO_LARGE"
+    );
     assert_unharmed(&node);
 }

@@ -1,6 +1,7 @@
 //! Raw requests of every API and version, valid and hostile, and the connections that carry them.
 
 mod crowds_are_served_by_a_small_node;
+mod crowds_of_stock_clients_are_not_delayed;
 mod every_api_version_is_supported;
 mod fetch_sessions_return_only_changes;
 mod fetch_waits_as_in_kafka;
@@ -14,3 +15,4 @@ mod recorded_requests_get_the_responses_of_kafka;
 mod records_fit_a_small_node;
 mod reported_protocol_bugs_are_absent;
 mod stored_state_is_bounded;
+mod stored_state_is_listed_in_pieces;

@@ -25,7 +25,7 @@ use protocol_tests::swollen::{self, NAME, Shape};
 use protocol_tests::tools::start_stock_tool;
 use protocol_tests::topics::create_topic;
 use protocol_tests::transactions::{TRANSACTION, find_coordinator, init_request};
-use protocol_tests::wait::LIMIT;
+use protocol_tests::wait::{LIMIT, pause};
 use protocol_tests::wire::{
     Connection, api_versions, commit_request, create_topics, fetch, frame, group_id, produce,
     str_bytes, topic_name,
@@ -530,10 +530,9 @@ fn unread_responses_are_bounded() {
     assert!(node.peak_mib() < 240, "{} MiB", node.peak_mib());
 }
 
-#[test]
-fn small_requests_for_large_responses_that_nobody_reads_stay_within_the_memory() {
-    skip_unless_barnabas!();
-    let (node, mut client) = start_with_long_offsets(400);
+/// The node finds all requests at once, and each needs a response of 13 MB.
+fn ask_for_long_offsets_together() -> (Broker, [Connection; 100]) {
+    let (node, _) = start_with_long_offsets(400);
     let all = OffsetFetchRequest::default()
         .with_group_id(group_id("g"))
         .with_topics(None);
@@ -542,9 +541,30 @@ fn small_requests_for_large_responses_that_nobody_reads_stay_within_the_memory()
     node.process().signal(Signal::SIGSTOP);
     (clients.iter_mut()).for_each(|it| it.send(&frame(7, 1, &all)).unwrap());
     node.process().signal(Signal::SIGCONT);
+    (node, clients)
+}
+
+#[test]
+fn a_crowd_that_reads_its_large_responses_gets_them_all() {
+    skip_unless_barnabas!();
+    let (node, clients) = ask_for_long_offsets_together();
+    // Responses pile up, as on a real network.
+    pause(Duration::from_secs(2));
+    thread::scope(|scope| {
+        for mut client in clients {
+            scope.spawn(move || assert!(client.receive().unwrap().unwrap().len() > 12 * MIB));
+        }
+    });
+    assert!(node.peak_mib() < 240, "{} MiB", node.peak_mib());
+}
+
+#[test]
+fn small_requests_for_large_responses_that_nobody_reads_stay_within_the_memory() {
+    skip_unless_barnabas!();
+    let (node, clients) = ask_for_long_offsets_together();
     node.wait_for_log("unsent responses");
     drop(clients);
-    client.check_api_versions();
+    Connection::open(&node).check_api_versions();
     assert!(node.peak_mib() < 240, "{} MiB", node.peak_mib());
 }
 

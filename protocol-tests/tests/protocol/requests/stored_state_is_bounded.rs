@@ -11,13 +11,14 @@ use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::{
     AddPartitionsToTxnRequest, AlterClientQuotasRequest, AlterUserScramCredentialsRequest,
     ConsumerGroupHeartbeatRequest, CreateAclsRequest, DeleteGroupsRequest,
-    IncrementalAlterConfigsRequest, JoinGroupRequest,
+    IncrementalAlterConfigsRequest, JoinGroupRequest, ListGroupsRequest,
 };
 use protocol_tests::acls::{ALLOW_EVERYONE, AUTHORIZER, acl};
+use protocol_tests::cluster::Cluster;
 use protocol_tests::metrics::commit;
 use protocol_tests::quotas::alteration;
 use protocol_tests::streams::join_with_readers;
-use protocol_tests::transactions::{TRANSACTION, find_coordinator, init_request};
+use protocol_tests::transactions::{GROUP, TRANSACTION, find_coordinator, init_request};
 use protocol_tests::wire::{
     Connection, commit_request, create_topics, group_id, produce_in_sequence, str_bytes, topic_name,
 };
@@ -118,6 +119,9 @@ fn new_offsets_and_topics_are_refused_until_groups_are_deleted() {
         2,
         &DeleteGroupsRequest::default().with_groups_names(groups.collect()),
     );
+    node.wait_until("the memory returns", || {
+        node.anonymous_bytes() < NODE_BYTES / 3
+    });
     for number in 1..last / 2 {
         node.wait_until("the memory is free", || store(&mut client, number) == 0);
     }
@@ -166,6 +170,62 @@ fn running_groups_and_known_ids_go_on_while_their_client_is_refused() {
     };
     assert_eq!(["running", "unknown"].map(init_code), [0, refused]);
     assert!((1..100).all(|producer| produce(&mut client, HEAVY, (producer, 0)) == 0));
+}
+
+#[test]
+fn restarts_hardly_raise_the_point_of_refusal() {
+    skip_unless_barnabas!();
+    let store = |client: &mut Connection, number: i64| {
+        commit_as(client, HEAVY, &number.to_string(), &long_text(0))
+    };
+    let (mut node, mut last) = fill(COORDINATOR_NOT_AVAILABLE, store);
+    for _ in 0..3 {
+        node.kill();
+        node.restart();
+        let mut client = Connection::open(&node);
+        commit(&mut client, "running", "t", 1);
+        last = (last..).find(|it| store(&mut client, *it) != 0).unwrap();
+        println!("refused at {} MiB", node.anonymous_bytes() >> 20);
+    }
+    assert!(node.anonymous_bytes() < NODE_BYTES / 10 * 7);
+}
+
+#[test]
+fn full_nodes_stay_within_their_memory_in_a_rolling_restart() {
+    skip_unless_barnabas!();
+    let options = [
+        ("node.memory.bytes", &*NODE_BYTES.to_string()),
+        ("offset.metadata.max.bytes", "32000"),
+        ("offsets.topic.num.partitions", "6"),
+        ("offsets.topic.replication.factor", "3"),
+    ];
+    let mut cluster = Cluster::start_combined(3, &options);
+    cluster.create_topic("t", 1, 3, &[]);
+    let mut clients = [1, 2, 3].map(|id| cluster.connect(id));
+    find_coordinator(&mut clients[0], GROUP, "0");
+    cluster.wait_until_in_sync("__consumer_offsets");
+    let (mut groups, mut are_full) = (0, [false; 3]);
+    while are_full.contains(&false) {
+        groups += 1;
+        let group = groups.to_string();
+        let at = usize::try_from(find_coordinator(&mut clients[0], GROUP, &group) - 1).unwrap();
+        are_full[at] |=
+            commit_as(&mut clients[at], HEAVY, &group, &long_text(0)) == COORDINATOR_NOT_AVAILABLE;
+    }
+    for id in 1..=3 {
+        cluster.stop(id);
+        for other in cluster.running_brokers() {
+            let mut client = cluster.connect(other);
+            cluster.wait_until("all groups are loaded", || {
+                client.call(4, &ListGroupsRequest::default()).error_code == 0
+            });
+            let peak = cluster.node(other).peak_mib();
+            println!("{groups} groups without node {id}: {peak} MiB on node {other}");
+            assert!((peak as u64) << 20 < NODE_BYTES / 8 * 7);
+        }
+        cluster.restart(id);
+        cluster.wait_until_in_sync("__consumer_offsets");
+    }
 }
 
 #[test]
