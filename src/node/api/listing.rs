@@ -24,7 +24,9 @@ use barnabas_protocol::frame::SIZE_LEN;
 use barnabas_protocol::response::{EncodeResponse, ResponseTooLarge};
 
 /// A piece takes a few milliseconds at most.
-const PIECE_BYTES: usize = UNRESERVED_BYTES;
+pub(crate) const PIECE_BYTES: usize = UNRESERVED_BYTES;
+/// The memory of a piece before it is encoded.
+const WORK_BYTES: usize = 8 * PIECE_BYTES;
 
 /// A response whose last list can be long.
 pub(crate) trait WithList: Response + Encodable + HeaderVersion + Default {
@@ -102,12 +104,17 @@ impl<'a, T: WithList> Listing<'a, T> {
         }
     }
 
-    /// Waits for the memory of the whole list, so that a request holds no entries while it waits.
+    /// Waits for the memory of further entries. A request must not hold them while it waits.
     pub(crate) async fn expect(&mut self, bytes: usize) {
-        if bytes > PIECE_BYTES {
-            let bytes = bytes.min(self.ctx.node.budgets.limits.one_listing);
+        if bytes >= PIECE_BYTES && self.pieces.failure.is_none() {
             self.pieces.failure = Box::pin(self.reserve(bytes)).await.err();
         }
+    }
+
+    /// Like [`Self::expect`], but returns false instead of waiting.
+    pub(crate) fn has_room_for(&mut self, bytes: usize) -> bool {
+        let total = self.total_with(bytes);
+        bytes < PIECE_BYTES || self.reservation().try_grow(total, Purpose::Listing)
     }
 
     /// Adds an entry whose encoding has about so many bytes.
@@ -147,7 +154,7 @@ impl<'a, T: WithList> Listing<'a, T> {
         if self.pieces.bytes > self.ctx.node.budgets.limits.one_listing {
             return Err(ResponseTooLarge(self.pieces.bytes).into());
         }
-        self.reserve(self.pieces.bytes).await?;
+        self.reserve(0).await?;
         let mut out = BytesMut::with_capacity(size);
         (piece.list().iter()).try_for_each(|it| it.encode(&mut out, version))?;
         piece.visit_errors(&mut |it| self.pieces.errors.push(it));
@@ -155,15 +162,24 @@ impl<'a, T: WithList> Listing<'a, T> {
         Ok(())
     }
 
-    async fn reserve(&mut self, bytes: usize) -> anyhow::Result<()> {
-        let (ctx, account) = (self.ctx, &self.ctx.node.budgets.memory);
-        let reservation = (self.pieces.reservation)
-            .get_or_insert_with(|| account.reservation(account.holder_of(&ctx.session)));
-        let reserved = reserve(ctx, reservation, bytes, Purpose::Listing).await;
+    async fn reserve(&mut self, further_bytes: usize) -> anyhow::Result<()> {
+        let (ctx, total) = (self.ctx, self.total_with(further_bytes));
+        let reserved = reserve(ctx, self.reservation(), total, Purpose::Listing).await;
         // A node that stops has no memory for it.
         reserved
             .map(drop)
-            .map_err(|_| ResponseTooLarge(bytes).into())
+            .map_err(|_| ResponseTooLarge(total).into())
+    }
+
+    fn total_with(&self, further_bytes: usize) -> usize {
+        let bytes = self.pieces.bytes + self.entry_bytes + further_bytes;
+        WORK_BYTES + bytes.min(self.ctx.node.budgets.limits.one_listing)
+    }
+
+    fn reservation(&mut self) -> &mut Reservation {
+        let account = &self.ctx.node.budgets.memory;
+        (self.pieces.reservation)
+            .get_or_insert_with(|| account.reservation(account.holder_of(&self.ctx.session)))
     }
 }
 

@@ -352,21 +352,21 @@ impl Reserved {
         let account = &*self.account;
         let (capacity, used) = (account.capacity.load(Relaxed), account.used.load(SeqCst));
         let has_few_responses = account.in_responses.load(SeqCst) <= capacity / 4;
+        let has_leeway =
+            has_few_responses || (used <= capacity && account.has_room_for_responses());
+        // A large one first gives the others the time to make room.
+        let has_waited = || {
+            used.saturating_sub(self.bytes) <= capacity / 4
+                || (self.waits_since).is_some_and(|since| clock::now() >= since + CHECK_INTERVAL)
+        };
         let is_due = match purpose {
             Purpose::WriteToSlowDisk => return false,
             Purpose::SmallRequest => return has_few_responses,
-            _ if bytes <= capacity / 16 => {
-                has_few_responses || (used <= capacity && account.has_room_for_responses())
-            }
-            // A large one first gives the others the time to make room.
-            Purpose::Listing
-            | Purpose::Frame
-            | Purpose::Execution
-            | Purpose::FrameBesideSlowDisk => {
-                let has_waited = |since| clock::now() >= since + CHECK_INTERVAL;
-                has_few_responses
-                    && (used.saturating_sub(self.bytes) <= capacity / 4
-                        || self.waits_since.is_some_and(has_waited))
+            _ if bytes <= capacity / 16 => has_leeway,
+            // Its level is so low that a steady crowd of waiting fetches could keep it out for ever.
+            Purpose::Listing => has_leeway && has_waited(),
+            Purpose::Frame | Purpose::Execution | Purpose::FrameBesideSlowDisk => {
+                has_few_responses && has_waited()
             }
         };
         let is_only = is_due && !account.is_exceeded[purpose as usize].swap(true, SeqCst);

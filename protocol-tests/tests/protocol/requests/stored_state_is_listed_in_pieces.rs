@@ -8,7 +8,9 @@ use kafka_protocol::messages::{DescribeConfigsRequest, MetadataRequest, OffsetFe
 use protocol_tests::console::{Console, rows};
 use protocol_tests::metrics::{MetricsEndpoint, commit};
 use protocol_tests::topics::describe_request;
-use protocol_tests::wire::{Connection, commit_partitions, create_topics, group_id, topic_name};
+use protocol_tests::wire::{
+    Connection, commit_partitions, create_topics, frame, group_id, str_bytes, topic_name,
+};
 use protocol_tests::{Broker, skip_unless_barnabas};
 use serde_json::json;
 
@@ -154,4 +156,26 @@ fn a_scrape_and_the_console_add_little_to_many_offsets() {
     let peaks = [before, after_scrape, node.peak_mib()];
     println!("peaks of {peaks:?} MiB");
     assert!(peaks[1] < before + 10 && peaks[2] < before + 25);
+}
+
+#[test]
+fn a_crowd_that_waits_for_lists_of_offsets_holds_none() {
+    skip_unless_barnabas!();
+    let node = Broker::start_with(&[SMALL_NODE]);
+    let mut client = Connection::open(&node);
+    client.create_topic("t", 2000);
+    commit(&mut client, "g", "t", 0);
+    let mut request = commit_partitions("g", "t", 2000);
+    for partition in &mut request.topics[0].partitions {
+        partition.committed_metadata = Some(str_bytes(&"m".repeat(4000)));
+    }
+    assert_eq!(
+        client.call(8, &request).topics[0].partitions[0].error_code,
+        0
+    );
+    let request = frame(8, 1, &offsets_of(&["g", "other"].map(String::from)));
+    let mut crowd = Vec::from_iter((0..600).map(|_| Connection::open(&node)));
+    crowd.iter_mut().for_each(|it| it.send(&request).unwrap());
+    node.wait_for_log("for unsent responses");
+    assert!(node.peak_mib() < 128, "{} MiB", node.peak_mib());
 }

@@ -15,7 +15,7 @@ use kafka_protocol::protocol::Encodable;
 
 use super::offsets::TopicsBy;
 use crate::context::RequestContext;
-use crate::listing::Listing;
+use crate::listing::{Listing, PIECE_BYTES};
 use crate::serve::{Refuse, Reply};
 use crate::text::{stored_text, to_arc_str, to_str_bytes, topic_name};
 use barnabas_base::TopicId;
@@ -66,9 +66,16 @@ pub(crate) async fn fetch(
     ctx: RequestContext,
     request: Arc<OffsetFetchRequest>,
 ) -> Result<Reply<OffsetFetchResponse>, Refusal> {
+    let groups = requested_groups(&request, ctx.version);
+    // The offsets of one group arrive at once, so pieces would save nothing.
+    if let [only] = &groups[..] {
+        let fetched = fetch_group(&ctx, only, request.require_stable).await;
+        return Ok(fetch_response(ctx.version, vec![fetched]).into());
+    }
     let mut listing = Listing::new(&ctx);
+    listing.expect(PIECE_BYTES).await;
     let mut whole_groups = HashMap::new();
-    for requested in requested_groups(&request, ctx.version) {
+    for requested in groups {
         // A few bytes ask for all offsets of a group, so these are repeated only once.
         if requested.topics.is_none()
             && *whole_groups
@@ -80,20 +87,29 @@ pub(crate) async fn fetch(
             continue;
         }
 
-        let fetched = fetch_group_offsets(&ctx, &requested, request.require_stable).await;
-        let fetched = match fetched {
-            Ok(topics) => (topics, ErrorCode::None),
-            Err(code) => refused_group_offsets(ctx.version, &requested, code),
-        };
-        // The offsets of one group arrive at once, so pieces would save nothing.
-        if request.groups.len() <= 1 {
-            return Ok(fetch_response(ctx.version, vec![(requested.group, fetched)]).into());
-        }
-        let group = group_response((requested.group, fetched));
+        let fetch = || fetch_group(&ctx, &requested, request.require_stable);
+        let mut group = group_response(fetch().await);
         let bytes = group.compute_size(ctx.version).unwrap_or(0);
+        if !listing.has_room_for(bytes) {
+            drop(group);
+            listing.expect(bytes).await;
+            group = group_response(fetch().await);
+        }
         listing.push(group, bytes).await;
     }
     Ok(listing.finish(OffsetFetchResponse::default()).await)
+}
+
+async fn fetch_group<'a>(
+    ctx: &RequestContext,
+    requested: &RequestedGroup<'a>,
+    require_stable: bool,
+) -> (&'a str, GroupOffsets) {
+    let fetched = match fetch_group_offsets(ctx, requested, require_stable).await {
+        Ok(topics) => (topics, ErrorCode::None),
+        Err(code) => refused_group_offsets(ctx.version, requested, code),
+    };
+    (requested.group, fetched)
 }
 
 fn requested_groups(request: &OffsetFetchRequest, version: i16) -> Vec<RequestedGroup<'_>> {
