@@ -2,11 +2,11 @@
 
 use std::path::Path;
 use std::sync::LazyLock;
-use std::sync::atomic::{AtomicIsize, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicIsize, AtomicU64, AtomicUsize, Ordering};
 
 use nix::sys::resource::{Resource, getrlimit};
 
-use super::{allocator, node_threads, process, system};
+use super::{allocator, clock, node_threads, process, system};
 
 /// The memory of a machine that does not report it.
 const ASSUMED_BYTES: u64 = 4 << 30;
@@ -76,15 +76,21 @@ pub fn expect_growth(bytes: usize) {
 /// Lets the memory of expired or deleted state return to the system, also on a node that is idle afterwards.
 pub fn note_freed(bytes: usize) {
     if FREED_BYTES.fetch_add(bytes, Ordering::Relaxed) + bytes >= UNMEASURED_BYTES_MAX {
-        release();
+        FREED_BYTES.store(0, Ordering::Relaxed);
+        allocator::release_free_pages();
+        measure();
     }
 }
 
 /// Returns free memory to the system, and measures what remains.
 #[cold]
 pub fn release() -> usize {
-    FREED_BYTES.store(0, Ordering::Relaxed);
-    allocator::release_free_pages();
+    // Refused clients try again at once, and a release visits all pages of this thread.
+    static LAST_PERIOD: AtomicU64 = AtomicU64::new(u64::MAX);
+    let period = clock::stopwatch_nanos() / 100_000_000;
+    if LAST_PERIOD.swap(period, Ordering::Relaxed) != period {
+        allocator::release_free_pages();
+    }
     measure()
 }
 
