@@ -115,12 +115,15 @@ pub fn validate_batch(
     validate_within(records, context, u64::MAX)
 }
 
-/// Like [`validate_batch`], but returns `None` in place of decompressing more than `inflated_bytes`.
+/// Like [`validate_batch`], but returns `None` in place of handling more than `inflated_bytes`.
 pub fn validate_if_small(
     records: &Bytes,
     context: &ValidationContext<'_>,
     inflated_bytes: u64,
 ) -> Option<Result<ValidatedBatch, Rejection>> {
+    if records.len() as u64 > inflated_bytes {
+        return None;
+    }
     match validate_within(records, context, inflated_bytes) {
         Err(Rejection {
             reason: RejectionReason::Unreadable(bad),

@@ -1,5 +1,6 @@
 //! Many ordinary clients on a node with 256 MiB. They may be slowed, but none is closed, and none harms another.
 
+use std::io::Read;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
@@ -282,4 +283,35 @@ fn a_topic_raises_the_limit_and_a_batch_beyond_it_gets_an_error() {
         "MSG_SIZE_TOO_LARGE"
     );
     assert_unharmed(&node);
+}
+
+#[test]
+fn large_batches_take_turns_at_the_compression_of_their_topic() {
+    skip_unless_barnabas!();
+    let node = Broker::start_with(&SMALL_NODE);
+    let mut clients = connect(&node, 8);
+    create_topic(
+        &mut clients[0],
+        "t",
+        &[
+            ("compression.type", "lz4"),
+            ("max.message.bytes", "16000000"),
+        ],
+    );
+    let mut noise = vec![0; 14_000_000];
+    fs::File::open("/dev/urandom")
+        .unwrap()
+        .read_exact(&mut noise)
+        .unwrap();
+    let request = &frame(9, 1, &produce("t", 1, &[&noise]));
+    thread::scope(|scope| {
+        for client in &mut clients {
+            scope.spawn(move || {
+                client.send(request).unwrap();
+                expect_stored(client);
+            });
+        }
+    });
+    println!("a peak of {} MiB", node.peak_mib());
+    assert!(node.peak_mib() < 256);
 }

@@ -21,6 +21,7 @@ use barnabas_os::clock;
 use barnabas_os::disk_watch::JobError;
 use barnabas_os::two_queues::{Attempt, TimeMeter, short_attempts_max};
 use barnabas_protocol::records::batch;
+use barnabas_protocol::records::compress::Codec;
 
 /// Maximum size of an append on the current thread: it costs as much as a move to the blocking
 /// pool.
@@ -122,7 +123,10 @@ impl Partition {
         if requires_min_isr && !role.has_min_isr() {
             return Err(PartitionFault::NotEnoughReplicas.into());
         }
-        let mut checked = if batch::is_compressed(&records) {
+        let needs_codec = batch::is_compressed(&records)
+            || (records.len() > INLINE_BYTES
+                && (self.reader().config().compression).is_some_and(|it| it.codec != Codec::None));
+        let mut checked = if needs_codec {
             let valid = self.validate_immediately(
                 &records,
                 &self.validation_context(&self.reader().config(), origin),
@@ -158,7 +162,7 @@ impl Partition {
         Box::pin(self.run_blocking_write(work)).await?
     }
 
-    /// Decompression can take far more time and memory than the batch has bytes, and needs no disk.
+    /// A codec can take far more time and memory than the batch has bytes, and needs no disk.
     async fn validate_on_other_thread(
         self: &Arc<Self>,
         records: Bytes,

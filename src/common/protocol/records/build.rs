@@ -218,14 +218,10 @@ impl BatchBuilder {
         if let Some(newest) = self.max_timestamp {
             self.header.max_timestamp = newest;
         }
-        let packed;
-        let records = match self.compression.codec {
-            Codec::None => &self.records,
-            Codec::Gzip | Codec::Snappy | Codec::Lz4 | Codec::Zstd => {
-                packed = self.compression.compress(&self.records)?;
-                &packed
-            }
-        };
+        if self.compression.codec != Codec::None {
+            self.records = self.compression.compress(&self.records)?;
+        }
+        let records = &self.records;
         self.header.batch_length = (HEADER_LEN - LOG_OVERHEAD + records.len())
             .try_into()
             .map_err(|_| io::ErrorKind::FileTooLarge)?;

@@ -63,7 +63,7 @@ impl Compression {
                     Some(level) => flate2::Compression::new(level.min(9)),
                     None => flate2::Compression::default(),
                 };
-                let mut out = flate2::write::GzEncoder::new(Vec::new(), level);
+                let mut out = flate2::write::GzEncoder::new(output_for(records), level);
                 out.write_all(records)?;
                 out.finish()
             }
@@ -77,18 +77,23 @@ impl Compression {
                 let info = FrameInfo::new()
                     .block_size(BlockSize::Max64KB)
                     .block_mode(BlockMode::Independent);
-                let mut out = FrameEncoder::with_frame_info(info, Vec::new());
+                let mut out = FrameEncoder::with_frame_info(info, output_for(records));
                 out.write_all(records)?;
                 out.finish().map_err(io::Error::other)
             }
             Codec::Zstd => {
                 let level = self.level.unwrap_or(zstd::DEFAULT_COMPRESSION_LEVEL);
-                let mut out = zstd::stream::write::Encoder::new(Vec::new(), level)?;
+                let mut out = zstd::stream::write::Encoder::new(output_for(records), level)?;
                 out.write_all(records)?;
                 out.finish()
             }
         }
     }
+}
+
+/// Room for records that do not shrink. A growing buffer would leave copies behind, while unused pages are free.
+fn output_for(records: &[u8]) -> Vec<u8> {
+    Vec::with_capacity(records.len() + records.len() / 256 + 64)
 }
 
 /// Decompresses `bytes` into memory. Fails if the result has more than `limit` bytes.
@@ -184,7 +189,8 @@ const XERIAL_BLOCK_BYTES: usize = 32 * 1024;
 const SNAPPY_EXPANSION_MAX: usize = 22;
 
 fn snappy_compress(records: &[u8]) -> io::Result<Vec<u8>> {
-    let mut out = XERIAL_MAGIC.to_vec();
+    let mut out = output_for(records);
+    out.extend_from_slice(&XERIAL_MAGIC[..]);
     out.extend(1i32.to_be_bytes());
     out.extend(1i32.to_be_bytes());
     let mut encoder = snap::raw::Encoder::new();
