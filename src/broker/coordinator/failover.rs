@@ -1,8 +1,10 @@
 //! Keeps memory free for the state that this broker loads when another one stops.
 //!
-//! Keys are spread evenly, and in a rolling restart a broker leads up to twice as many partitions as
-//! usual. So each replicated partition of which it is the preferred leader keeps its own size free once
-//! more, and each other one that it leads uses that room. A failover then changes nobody's admission.
+//! Keys are spread evenly. So each replicated partition of which this broker is the preferred leader keeps
+//! a multiple of its own size free, and each other one that it leads uses that room.
+//!
+//! In a rolling restart, a broker leads up to twice as many partitions as usual, which changes nobody's
+//! admission. After a stop of all three replicas it may lead three times as many, which must only fit.
 
 use barnabas_os::memory;
 use barnabas_replica::partition::Partition;
@@ -24,12 +26,13 @@ impl FailoverRoom {
             return;
         }
         let role = partition.leader_and_isr();
-        let factor = match role.replicas[..] {
+        let halves = match role.replicas[..] {
             [] | [_] => 0,
-            [preferred, ..] if preferred == role.leader => 1,
-            _ => -1,
+            [preferred, ..] if preferred != role.leader => -2,
+            [_, _] => 2,
+            _ => 3,
         };
-        self.set(state_bytes, factor * state_bytes.cast_signed());
+        self.set(state_bytes, halves * (state_bytes / 2).cast_signed());
     }
 
     fn set(&mut self, state_bytes: usize, kept: isize) {

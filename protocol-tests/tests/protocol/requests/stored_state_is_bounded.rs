@@ -191,7 +191,7 @@ fn restarts_hardly_raise_the_point_of_refusal() {
 }
 
 #[test]
-fn full_nodes_stay_within_their_memory_in_a_rolling_restart() {
+fn full_nodes_stay_within_their_memory_while_others_stop() {
     skip_unless_barnabas!();
     let options = [
         ("node.memory.bytes", &*NODE_BYTES.to_string()),
@@ -212,20 +212,25 @@ fn full_nodes_stay_within_their_memory_in_a_rolling_restart() {
         are_full[at] |=
             commit_as(&mut clients[at], HEAVY, &group, &long_text(0)) == COORDINATOR_NOT_AVAILABLE;
     }
-    for id in 1..=3 {
-        cluster.stop(id);
-        for other in cluster.running_brokers() {
-            let mut client = cluster.connect(other);
+    let check = |cluster: &Cluster| {
+        for id in cluster.running_brokers() {
+            let mut client = cluster.connect(id);
             cluster.wait_until("all groups are loaded", || {
                 client.call(4, &ListGroupsRequest::default()).error_code == 0
             });
-            let peak = cluster.node(other).peak_mib();
-            println!("{groups} groups without node {id}: {peak} MiB on node {other}");
+            let peak = cluster.node(id).peak_mib();
+            println!("{groups} groups: {peak} MiB on node {id}");
             assert!((peak as u64) << 20 < NODE_BYTES / 8 * 7);
         }
+    };
+    for id in 1..=3 {
+        cluster.stop(id);
+        check(&cluster);
         cluster.restart(id);
         cluster.wait_until_in_sync("__consumer_offsets");
     }
+    [1, 2].into_iter().for_each(|id| cluster.stop(id));
+    check(&cluster);
 }
 
 #[test]
