@@ -196,7 +196,13 @@ impl MemoryAccount {
         if last.is_none_or(|at| now >= at + MEASUREMENT_INTERVAL) {
             *last = Some(now);
             let used = self.used.load(Relaxed);
-            let other = memory::measure().saturating_sub(used + memory::kept_for_failover());
+            // The allocator keeps freed frames for a second, in which a crowd can free much of a small node.
+            let all = if self.is_tight() {
+                memory::release()
+            } else {
+                memory::measure()
+            };
+            let other = all.saturating_sub(used + memory::kept_for_failover());
             let capacity = capacity_beside(other, self.node_bytes);
             // Reserved bytes that have not arrived would pass for freed state.
             match used.saturating_sub(self.in_responses.load(Relaxed)) <= self.node_bytes / 32 {
