@@ -144,7 +144,7 @@ impl Partition {
         &self,
         begin: impl FnOnce(&mut Log) -> Result<Flush, Fault>,
     ) -> Result<(), PartitionFault> {
-        if self.is_offline() {
+        if self.is_offline() || self.durability.has_failed.load(Ordering::Acquire) {
             // After a failed sync, the next one can succeed although data was lost.
             return Err(PartitionFault::Offline);
         }
@@ -159,7 +159,12 @@ impl Partition {
             {
                 Ok(())
             }
-            Err(fault) => Err(fault),
+            Err(fault) => {
+                if !fault.is_transient() && !fault.is_corruption() {
+                    self.durability.has_failed.store(true, Ordering::Release);
+                }
+                Err(fault)
+            }
         });
         match flushed {
             Ok(()) => {
