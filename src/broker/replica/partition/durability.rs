@@ -4,6 +4,7 @@
 //! A partition runs one flush at a time for all requests that wait when it begins. A failed sync
 //! is never repeated: the log directory goes offline. A flush that lacks space or a descriptor is.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -18,6 +19,7 @@ use barnabas_log::flush_state::{Flush, FlushDeadline};
 use barnabas_log::log::{Log, LogAppendInfo};
 use barnabas_metadata::names::SHARE_GROUP_STATE_TOPIC;
 use barnabas_os::clock;
+use barnabas_os::tasks::Tasks;
 
 /// Maximum number of flushed bytes that a recovery has to scan again, by their batch headers.
 const UNCHECKPOINTED_BYTES_MAX: u64 = 4 << 20;
@@ -78,6 +80,25 @@ impl Partition {
         reader.log_end_offset().min(most)
     }
 
+    /// Starts the flush that a response will wait for. Responses wait one after the other, but the
+    /// flushes of their partitions need not.
+    #[cold]
+    pub fn start_required_flush(self: &Arc<Self>, tasks: &Tasks) {
+        if self.durability.is_flush_queued.swap(true, Ordering::SeqCst) {
+            return;
+        }
+        let this = self.clone();
+        tasks.spawn("flush", async move {
+            let durability = &this.durability;
+            let _turn = durability.flush_lock.lock().await;
+            durability.is_flush_queued.swap(false, Ordering::SeqCst);
+            let end = durability.required_end_offset.load(Ordering::Acquire);
+            if let Err(PartitionFault::Offline) = this.flush_up_to(end).await {
+                this.flush_in_background();
+            }
+        });
+    }
+
     /// Waits until records below `end_offset` are flushed, if a response may not be sent before.
     pub async fn flush_if_required(
         self: &Arc<Self>,
@@ -99,7 +120,23 @@ impl Partition {
     }
 
     async fn flush_in_turn(self: &Arc<Self>, end_offset: i64) -> Result<(), PartitionFault> {
-        let _turn = self.durability.flush_lock.lock().await;
+        // The next turn may be that of a later request, whose flush this one need not wait for.
+        let mut turn = pin!(self.durability.flush_lock.lock());
+        loop {
+            let flushed = self.durability.flushed.notified();
+            if !self.needs_flush_before_response(end_offset) {
+                return Ok(());
+            }
+            tokio::select! {
+                biased;
+                _turn = &mut turn => return self.flush_up_to(end_offset).await,
+                () = flushed => {}
+            }
+        }
+    }
+
+    /// The caller holds `flush_lock`.
+    async fn flush_up_to(self: &Arc<Self>, end_offset: i64) -> Result<(), PartitionFault> {
         if !self.needs_flush_before_response(end_offset) {
             // The flush of another request has covered these records.
             return Ok(());
@@ -169,6 +206,7 @@ impl Partition {
         match flushed {
             Ok(()) => {
                 self.handle_event(Leadership::appended);
+                self.durability.flushed.notify_waiters();
                 Ok(())
             }
             Err(fault) => {

@@ -80,10 +80,13 @@ pub(crate) struct Durability {
     /// Records below this offset must be flushed before they are acknowledged.
     pub(crate) required_end_offset: AtomicI64,
     pub(super) is_flush_scheduled: AtomicBool,
+    /// Whether a task waits for its turn to flush.
+    pub(super) is_flush_queued: AtomicBool,
     /// Whether a sync has failed. The maintenance takes the partition offline a moment later.
     pub(super) has_failed: AtomicBool,
     /// Held while a flush for waiting requests is running.
     pub(super) flush_lock: tokio::sync::Mutex<()>,
+    pub(super) flushed: Notify,
 }
 
 /// A partition that has a replica on this node.

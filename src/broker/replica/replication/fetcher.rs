@@ -52,9 +52,9 @@ const ABANDON_DELAY: Duration = Duration::from_millis(1);
 /// lead to another broker, which had the leader's address when it was opened.
 const RECONNECT_AFTER_REFUSALS: Duration = Duration::from_secs(1);
 
-/// The number of partitions that wait for the disk at once. After a change of leader, each of them
-/// syncs its leader epochs.
-const CONCURRENT_WRITES_MAX: usize = 16;
+/// The number of partitions that wait for the disk at once, which is as many as a directory has
+/// threads for. With `flush.messages`, each of them syncs before the next fetch.
+const CONCURRENT_WRITES_MAX: usize = 64;
 
 type Results = BTreeMap<PartitionKey, Fetched>;
 

@@ -119,6 +119,16 @@ pub(super) struct AppendedBatch {
     pub(super) appended: LogAppendInfo,
 }
 
+impl AppendedBatch {
+    fn is_committed(&self) -> bool {
+        let end = self.appended.last_offset + 1;
+        matches!(
+            self.partition.is_committed(end, self.leader_epoch),
+            Ok(true)
+        )
+    }
+}
+
 /// The results of a request so far.
 pub(super) struct Outcomes {
     acks: i16,
@@ -159,7 +169,12 @@ impl Outcomes {
         let place = (at, responses.len());
         responses.push(match outcome {
             Ok(batch) => {
-                if must_wait_for_commit(self.acks, &batch) {
+                let end = batch.appended.last_offset + 1;
+                let owes_flush = batch.partition.needs_flush_before_response(end);
+                if owes_flush {
+                    batch.partition.start_required_flush(&ctx.node.shutdown);
+                }
+                if (owes_flush && self.acks != 0) || (self.acks == -1 && !batch.is_committed()) {
                     let commit = PendingCommit::new(&batch, self.acks);
                     self.pending.push((place, commit));
                 }
@@ -250,27 +265,6 @@ impl PendingCommit {
             true => commit::wait_until_committed_by(partition, end, self.epoch, timeout).await,
             false => partition.flush_if_required(end).await,
         }
-    }
-}
-
-fn must_wait_for_commit(acks: i16, batch: &AppendedBatch) -> bool {
-    let end = batch.appended.last_offset + 1;
-    let owes_flush = batch.partition.needs_flush_before_response(end);
-    match acks {
-        -1 => {
-            owes_flush
-                || !matches!(
-                    batch.partition.is_committed(end, batch.leader_epoch),
-                    Ok(true)
-                )
-        }
-        0 => {
-            if owes_flush {
-                batch.partition.flush_in_background();
-            }
-            false
-        }
-        _ => owes_flush,
     }
 }
 
