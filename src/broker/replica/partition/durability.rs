@@ -43,7 +43,7 @@ impl Partition {
         }
     }
 
-    /// Requires the flush of `flush.messages` after an append that has failed halfway.
+    /// Requires the flush of `flush.messages` after a recovery, or an append that has failed halfway.
     pub(crate) fn require_flush_of_hidden_records(&self) {
         let end = self.reader().log_end_offset();
         if self.visible_end_offset() < end {

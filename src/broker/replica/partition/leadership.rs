@@ -149,10 +149,11 @@ impl Leadership {
         }
     }
 
-    /// Whether the previous leader may have reported a greater high watermark (KIP-207).
+    /// Whether the previous leader may have reported a greater high watermark (KIP-207). That includes
+    /// the previous process of an only replica, until the recovered records are flushed.
     pub(super) fn is_high_watermark_behind(&self) -> bool {
         let is_behind = |it: &Leading| self.high_watermark < it.epoch_start_offset;
-        self.has_followers() && self.leading().is_some_and(is_behind)
+        self.leading().is_some_and(is_behind)
     }
 
     /// The smallest log start offset of the leader and its followers on live brokers.

@@ -443,6 +443,8 @@ impl Partition {
             }
             false => Ok(()),
         };
+        // The first fetch of a follower acknowledges the records that it has recovered.
+        self.require_flush_of_hidden_records();
         self.handle_event(|it, end| it.apply_metadata(new, brokers, end, clock::now()));
         drop((log, transition));
         if self.visible_end_offset() < self.reader.log_end_offset() {
