@@ -67,6 +67,13 @@ pub struct Tiering {
     pub is_read_only: bool,
 }
 
+impl LogConfig {
+    /// Whether nothing is acknowledged before it is synced.
+    pub fn syncs_every_record(&self) -> bool {
+        self.flush_messages == 1
+    }
+}
+
 impl Default for LogConfig {
     fn default() -> Self {
         Self {

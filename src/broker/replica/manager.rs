@@ -66,6 +66,10 @@ pub struct ReplicaManager {
     pub(super) offline_partitions: RwLock<HashSet<(TopicId, i32)>>,
     /// Whether the startup has loaded all existing logs.
     pub(super) is_loaded: AtomicBool,
+    /// Whether the previous process had replicas, and has not closed their logs.
+    pub(super) has_crashed: AtomicBool,
+    /// Whether all logs must get their options again, because a directory could not record them.
+    pub(super) has_outdated_proof: AtomicBool,
     /// The last progress that the recovery of a log has reported.
     pub(super) last_recovery: Mutex<Option<(TopicPartition, RecoveryProgress)>>,
     pub(super) cleaner_stats: Mutex<cleaner_stats::CleanerStatsRecorder>,
@@ -98,6 +102,8 @@ impl ReplicaManager {
             lost_logs: Mutex::default(),
             offline_partitions: RwLock::default(),
             is_loaded: AtomicBool::new(false),
+            has_crashed: AtomicBool::new(false),
+            has_outdated_proof: AtomicBool::new(false),
             last_recovery: Mutex::default(),
             cleaner_stats: Mutex::default(),
             moves: MoveQueue::default(),
@@ -143,12 +149,12 @@ impl ReplicaManager {
 
     /// The options of the logs of any topic.
     pub fn log_config(&self, image: &MetadataImage, topic: &str) -> Arc<LogConfig> {
-        partition_config(&self.options, image, topic).log
+        partition_config(&self.options.current(), image, topic).log
     }
 
     /// `min.insync.replicas` of any topic.
     pub fn min_in_sync(&self, image: &MetadataImage, topic: &str) -> usize {
-        partition_config(&self.options, image, topic)
+        partition_config(&self.options.current(), image, topic)
             .isr_limits
             .min_in_sync
     }
@@ -180,6 +186,11 @@ impl ReplicaManager {
     /// Lets the partitions read from remote storage. Only the first call has an effect.
     pub fn set_remote_tier(&self, tier: Weak<dyn RemoteTier>) {
         let _ = self.background.tier.0.set(tier);
+    }
+
+    /// Whether this process has recovered its logs after a crash.
+    pub fn has_crashed(&self) -> bool {
+        self.has_crashed.load(Ordering::Acquire)
     }
 
     pub fn dirs(&self) -> &LogDirs {

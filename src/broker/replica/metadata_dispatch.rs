@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -11,7 +12,7 @@ use tokio::sync::oneshot;
 use crate::changed_partitions::PartitionKey;
 use crate::manager::ReplicaManager;
 use crate::metadata_updates::assigned_dir;
-use crate::partition::Removal;
+use crate::partition::{Removal, config};
 use crate::pending_updates::{DirUpdate, PendingUpdates};
 use barnabas_base::TopicPartition;
 use barnabas_log::dirs::log_dir::LogDir;
@@ -200,8 +201,16 @@ impl ReplicaManager {
         image: &MetadataImage,
         changes: &Changes,
     ) {
-        if changes.configs.is_empty() {
+        let is_retry = self.has_outdated_proof.swap(false, Ordering::AcqRel);
+        if changes.configs.is_empty() && !is_retry {
             return;
+        }
+        // The proof of each directory names the topics of all.
+        let synced = config::synced_topics(&self.options.current(), image);
+        for dir in self.dirs.dirs() {
+            if !dir.sync_proof.is_current(&synced) || pending.queues.contains_key(&dir.id()) {
+                pending.queue_of(&dir).waiting.get_or_insert_default();
+            }
         }
         self.leader_quota.apply_options(clock::now());
         self.follower_quota.apply_options(clock::now());
@@ -211,10 +220,11 @@ impl ReplicaManager {
                 update.reconfigured.insert((topic.id, index));
             }
         };
-        if changes
-            .configs
-            .iter()
-            .any(|it| it.kind == ResourceType::Broker)
+        if is_retry
+            || changes
+                .configs
+                .iter()
+                .any(|it| it.kind == ResourceType::Broker)
         {
             let all = image.partitions_on_broker(self.node);
             return all.for_each(|(topic, index, _)| reconfigure(topic, index));

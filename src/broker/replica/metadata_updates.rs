@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use super::manager::{ReplicaManager, is_created_lazily};
-use super::partition::config::{self, PartitionConfig};
+use super::partition::config::{ConfigOf, PartitionConfig};
 use super::partition::isr::LeaderAndIsr;
 use super::partition::{Partition, Removal};
 use crate::background_work::RETRY_DELAY;
@@ -71,15 +71,14 @@ impl ReplicaManager {
             let is_here = partition.replicas.contains(&self.node);
             is_here.then_some((topic, *index, partition))
         };
-        self.update_partitions(
-            image,
-            update.changed.iter().filter_map(registered).collect(),
-            Some(dir),
-        );
-        self.apply_configs(image, &update.reconfigured);
+        let changed = update.changed.iter().filter_map(registered).collect();
+        self.with_current_options(std::slice::from_ref(dir), image, |config_of| {
+            self.update_partitions(image, changed, Some(dir), config_of);
+            self.apply_configs(&update.reconfigured, config_of);
+        });
     }
 
-    fn apply_configs(&self, image: &MetadataImage, keys: &BTreeSet<PartitionKey>) {
+    fn apply_configs(&self, keys: &BTreeSet<PartitionKey>, config_of: ConfigOf<'_>) {
         // The lists of throttled replicas grow with a topic, so each is parsed once.
         let mut configs = HashMap::new();
         let partitions = keys.iter().filter_map(|key| self.partition(key.0, key.1));
@@ -87,7 +86,7 @@ impl ReplicaManager {
             let name = &*partition.name.topic;
             let config = configs
                 .entry(partition.topic_id)
-                .or_insert_with(|| config::partition_config(&self.options, image, name));
+                .or_insert_with(|| config_of(name));
             let former = partition.reader().config();
             partition.with_log(|open| open.set_config(config.log.clone()));
             partition.end_tiering();
@@ -105,12 +104,13 @@ impl ReplicaManager {
         image: &MetadataImage,
         partitions: Vec<RegisteredPartition<'_>>,
         dir: Option<&LogDir>,
+        config_of: ConfigOf<'_>,
     ) {
         let mut configs = HashMap::new();
         for (topic, _, _) in &partitions {
             configs
                 .entry(topic.id)
-                .or_insert_with(|| config::partition_config(&self.options, image, &topic.name));
+                .or_insert_with(|| config_of(&topic.name));
         }
         let has_new_logs = AtomicBool::new(false);
         // A new log needs no sync, and more threads would only compete for the log directory.
@@ -141,7 +141,7 @@ impl ReplicaManager {
         partition.end_tiering();
         let role = LeaderAndIsr::from_registration(registration, topic_config.isr_limits);
         debug!(partition = %partition.name, leader = role.leader.0, epoch = role.leader_epoch.0, "applying leader and ISR");
-        let is_held = partition.hold_if_incomplete(registration);
+        let is_held = partition.hold_if_incomplete(registration, self.has_crashed());
         if let Err(fault) = partition.set_leader_and_isr(role, &image.brokers) {
             self.background.report_fault(&partition.name, &fault);
         }

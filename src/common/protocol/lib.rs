@@ -25,6 +25,7 @@
 //! - `otlp`: the metrics that clients push.
 //! - `private_apis`: the APIs that only the nodes of Barnabas use.
 //! - `tags`: fields added to Kafka's messages.
+//! - `sync_proof`: the field that shows which logs have lost nothing in a crash.
 //! - `process_check`: the field that shows whether a connection leads straight to a process.
 
 pub mod alter_partition;
@@ -51,5 +52,6 @@ pub mod simple_fetch;
 pub mod simple_fields;
 pub mod simple_produce;
 pub mod subscription;
+pub mod sync_proof;
 pub mod tags;
 pub mod text;

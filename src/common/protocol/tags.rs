@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::codec::{self, Field, Limits, Reader};
+
 /// In an Envelope response: the high watermark of the metadata log after the request, as 64 bits.
 pub const COMMITTED_END_OFFSET: i32 = 1000;
 
@@ -16,6 +18,9 @@ pub const KNOWN_BROKER_EPOCH: i32 = 1000;
 /// In a BrokerRegistration request: the id of the directory lock that the sender holds, as 64 bits. A
 /// process whose incarnation id ends with it held the same lock, and so has ended.
 pub const HELD_LOCK: i32 = 1001;
+
+/// In a BrokerRegistration request: the [`SyncProof`](super::sync_proof::SyncProof) of the sender.
+pub const SYNC_PROOF: i32 = 1002;
 
 // Tag 1000 of BrokerHeartbeat must stay unused: controllers of earlier releases fence a broker that
 // sends it whenever its connection closes.
@@ -58,4 +63,21 @@ pub fn read_i64s(fields: &BTreeMap<i32, Bytes>, tag: i32) -> impl Iterator<Item 
 
 pub fn encode_i64s(numbers: impl Iterator<Item = i64>) -> Bytes {
     numbers.flat_map(i64::to_be_bytes).collect()
+}
+
+/// Reads a message; `None` if it is missing, malformed, or would take many megabytes.
+pub fn read<T: Field>(fields: &BTreeMap<i32, Bytes>, tag: i32) -> Option<T> {
+    let limits = Limits {
+        elements: 100_000,
+        array_elements: usize::MAX,
+        tags: u32::MAX,
+        string_bytes: usize::MAX,
+    };
+    T::read(&mut Reader::new(fields.get(&tag)?, 0, true).with_limits(limits)).ok()
+}
+
+pub fn encode(message: &impl Field) -> Bytes {
+    let mut bytes = Vec::new();
+    codec::encode(message, 0, true, &mut bytes);
+    bytes.into()
 }

@@ -180,7 +180,8 @@ impl ControllerState {
     }
 
     /// Removes a restarted broker from the ISR of its partitions. After an unclean shutdown it may
-    /// have lost records, so it is also removed from the eligible leader replicas (KIP-966).
+    /// have lost records, so it is also removed from the eligible leader replicas (KIP-966), except
+    /// where it proves that it has synced all that it acknowledged.
     fn remove_restarted_broker(&mut self, request: &RegisterBroker) -> Vec<Record> {
         let id = request.broker_id;
         let Some(existing) = self.image.brokers.registration(id) else {
@@ -207,22 +208,27 @@ impl ControllerState {
                 "a broker restarted after an unclean shutdown"
             );
         }
-        let restarted = BrokerTransition {
-            broker_with_unclean_shutdown: (!was_clean).then_some(id),
-            ..BrokerTransition::removing(id)
-        };
-        let without_replica = BrokerTransition {
-            broker_with_lost_replica: Some(id),
-            ..restarted
-        };
+        let proof = &request.sync_proof;
+        // Where the metadata names no directory, only an unchanged set shows that the disk is there.
+        let has_all_dirs = (existing.directories.iter()).all(|it| request.directories.contains(it));
+        let is_proof_current = proof.processes.contains(&existing.incarnation_id);
         let is_lost = |p: &Partition| is_on_lost_disk(p, id, &request.directories);
-        let is_member = |p: &Partition| p.isr.contains(&id) || (!was_clean && p.elr.contains(&id));
         self.last_replicas.remove_lost(&self.image, id, is_lost);
-        let mut records = self.leader_and_isr_updates(restarted, |p| is_member(p) && !is_lost(p));
-        records.extend(self.leader_and_isr_updates(without_replica, |p| {
-            is_lost(p) && (is_member(p) || p.last_known_elr == [id])
-        }));
-        records
+        self.updates_by_partition(&|topic, p| {
+            let was_syncing = is_proof_current && proof.topics.contains(&topic.name);
+            let is_present = |it: DirectoryId| {
+                request.directories.contains(&it) || (it.is_reserved() && has_all_dirs)
+            };
+            let is_complete = was_clean || (was_syncing && p.directory(id).is_some_and(is_present));
+            let is_affected = p.isr.contains(&id)
+                || (!is_complete && p.elr.contains(&id))
+                || (is_lost(p) && p.last_known_elr == [id]);
+            is_affected.then(|| BrokerTransition {
+                broker_with_unclean_shutdown: (!is_complete).then_some(id),
+                broker_with_lost_replica: is_lost(p).then_some(id),
+                ..BrokerTransition::removing(id)
+            })
+        })
     }
 
     pub(super) fn register_controller(

@@ -56,12 +56,20 @@ impl ControllerState {
         transition: BrokerTransition,
         is_affected: impl Fn(&Partition) -> bool,
     ) -> Vec<Record> {
+        self.updates_by_partition(&|_, it| is_affected(it).then_some(transition))
+    }
+
+    /// The same for a change that does not mean the same for all partitions.
+    pub(super) fn updates_by_partition(
+        &self,
+        transition_of: &dyn Fn(&Topic, &Partition) -> Option<BrokerTransition>,
+    ) -> Vec<Record> {
         let mut records = Vec::new();
         for topic in self.image.topics.sorted() {
             for (index, partition) in &topic.partitions {
-                if !is_affected(partition) {
+                let Some(transition) = transition_of(topic, partition) else {
                     continue;
-                }
+                };
                 let record = self.build_partition_change(topic, *index, partition, |change| {
                     change.transition = transition;
                     change.election = self.election_for_topic(&topic.name);

@@ -13,6 +13,7 @@ use barnabas_metadata::image::quotas::QuotaEntity;
 use barnabas_metadata::record::{Endpoint, FeatureRange, Record};
 use barnabas_protocol::codec::SecretBytes;
 use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::sync_proof::SyncProof;
 use barnabas_security::acl::{Acl, AclFilter};
 use barnabas_security::audit::Requester;
 use barnabas_security::principal::Principal;
@@ -88,6 +89,7 @@ pub struct RegisterBroker {
     pub known_broker_epoch: Option<BrokerEpoch>,
     /// The directory lock that the process holds. Brokers of Apache Kafka name none.
     pub held_lock: Option<LockId>,
+    pub sync_proof: SyncProof,
 }
 
 /// The periodic heartbeat of a broker, with the state changes that it requests (BrokerHeartbeat).

@@ -204,6 +204,7 @@ impl TestCluster {
             previous_broker_epoch,
             known_broker_epoch: None,
             held_lock: Some(lock),
+            sync_proof: Default::default(),
         }
     }
 

@@ -21,9 +21,10 @@ use barnabas_metadata::announcements;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::record::Endpoint;
 use barnabas_metadata::support::{SUPPORTED_FEATURES, check_levels};
-use barnabas_os::clock;
 use barnabas_os::node_denial::NodeDenialLog;
+use barnabas_os::{clock, tasks};
 use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::sync_proof::SyncProof;
 use barnabas_protocol::tags;
 use barnabas_quorum::PublishedImage;
 
@@ -149,6 +150,12 @@ pub(super) async fn register_broker(
     if let Some(lock) = node.lock_id {
         let field = lock.0.to_be_bytes().to_vec().into();
         request.unknown_tagged_fields.insert(tags::HELD_LOCK, field);
+    }
+    let (online, process) = (dirs.dirs().into_iter(), node.incarnation_id);
+    let proofs = online.map(move |it| it.sync_proof.begin_process(process));
+    let proof = tasks::spawn_blocking(|| proofs.reduce(SyncProof::intersection)).await;
+    if let Some(proof) = proof.ok().flatten().filter(|it| !it.topics.is_empty()) {
+        (request.unknown_tagged_fields).insert(tags::SYNC_PROOF, tags::encode(&proof));
     }
     let mut reason = None;
     let attempts = async {

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::group_sync::GroupSync;
+use super::proof_file::ProofFile;
 use crate::checkpoint::{self, CLEANER_OFFSETS, HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
 use crate::config::LogConfig;
 use crate::fault::{Fault, WithPath, ignore_missing};
@@ -48,6 +49,7 @@ pub struct LogDir {
     lock: Mutex<Option<FileLock>>,
     pub(super) group_sync: GroupSync,
     pub watch: Arc<DiskWatch>,
+    pub sync_proof: ProofFile,
     is_cordoned: AtomicBool,
     /// The broker epoch of the process that closed it in order, if one did.
     clean_broker_epoch: Option<i64>,
@@ -169,6 +171,7 @@ impl LogDir {
             lock: Mutex::new(Some(lock)),
             group_sync: GroupSync::open(path),
             watch: DiskWatch::new(),
+            sync_proof: ProofFile::new(path),
             is_cordoned: AtomicBool::new(false),
             clean_broker_epoch,
             topics_with_offsets: Mutex::new(previous.topics_with_offsets()),

@@ -5,6 +5,7 @@
 //! - [`log_map`]: the logs by their partitions
 //! - [`checkpoints`]: the files with the offsets of all logs
 //! - [`group_sync`]: one sync for many logs
+//! - [`proof_file`]: which topics lose nothing in a crash
 //! - [`damaged`]: logs that cannot be opened
 //! - [`futures`]: the copies of logs that move to another log directory
 //! - [`relocate`]: fills such a copy
@@ -17,6 +18,7 @@ mod group_sync;
 pub mod log_dir;
 mod log_map;
 mod manager;
+pub mod proof_file;
 pub mod relocate;
 pub mod tiered;
 

@@ -4,6 +4,7 @@
 use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use futures_util::future::BoxFuture;
@@ -143,6 +144,11 @@ impl ReplicaManager {
         if due.retry_log_creation {
             for key in self.failed_creations.lock().iter() {
                 self.background.reapplied.insert(*key);
+            }
+            if self.has_outdated_proof.load(Ordering::Acquire)
+                && let Some(any) = self.partitions.read().keys().min()
+            {
+                self.background.reapplied.insert(*any);
             }
             // A failed directory also causes a retry, and even an empty job checks those that are left.
             jobs.work_for(DirectoryId::UNASSIGNED);

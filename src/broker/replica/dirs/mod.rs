@@ -7,6 +7,7 @@
 //! - `cordoning`: directories that get no new replicas.
 //! - `failures`: takes failed log directories offline.
 //! - `hanging`: takes replicas on a hanging disk out of service until it responds.
+//! - `syncing`: records which topics lose nothing in a crash.
 //! - `lost_logs`: keeps replicas that have lost their log from leading.
 
 pub mod assignments;
@@ -17,6 +18,7 @@ mod lost_logs;
 mod moves;
 mod recovery_progress;
 mod startup;
+mod syncing;
 
 #[cfg(test)]
 mod invariants_test;

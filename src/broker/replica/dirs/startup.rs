@@ -35,9 +35,11 @@ impl ReplicaManager {
             id.is_some_and(|id| image.topics.topic_by_id(id).is_none() && was_removed(id))
         };
         let started = clock::now();
+        self.restrict_proofs_at_start(image);
         let configs = Mutex::new(HashMap::new());
         let log_config = |name: &TopicPartition| {
-            let parse = || config::partition_config(&self.options, image, &name.topic).log;
+            let parse =
+                || config::partition_config(&self.options.current(), image, &name.topic).log;
             Arc::clone(
                 configs
                     .lock()
@@ -74,7 +76,12 @@ impl ReplicaManager {
         let mut strays = self.delete_logs_of_deleted_topics(&is_deleted);
         strays.extend(self.set_aside_stray_logs(image));
         self.find_lost_logs(image, &strays);
-        self.update_partitions(image, image.partitions_on_broker(self.node).collect(), None);
+        let partitions: Vec<_> = image.partitions_on_broker(self.node).collect();
+        let is_clean = (self.dirs.dirs().iter()).all(|it| it.clean_broker_epoch().is_some());
+        (self.has_crashed).store(!is_clean && !partitions.is_empty(), Ordering::Release);
+        self.with_current_options(&self.dirs.dirs(), image, |config_of| {
+            self.update_partitions(image, partitions, None, config_of);
+        });
         self.handle_failed_dirs(self.dirs.correct_checkpoints());
         self.dirs.forget_previous();
         for (topic, topic_partition) in resumable_moves {
@@ -205,7 +212,8 @@ impl ReplicaManager {
             let is_there = original
                 .as_ref()
                 .is_some_and(|log| log.dir.id() == dir.id());
-            let config = config::partition_config(&self.options, image, &topic_partition.topic);
+            let config =
+                config::partition_config(&self.options.current(), image, &topic_partition.topic);
             let (dirs, now_ms) = (&self.dirs, clock::wall_ms());
             let copy = match dirs.open_future(&partition_dir, &dir, config.log, now_ms) {
                 Ok(copy) => copy,

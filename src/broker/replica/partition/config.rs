@@ -1,24 +1,28 @@
 //! The configuration of a partition: the topic's own settings, and the broker's for everything
 //! else.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::isr::IsrLimits;
 use crate::quota::lists::ThrottledReplicas;
 use barnabas_base::logging::warn;
-use barnabas_config::options::{EffectiveOptions, Options};
+use barnabas_config::options::EffectiveOptions;
 use barnabas_config::{BrokerConfig, CompressionType, OptionValues, TimestampType, TopicConfig};
 use barnabas_log::config::{LogConfig, Tiering};
 use barnabas_metadata::image::MetadataImage;
-use barnabas_metadata::image::configs::Resource;
+use barnabas_metadata::image::configs::{Resource, ResourceType};
 use barnabas_metadata::names::{REMOTE_LOG_METADATA_TOPIC, SHARE_GROUP_STATE_TOPIC};
 use barnabas_metadata::own_topics::Owner;
 use barnabas_os::memory;
 use barnabas_protocol::records::batch;
 use barnabas_protocol::records::compress::{Codec, Compression};
+use barnabas_protocol::sync_proof::SyncedTopics;
 
 const LOGGER: &str = "barnabas::replica::partition::config";
+
+const FLUSH_MESSAGES: &str = "flush.messages";
 
 /// Minimum decompressed size of a batch that is always allowed. Larger ones are allowed if
 /// `socket.request.max.bytes` allows larger requests.
@@ -115,17 +119,40 @@ pub(crate) struct PartitionConfig {
     pub(super) throttled_followers: ThrottledReplicas,
 }
 
+/// Returns the configuration of a topic's partitions.
+pub(crate) type ConfigOf<'a> = &'a dyn Fn(&str) -> PartitionConfig;
+
+/// The topics whose logs sync every record under these options.
+pub(crate) fn synced_topics(options: &EffectiveOptions, image: &MetadataImage) -> SyncedTopics {
+    let by_default = options.config.log_flush_interval_messages == 1;
+    let topics = BTreeMap::from_iter(topics_with_own_flush(image));
+    let exceptions = topics.into_iter().filter(|(_, syncs)| *syncs != by_default);
+    SyncedTopics {
+        by_default,
+        exceptions: exceptions.map(|(name, _)| name.to_owned()).collect(),
+    }
+}
+
+/// The topics that set `flush.messages`, and whether they sync every record.
+fn topics_with_own_flush(image: &MetadataImage) -> impl Iterator<Item = (&str, bool)> {
+    let topics = image.configs.of_type(ResourceType::Topic);
+    topics.filter_map(|(name, it)| Some((name, is_one(it.get(FLUSH_MESSAGES)?))))
+}
+
+fn is_one(value: &str) -> bool {
+    value.trim_ascii().parse() == Ok(1)
+}
+
 /// Computes the configuration of a topic's partitions. The topic's own settings come from `image`.
 pub(crate) fn partition_config(
-    options: &Options,
+    current: &EffectiveOptions,
     image: &MetadataImage,
     topic: &str,
 ) -> PartitionConfig {
-    let current = options.current();
     let topic_overrides = image.configs.options_of(&Resource::topic(topic));
     let topic_overrides =
         topic_overrides.map_or_else(OptionValues::new, |own| OptionValues::clone(own));
-    let mut config = read_partition_config(&current, &topic_overrides).unwrap_or_else(|| {
+    let mut config = read_partition_config(current, &topic_overrides).unwrap_or_else(|| {
         // A later release may have stored settings that this one does not support.
         warn!(
             topic,
@@ -140,10 +167,14 @@ pub(crate) fn partition_config(
                 ["retention.ms", "retention.bytes"].map(|name| (name.to_owned(), "-1".to_owned())),
             );
         }
-        read_partition_config(&current, &kept)
-            .or_else(|| read_partition_config(&current, &OptionValues::new()))
+        read_partition_config(current, &kept)
+            .or_else(|| read_partition_config(current, &OptionValues::new()))
             .expect("the broker's own options were read at its start")
     });
+    // This must hold even beside an option that cannot be read, because `synced_topics` states it.
+    if (topic_overrides.get(FLUSH_MESSAGES)).is_some_and(|it| is_one(it)) {
+        Arc::make_mut(&mut config.log).flush_messages = 1;
+    }
     if Owner::by_name(topic).is_some() {
         Arc::make_mut(&mut config.log).tiering = None;
     }
@@ -184,7 +215,7 @@ fn read_partition_config(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use barnabas_metadata::image::configs::ResourceType;
+    use barnabas_config::options::Options;
     use barnabas_metadata::record::ConfigRecord;
 
     /// The configuration of a topic with these options and one that only a later release accepts.
@@ -206,7 +237,7 @@ mod tests {
             };
             image.replay(&record.into()).unwrap();
         }
-        partition_config(&options, &image, "t").log
+        partition_config(&options.current(), &image, "t").log
     }
 
     #[test]

@@ -154,6 +154,13 @@ impl Partition {
         self.flush_with(|log| log.begin_flush())
     }
 
+    /// Returns whether all records that the log has now are durable afterwards. Blocks on disk I/O.
+    pub(crate) fn flush_present_records(&self) -> bool {
+        let (log, end) = (self.reader(), self.reader().log_end_offset());
+        let is_durable = || log.durable_offset() >= end.min(log.log_end_offset());
+        is_durable() || (self.flush_now().is_ok() && is_durable())
+    }
+
     /// Whether the first records of the log are deleted because later ones replace them.
     pub(crate) fn is_pruned(&self) -> bool {
         &*self.name.topic == SHARE_GROUP_STATE_TOPIC

@@ -17,6 +17,7 @@ use barnabas_base::LeaderEpoch;
 use barnabas_log::producers::{AppendOrigin, TransactionVerification};
 use barnabas_log::remote_part::History;
 use barnabas_metadata::image::topics::{self, LeaderRecovery};
+use barnabas_metadata::record::NO_LEADER;
 use barnabas_protocol::follower_fetch::FollowerPosition;
 
 const NOT_HELD: i32 = i32::MIN;
@@ -50,10 +51,14 @@ impl Hold {
 impl Partition {
     /// Holds a leader that is about to be elected uncleanly, or with an incomplete log. The caller
     /// queues it once it has its role.
-    pub(crate) fn hold_if_incomplete(&self, next: &topics::Partition) -> bool {
+    pub(crate) fn hold_if_incomplete(&self, next: &topics::Partition, has_crashed: bool) -> bool {
         let log = self.reader();
+        // A synced replica is elected cleanly after a crash, but so is a snapshot of its running disk.
+        let may_be_snapshot =
+            has_crashed && next.isr.len() == 1 && self.leader_and_isr().leader == NO_LEADER;
         // The election of an only replica counts as unclean after each crash.
-        let is_unclean = next.recovery == LeaderRecovery::Recovering && next.replicas.len() > 1;
+        let is_unclean = (next.recovery == LeaderRecovery::Recovering || may_be_snapshot)
+            && next.replicas.len() > 1;
         // A segment is uploaded only after its transactions have ended.
         let lacks_marker = (log.first_open_txn_offset())
             .is_some_and(|it| log.has_remote_part() && it < log.local_start().0);

@@ -74,7 +74,8 @@ macro_rules! log_keys {
     /// What happens to old records: `delete` by age and size, `compact` by key, or both.
     "log.cleanup.policy": Vec<String> = "delete", OneOf(CLEANUP_POLICIES), ClusterWide;
     /// A log is synced to the disk after this many records.
-    "log.flush.interval.messages": i64 = "9223372036854775807", AtLeast(1), ClusterWide;
+    "log.flush.interval.messages"
+        log_flush_interval_messages: i64 = "9223372036854775807", AtLeast(1), ClusterWide;
     /// A log is synced to the disk when a record has waited for this long.
     "log.flush.interval.ms": Option<i64> = Null, Any, ClusterWide;
     /// The interval at which logs are checked for records to sync.

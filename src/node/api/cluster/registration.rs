@@ -72,6 +72,8 @@ pub(crate) async fn register_broker(
             tags::KNOWN_BROKER_EPOCH,
         ),
         held_lock: tags::read_i64(&request.unknown_tagged_fields, tags::HELD_LOCK).map(LockId),
+        sync_proof: tags::read(&request.unknown_tagged_fields, tags::SYNC_PROOF)
+            .unwrap_or_default(),
     };
     let epoch = ctx.controller.active.send(registration).await;
     // The response has no field for the reason. The two exceptions are part of a normal start.
