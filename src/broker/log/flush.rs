@@ -71,6 +71,15 @@ impl Log {
         self.finish_flush(&flush)
     }
 
+    /// Keeps deleted segments from returning after a power loss. The checkpoint has no start offset
+    /// for a log that starts with its first segment.
+    pub fn sync_deleted_segments(&self) -> Result<(), Fault> {
+        if self.segments[0].base_offset < self.log_start_offset().max(1) {
+            return Ok(());
+        }
+        self.cache.disk().sync_dir(&self.dir).with_path(&self.dir)
+    }
+
     /// Closes the log in order: trims the indexes, stores a producer snapshot, and flushes
     /// everything. Nothing may be appended afterwards.
     pub(crate) fn close(&mut self) -> Result<(), Fault> {

@@ -8,12 +8,14 @@
 //! - `failures`: takes failed log directories offline.
 //! - `hanging`: takes replicas on a hanging disk out of service until it responds.
 //! - `syncing`: records which topics lose nothing in a crash.
+//! - `log_starts`: makes deletions of records durable.
 //! - `lost_logs`: keeps replicas that have lost their log from leading.
 
 pub mod assignments;
 mod cordoning;
 pub(super) mod failures;
 mod hanging;
+mod log_starts;
 mod lost_logs;
 mod moves;
 mod recovery_progress;

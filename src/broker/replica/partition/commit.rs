@@ -55,7 +55,11 @@ pub async fn wait_until_deleted_by(
     offset: i64,
     timeout: impl Future<Output = ()>,
 ) -> Result<(), PartitionFault> {
-    let is_deleted = || Ok(partition.low_watermark()? >= offset);
+    let is_deleted = || {
+        partition.check_online()?;
+        let log_start = partition.reader().log_start_offset();
+        partition.leadership().is_deleted(offset, log_start)
+    };
     wait_until(partition, is_deleted, timeout).await
 }
 

@@ -204,6 +204,7 @@ fn read_partition_config(
         isr_limits: IsrLimits {
             min_in_sync: usize::try_from(topic.min_insync_replicas).unwrap_or(1),
             lag_max: duration_from_ms(current.config.replica_lag_time_max_ms),
+            keeps_deletions: topic.flush_messages == 1,
         },
         throttled_leaders: ThrottledReplicas::parse(&topic.leader_replication_throttled_replicas),
         throttled_followers: ThrottledReplicas::parse(

@@ -24,6 +24,8 @@ pub(crate) struct IsrLimits {
     pub(crate) min_in_sync: usize,
     /// `replica.lag.time.max.ms`.
     pub(crate) lag_max: Duration,
+    /// Whether each replica that can be elected must have the acknowledged deletions, too.
+    pub(crate) keeps_deletions: bool,
 }
 
 impl LeaderAndIsr {

@@ -68,6 +68,7 @@ pub(crate) struct LogEnd {
     pub(crate) offset: i64,
     /// The end of the records that do not wait for a flush.
     pub(super) visible_offset: i64,
+    pub(super) start_offset: i64,
 }
 
 /// What has to be done after an event.
@@ -175,6 +176,13 @@ impl Leadership {
         let followers = leading.followers.iter();
         let in_sync = followers.filter(|it| leading.waits_for(it, &self.state));
         Some(in_sync.fold(log_start_offset, |low, it| low.min(it.log_start_offset)))
+    }
+
+    /// Whether the deletion of the records below `offset` may be acknowledged.
+    pub(super) fn is_deleted(&self, offset: i64, log_start: i64) -> Result<bool, PartitionFault> {
+        let of_successors = || self.log_start_of_isr(log_start, self.state.leader_epoch);
+        Ok(self.low_watermark(log_start)? >= offset
+            && (!self.state.limits.keeps_deletions || of_successors() >= Some(offset)))
     }
 
     /// The log end offset in the last fetch of a follower, or -1; `None` unless this node leads.
@@ -506,8 +514,12 @@ impl Leadership {
         // The previous leader may have committed everything below the start of this epoch.
         let required = self.high_watermark.max(leading.epoch_start_offset);
         let state = &self.state;
+        let has_deletions = |it: &FollowerProgress| {
+            !state.limits.keeps_deletions || it.log_start_offset >= end.start_offset
+        };
         let is_member = |it: &FollowerProgress| {
-            state.isr.contains(&it.id) || (it.is_isr_candidate() && it.log_end_offset >= required)
+            state.isr.contains(&it.id)
+                || (it.is_isr_candidate() && it.log_end_offset >= required && has_deletions(it))
         };
         Effects {
             proposed: leading.propose(state, is_member),

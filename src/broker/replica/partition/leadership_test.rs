@@ -44,6 +44,7 @@ fn story(isr: &[i32]) -> Story {
 impl Story {
     fn log_end(&self) -> LogEnd {
         LogEnd {
+            start_offset: 0,
             offset: self.end,
             visible_offset: self.end,
         }
@@ -79,6 +80,7 @@ impl Story {
             replicas: nodes(&[1, 2, 3]),
             isr: nodes(isr),
             limits: IsrLimits {
+                keeps_deletions: false,
                 min_in_sync: 2,
                 lag_max: Duration::from_secs(30),
             },

@@ -368,6 +368,7 @@ impl Partition {
     fn log_end(&self) -> LogEnd {
         LogEnd {
             visible_offset: self.visible_end_offset(),
+            start_offset: self.reader.log_start_offset(),
             offset: self.reader.log_end_offset(),
         }
     }

@@ -70,6 +70,8 @@ pub(super) struct Fetcher {
     partitions: BTreeMap<PartitionKey, Followed>,
     /// The partitions whose place in the next request has to be decided.
     unsettled: BTreeSet<PartitionKey>,
+    /// The partitions whose log start offset has risen since the last request.
+    new_starts: Vec<Arc<Partition>>,
     /// How often a partition of this node had gone offline when the fetcher last looked for such.
     offline_count: u64,
     link: LeaderLink,
@@ -155,6 +157,7 @@ impl Fetcher {
             metadata_version: MetadataVersion::OLDEST,
             partitions: BTreeMap::new(),
             unsettled: BTreeSet::new(),
+            new_starts: Vec::new(),
             offline_count: 0,
             backoff: BACKOFF,
             refused_since: None,
@@ -186,6 +189,14 @@ impl Fetcher {
             // A fetch would bring idle replicas back into the ISR.
             self.pause(RETRY_DELAY).await;
             return None;
+        }
+        if !self.new_starts.is_empty() {
+            // The next fetch acknowledges them. A full disk must not keep it from learning of more.
+            Box::pin(
+                self.manager
+                    .sync_log_starts(std::mem::take(&mut self.new_starts)),
+            )
+            .await;
         }
         self.find_offline_partitions();
         let wait_max = self.update_session(clock::now());
@@ -609,6 +620,9 @@ impl Fetcher {
         let Some(position) = it.partition.follower_position(it.position.leader_epoch) else {
             return self.remove_partition(key);
         };
+        if position.log_start_offset > it.position.log_start_offset {
+            self.new_starts.push(it.partition.clone());
+        }
         it.position = position;
         it.first_fetched_offset = it.first_fetched_offset.min(position.log_end_offset);
         let Err(cause) = result else { return };

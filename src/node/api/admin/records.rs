@@ -75,11 +75,19 @@ pub(crate) async fn delete(
         started.push((topic, partitions));
     }
     ctx.requester().log(changes);
+    let deleted = started.iter().flat_map(|it| &it.1);
+    let deleted = deleted
+        .filter_map(|(_, it)| Some(it.as_ref().ok()?.0.clone()))
+        .collect();
+    let unsynced = ctx.broker.replicas.sync_log_starts(deleted).await;
     let mut response = DeleteRecordsResponse::default();
     for (topic, deletions) in started {
         let mut partitions = Vec::with_capacity(deletions.len());
         for (index, deletion) in deletions {
             partitions.push(match deletion {
+                Ok((partition, _)) if unsynced.iter().any(|it| Arc::ptr_eq(it, &partition)) => {
+                    refused_partition(index, ErrorCode::KafkaStorageError)
+                }
                 Ok((partition, offset)) => {
                     wait_for_followers(&ctx, &partition, offset, deadline).await
                 }

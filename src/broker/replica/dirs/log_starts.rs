@@ -1,0 +1,50 @@
+//! Makes a deletion of records durable in logs that sync every record. Other logs leave their new
+//! start to the periodic checkpoint.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::fault::PartitionFault;
+use crate::manager::ReplicaManager;
+use crate::partition::Partition;
+use barnabas_log::dirs::Checkpoints;
+
+impl ReplicaManager {
+    /// Syncs the log start offsets where that is required, with one checkpoint for each directory.
+    /// Returns the partitions for which it has failed.
+    pub async fn sync_log_starts(
+        self: &Arc<Self>,
+        mut partitions: Vec<Arc<Partition>>,
+    ) -> Vec<Arc<Partition>> {
+        partitions.retain(|it| it.reader().config().syncs_every_record());
+        let (mut by_dir, mut failed) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        for partition in partitions {
+            by_dir
+                .entry(partition.dir().id())
+                .or_default()
+                .push(partition);
+        }
+        for partitions in by_dir.into_values() {
+            let (this, all) = (self.clone(), partitions.clone());
+            let synced = partitions[0].run_blocking_write(move || this.sync_starts_in_dir(&all));
+            if synced.await.flatten().is_err() {
+                failed.extend(partitions);
+            }
+        }
+        failed
+    }
+
+    fn sync_starts_in_dir(&self, partitions: &[Arc<Partition>]) -> Result<(), PartitionFault> {
+        let dir = partitions[0].dir();
+        for partition in partitions {
+            let synced = partition.with_log(|log| log.sync_deleted_segments());
+            synced.map_err(|fault| partition.write_failed(fault))?;
+        }
+        let _operation = dir.watch.begin();
+        self.handle_failed_dirs(Vec::from_iter(self.dirs.checkpoint_starts(&dir)));
+        if Checkpoints::outdated(&dir).log_start_offsets || self.dirs.dir(dir.id()).is_none() {
+            return Err(PartitionFault::Offline);
+        }
+        Ok(())
+    }
+}
