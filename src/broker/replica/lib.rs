@@ -7,6 +7,7 @@
 //! - `metadata_updates`: applies them to its partitions.
 //! - `replication`: fetches from leaders, and reports changes of the ISR.
 //! - `dirs`: loads logs, moves them between log directories, and handles failed directories.
+//! - `log_descriptions`: what the controller compares before an election.
 //! - `background`: checkpoints, retention, compaction and the expiry of producers.
 //!
 //! What these share:
@@ -26,6 +27,7 @@ mod changed_partitions;
 pub mod cleaner_stats;
 pub mod dirs;
 pub mod fault;
+mod log_descriptions;
 mod lost_leader;
 pub mod manager;
 mod metadata_dispatch;

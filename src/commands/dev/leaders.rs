@@ -87,6 +87,7 @@ impl Cluster {
         let request = ElectLeaders {
             election: Election::Preferred,
             partitions: Some(vec![(name.topic.to_string(), vec![name.partition])]),
+            waited: Default::default(),
         };
         // The next check reads the result from the metadata.
         self.send_to_controller(request).await?;

@@ -47,6 +47,7 @@ impl ControllerState {
         if same.is_none() {
             self.check_known_epoch(&request)?;
             records = self.remove_restarted_broker(&request);
+            self.described_logs.register(id, now.instant);
         }
         let is_new_process = same.is_none();
         let position = i64::try_from(records.len()).expect("records are counted in memory");
@@ -305,6 +306,7 @@ impl ControllerState {
         let id = request.broker_id;
         self.check_broker_epoch(id, request.broker_epoch)?;
         self.sessions.extend_session(id, now.instant);
+        let wanted_logs = self.exchange_log_descriptions(now.instant, request);
         let leads = || self.leads_any_partition(id);
         let (current, next) = self.sessions.current_and_next_state(request, leads);
         let offline = self.handle_offline_directories(request);
@@ -337,6 +339,7 @@ impl ControllerState {
             is_fenced: next.is_fenced(),
             in_controlled_shutdown: next == BrokerControlState::ControlledShutdown,
             should_shut_down: next == BrokerControlState::ShutdownNow,
+            wanted_logs,
         };
         Ok(Decision { records, reply })
     }
@@ -462,6 +465,7 @@ impl ControllerState {
         }));
         let decision = Decision::new(records, ())?;
         self.sessions.remove_broker(id);
+        self.described_logs.brokers.remove(&id);
         Ok(decision)
     }
 }

@@ -101,6 +101,11 @@ impl LastReplicas {
         }
     }
 
+    /// All partitions without a leader, and some others, in any order.
+    pub(super) fn partitions(&self) -> impl Iterator<Item = (TopicId, i32)> {
+        self.0.keys().copied()
+    }
+
     /// The replicas that a partition should wait for, the best first.
     pub(super) fn ranked(&self, topic: TopicId, index: i32, partition: &Partition) -> Vec<NodeId> {
         let known = self.0.get(&(topic, index)).cloned();

@@ -16,6 +16,8 @@
 //! - `partitions`: ISR changes and leader elections.
 //! - `partition_change`: builds PartitionChangeRecords.
 //! - `last_replicas`: the replicas that had all records when a partition lost its leader.
+//! - `log_comparison`: elections that compare the logs of replicas.
+//! - `described_logs`: what brokers have reported about these logs.
 //! - `reassign`: partition reassignments.
 //! - `directories`: replicas in log directories.
 //! - `cordoning`: log directories that get no new replicas.
@@ -45,11 +47,13 @@ mod cordoning_test;
 #[cfg(test)]
 mod crashes_test;
 mod decision;
+mod described_logs;
 mod directories;
 mod features;
 #[cfg(test)]
 mod features_test;
 mod last_replicas;
+mod log_comparison;
 mod own_topics;
 mod partition_change;
 mod partitions;
@@ -163,7 +167,7 @@ impl Controller {
             Event::ExpireToken(e) => answer(state.expire_token(now, &e), Answer::ExpireToken),
             Event::AgeTokens(e) => answer(state.age_tokens(now, &e), Answer::AgeTokens),
             Event::AlterPartition(e) => answer(state.alter_partition(&e), Answer::AlterPartition),
-            Event::ElectLeaders(e) => answer(state.elect_leaders(&e), Answer::ElectLeaders),
+            Event::ElectLeaders(e) => answer(state.elect_leaders(now, &e), Answer::ElectLeaders),
             Event::AlterReassignments(e) => {
                 answer(state.alter_reassignments(&e), Answer::AlterReassignments)
             }
@@ -250,6 +254,7 @@ impl Machine for Controller {
             Deadline::Session(broker) => self.state.fence_expired_broker(now, broker),
             Deadline::BalanceLeaders => self.state.balance_leaders(now),
             Deadline::UncleanElection => self.state.elect_unclean_leaders(now),
+            Deadline::LogComparison => self.state.elect_best_logs(now.instant),
             Deadline::TokenExpiry => self.state.remove_expired_tokens(now),
         });
         Outcome {

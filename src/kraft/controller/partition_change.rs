@@ -5,7 +5,7 @@
 //! ISR is empty; the last known leader if both are empty, which is an unclean election; any replica
 //! if unclean elections are enabled (KIP-966), but last of all one that has lost its log. While the
 //! only candidates of the first two kinds are in doubt (see `sessions`), the partition waits for them
-//! without a leader.
+//! without a leader. It also waits while `log_comparison` looks for a better replica than the one found.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -27,7 +27,18 @@ impl ControllerState {
         partition: &Partition,
         modify: impl FnOnce(&mut PartitionChangeBuilder<'_>),
     ) -> Option<PartitionChangeRecord> {
-        let mut change = PartitionChangeBuilder {
+        let mut change = self.partition_change(topic, index, partition);
+        modify(&mut change);
+        change.build()
+    }
+
+    pub(super) fn partition_change<'a>(
+        &'a self,
+        topic: &Topic,
+        index: i32,
+        partition: &'a Partition,
+    ) -> PartitionChangeBuilder<'a> {
+        PartitionChangeBuilder {
             state: self,
             transition: BrokerTransition::default(),
             partition,
@@ -44,9 +55,8 @@ impl ControllerState {
             adding: partition.adding.clone(),
             recovery: partition.recovery,
             new_directories: HashMap::new(),
-        };
-        modify(&mut change);
-        change.build()
+            compared: None,
+        }
     }
 
     /// Creates the records that update leader and ISR of all affected partitions after a broker's
@@ -103,6 +113,31 @@ pub(super) struct PartitionChangeBuilder<'a> {
     pub(super) adding: Vec<NodeId>,
     pub(super) recovery: LeaderRecovery,
     pub(super) new_directories: HashMap<NodeId, DirectoryId>,
+    /// The result of a comparison of logs.
+    pub(super) compared: Option<Choice>,
+}
+
+/// The next leader, which may be [`NO_LEADER`].
+#[derive(Clone, Copy)]
+pub(super) struct Choice {
+    pub(super) leader: NodeId,
+    pub(super) is_unclean: bool,
+}
+
+impl Choice {
+    fn clean(leader: NodeId) -> Self {
+        Self {
+            leader,
+            is_unclean: false,
+        }
+    }
+
+    fn unclean(leader: NodeId) -> Self {
+        Self {
+            leader,
+            is_unclean: true,
+        }
+    }
 }
 
 impl PartitionChangeBuilder<'_> {
@@ -192,11 +227,13 @@ impl PartitionChangeBuilder<'_> {
     }
 
     fn elect_leader(&mut self, record: &mut PartitionChangeRecord, elr: &mut Vec<NodeId>) {
-        let (leader, is_unclean) = self.choose_leader(elr);
+        let direct = || Some(self.choose_leader(elr)).filter(|it| !self.needs_comparison(*it));
+        let choice = self.compared.or_else(direct);
+        let Choice { leader, is_unclean } = choice.unwrap_or_else(|| Choice::clean(NO_LEADER));
         if leader == self.partition.leader {
             return;
         }
-        if elr.contains(&leader) {
+        if elr.contains(&leader) || self.compared.is_some() {
             self.isr = vec![leader];
             elr.retain(|id| *id != leader);
         }
@@ -214,8 +251,25 @@ impl PartitionChangeBuilder<'_> {
         }
     }
 
-    /// Returns the new leader, and whether its election is unclean.
-    fn choose_leader(&self, elr: &[NodeId]) -> (NodeId, bool) {
+    /// The replica that would be elected if logs were not compared first.
+    pub(super) fn candidate_for_comparison(&self) -> Option<Choice> {
+        let choice = self.choose_leader(&self.eligible_leader_replicas());
+        self.needs_comparison(choice).then_some(choice)
+    }
+
+    fn needs_comparison(&self, Choice { leader, is_unclean }: Choice) -> bool {
+        self.may_lead(leader)
+            && (is_unclean || self.returns_from_crash(leader))
+            && self.state.can_compare(self.partition)
+    }
+
+    /// Whether a replica has crashed, and may not have been in sync with a leader since.
+    fn returns_from_crash(&self, id: NodeId) -> bool {
+        let is_left_over = !self.elr_enabled && !self.partition.has_leader() && self.isr == [id];
+        (self.isr.is_empty() || is_left_over) && self.state.described_logs.has_crashed(id)
+    }
+
+    fn choose_leader(&self, elr: &[NodeId]) -> Choice {
         let is_preferred = self.election == Election::Preferred;
         let preferred = self.replicas.first().filter(|_| is_preferred);
         let candidates = preferred.into_iter().chain([&self.partition.leader]);
@@ -227,18 +281,18 @@ impl PartitionChangeBuilder<'_> {
             let current = self.partition.leader;
             let is_vacant = current == NO_LEADER || self.transition.removes(current);
             let leader = valid.find(|id| !is_vacant || !self.state.sessions.is_in_doubt(**id));
-            return (leader.copied().unwrap_or(NO_LEADER), false);
+            return Choice::clean(leader.copied().unwrap_or(NO_LEADER));
         }
         if let Some(leader) = self.last_known_leader(elr) {
-            return (leader, true);
+            return Choice::unclean(leader);
         }
         if self.election == Election::Unclean
             && let Some(leader) = self.replicas.iter().find(|id| self.may_lead(**id))
         {
-            return (*leader, true);
+            return Choice::unclean(*leader);
         }
         self.empty_leader()
-            .map_or((NO_LEADER, false), |leader| (leader, true))
+            .map_or_else(|| Choice::clean(NO_LEADER), Choice::unclean)
     }
 
     /// The replica without a log that an unclean election falls back on. While brokers come and go,

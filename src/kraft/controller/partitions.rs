@@ -11,6 +11,7 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_state_machine::Now;
 
 use super::decision::{ControllerResult, Decision};
+use super::log_comparison::Comparison;
 use super::partition_change::PartitionChangeBuilder;
 use super::requests::{
     AlterPartition, BrokerEpoch, ElectLeaders, Election, NewIsr, PartitionResultsById,
@@ -122,11 +123,12 @@ impl ControllerState {
     /// Handles ElectLeaders: elects leaders for the requested partitions, or for all.
     pub(super) fn elect_leaders(
         &self,
+        now: Now,
         request: &ElectLeaders,
     ) -> ControllerResult<PartitionResultsByName<Result<(), Refusal>>> {
         let mut records = Vec::new();
         let mut elect = |topic: &str, index: i32| {
-            let elected = self.elect_leader(topic, index, request.election);
+            let elected = self.elect_leader(now, topic, index, request);
             (index, elected.map(|record| records.push(record)))
         };
         let mut reply = Vec::new();
@@ -148,7 +150,14 @@ impl ControllerState {
         Decision::new(records, reply)
     }
 
-    fn elect_leader(&self, name: &str, index: i32, election: Election) -> Result<Record, Refusal> {
+    fn elect_leader(
+        &self,
+        now: Now,
+        name: &str,
+        index: i32,
+        request: &ElectLeaders,
+    ) -> Result<Record, Refusal> {
+        let election = request.election;
         let unknown =
             |message: String| Err(Refusal::new(ErrorCode::UnknownTopicOrPartition, message));
         let Some(topic) = self.image.topics.topic_by_name(name) else {
@@ -165,6 +174,17 @@ impl ControllerState {
         }
         if is_elected {
             return Err(ErrorCode::ElectionNotNeeded.into());
+        }
+        if election == Election::Unclean {
+            match self.compare_logs(topic, index, election, request.waited, now.instant) {
+                Some(Comparison::Elected(record)) => return Ok((*record).into()),
+                Some(Comparison::Waits(_)) => {
+                    let message =
+                        "The election waits for a replica that is starting or does not respond.";
+                    return Err(Refusal::new(ErrorCode::RequestTimedOut, message));
+                }
+                None => {}
+            }
         }
         let elect = |change: &mut PartitionChangeBuilder<'_>| change.election = election;
         let change = self.build_partition_change(topic, index, partition, elect);

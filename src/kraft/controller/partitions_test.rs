@@ -79,6 +79,7 @@ fn an_election_on_request_restores_the_preferred_leader() {
         let request = ElectLeaders {
             election,
             partitions: Some(vec![("t".to_owned(), vec![0])]),
+            waited: Default::default(),
         };
         cluster.send(request).unwrap().remove(0).1.remove(0).1
     };
@@ -96,6 +97,7 @@ fn an_election_on_request_restores_the_preferred_leader() {
     let request = ElectLeaders {
         election: Election::Preferred,
         partitions: None,
+        waited: Default::default(),
     };
     assert_eq!(cluster.send(request).unwrap(), [("t".to_owned(), vec![])]);
     cluster.check_reload();

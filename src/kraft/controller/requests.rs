@@ -1,6 +1,7 @@
 //! The requests that the controller handles, and their replies.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -13,6 +14,7 @@ use barnabas_metadata::image::quotas::QuotaEntity;
 use barnabas_metadata::record::{Endpoint, FeatureRange, Record};
 use barnabas_protocol::codec::SecretBytes;
 use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::newer::broker_heartbeat::{LeaderlessPartition, LogDescription};
 use barnabas_protocol::sync_proof::SyncProof;
 use barnabas_security::acl::{Acl, AclFilter};
 use barnabas_security::audit::Requester;
@@ -104,6 +106,10 @@ pub struct Heartbeat {
     pub offline_directories: Vec<DirectoryId>,
     /// `None` if the broker does not report them.
     pub cordoned_directories: Option<Vec<DirectoryId>>,
+    /// Whether the process has recovered its logs after a crash.
+    pub has_crashed: bool,
+    /// The logs that the last reply has wanted; `None` from Apache Kafka and from earlier releases.
+    pub logs: Option<Vec<LogDescription>>,
 }
 
 /// The proven end of a broker's process.
@@ -116,13 +122,14 @@ pub struct BrokerExited {
 }
 
 /// The state of a broker according to the controller, as the reply to its heartbeat.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct HeartbeatReply {
     /// Whether the broker has read its own registration from the metadata log.
     pub is_caught_up: bool,
     pub is_fenced: bool,
     pub(crate) in_controlled_shutdown: bool,
     pub should_shut_down: bool,
+    pub wanted_logs: Vec<LeaderlessPartition>,
 }
 
 #[derive(Clone, Debug)]
@@ -413,6 +420,9 @@ pub struct ElectLeaders {
     pub election: Election,
     /// The partitions by topic name, or `None` for all partitions of the cluster.
     pub partitions: Option<Vec<(String, Vec<i32>)>>,
+    /// For how long the request has been repeated. A partition gets REQUEST_TIMED_OUT while its unclean
+    /// election waits for the descriptions of logs.
+    pub waited: Duration,
 }
 
 /// A request to start or cancel partition reassignments (AlterPartitionReassignments).

@@ -32,6 +32,8 @@ pub(super) enum Deadline {
     BalanceLeaders,
     /// Partitions without a leader get one by unclean election where their topic allows it.
     UncleanElection,
+    /// Partitions whose replicas have described their logs get a leader.
+    LogComparison,
     /// Expired delegation tokens are removed. The timer runs only while there are tokens.
     TokenExpiry,
 }
@@ -146,6 +148,10 @@ impl BrokerSessions {
         self.brokers
             .get(&id)
             .is_some_and(|session| session.last_seen.is_none())
+    }
+
+    pub(super) fn has_session(&self, id: NodeId) -> bool {
+        (self.brokers.get(&id)).is_some_and(|session| session.valid_until.is_some())
     }
 
     pub(super) fn has_valid_session(&self, id: NodeId, now: Instant) -> bool {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::config_rules::ConfigRules;
+use super::described_logs::DescribedLogs;
 use super::last_replicas::LastReplicas;
 use super::requests::Election;
 use super::sessions::{BrokerSessions, Deadline};
@@ -39,6 +40,8 @@ pub struct ControllerSettings {
     /// `auto.leader.rebalance.enable` is false.
     pub balance_interval: Option<Duration>,
     pub unclean_election_interval: Duration,
+    /// The option `unclean.recovery.timeout.ms`.
+    pub comparison_timeout: Duration,
     pub tokens: TokenSettings,
     /// The memory of this node.
     pub node_bytes: usize,
@@ -72,6 +75,7 @@ pub(super) struct ControllerState {
     pub(super) settings: Arc<ControllerSettings>,
     pub(super) sessions: BrokerSessions,
     pub(super) last_replicas: LastReplicas,
+    pub(super) described_logs: DescribedLogs,
     /// `None` if delegation tokens are disabled.
     pub(super) token_hmacs: Option<HmacIndex>,
     /// The finalized level of kraft.version, which the image does not contain.
@@ -139,6 +143,7 @@ impl ControllerState {
         }
         Self {
             last_replicas: LastReplicas::of(&image),
+            described_logs: DescribedLogs::default(),
             token_hmacs: settings.tokens.secret.as_deref().map(HmacIndex::new),
             image,
             settings,

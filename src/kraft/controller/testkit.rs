@@ -80,6 +80,7 @@ pub fn test_settings() -> Arc<ControllerSettings> {
         unclean_leader_election: false,
         balance_interval: Some(secs(300)),
         unclean_election_interval: secs(300),
+        comparison_timeout: secs(20),
         node_bytes: 4 << 30,
         tokens: TokenSettings {
             memory_bytes_max: 32 << 20,
@@ -230,6 +231,8 @@ impl TestCluster {
             want_shut_down: false,
             offline_directories: Vec::new(),
             cordoned_directories: None,
+            has_crashed: false,
+            logs: None,
         }
     }
 

@@ -91,6 +91,9 @@ impl CutOff {
             want_shut_down: false,
             offline_log_dirs: Vec::new(),
             cordoned_log_dirs: None,
+            describes_logs: true,
+            has_crashed: self.replicas.has_crashed(),
+            logs: Vec::new(),
         };
         let (request, timeout) = (&request, self.quorum.timeouts().request);
         let ask = |address: HostAndPort| {

@@ -2,7 +2,8 @@
 //! (BrokerLifecycleManager).
 //!
 //! Besides at its interval, a heartbeat is sent whenever something waits for it: a new controller, a
-//! failed or cordoned directory, or another broker that is shutting down or was fenced.
+//! failed or cordoned directory, or another broker that is shutting down or was fenced, or an election
+//! that compares logs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,7 +20,9 @@ use barnabas_client::{ControllerChannel, ControllerLocation};
 use barnabas_metadata::version::MetadataVersion;
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::newer::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use barnabas_protocol::newer::broker_heartbeat::{
+    BrokerHeartbeatRequest, BrokerHeartbeatResponse, LeaderlessPartition,
+};
 use barnabas_quorum::PublishedImage;
 use barnabas_replica::manager::ReplicaManager;
 
@@ -217,6 +220,11 @@ impl Heartbeats {
             want_shut_down: wanted == WantedState::ShutDown,
             offline_log_dirs: failed.clone(),
             cordoned_log_dirs: cordoned_dirs(&self.replicas, &metadata),
+            describes_logs: true,
+            has_crashed: self.replicas.has_crashed(),
+            logs: (self.responses.borrow().wanted_logs.iter())
+                .filter_map(|it| self.replicas.describe_log(it))
+                .collect(),
         }
     }
 
@@ -247,7 +255,13 @@ impl Heartbeats {
         unfenced: &BTreeSet<i64>,
     ) {
         let (id, replicas) = (self.node_id, &self.replicas);
+        let wanted = self.responses.borrow().wanted_logs.clone();
+        // After a failure, the wanted logs are those that were just sent.
+        let is_new = |log: &LeaderlessPartition| sent.logs.iter().all(|it| it.partition != *log);
         let is_awaited = |it: &PublishedImage| {
+            if (wanted.iter()).any(|it| replicas.describe_log(it).is_some() && is_new(it)) {
+                return true;
+            }
             let is_any_stopping = || {
                 it.image
                     .alive_brokers()

@@ -144,6 +144,7 @@ pub(super) fn controller_settings(
             .auto_leader_rebalance_enable
             .then(|| duration_from_ms(balance_interval_ms)),
         unclean_election_interval: duration_from_ms(config.unclean_leader_election_interval_ms),
+        comparison_timeout: duration_from_ms(config.unclean_recovery_timeout_ms.into()),
         tokens: barnabas_controller::state::TokenSettings {
             secret: token::secret(config).map(|secret| secret.reveal().to_owned()),
             max_lifetime_ms: config.delegation_token_max_lifetime_ms,

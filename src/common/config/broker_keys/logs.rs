@@ -20,6 +20,10 @@ macro_rules! log_keys {
     /// The interval at which partitions without a leader are checked for an unclean election.
     "unclean.leader.election.interval.ms"
         unclean_leader_election_interval_ms: i64 = "300000", AtLeast(1), ReadOnly, Internal;
+    /// How long an election that compares the logs of replicas waits for a broker that is still
+    /// starting. With 0, logs are not compared.
+    "unclean.recovery.timeout.ms"
+        unclean_recovery_timeout_ms: i32 = "20000", AtLeast(0), ReadOnly, Own;
     /// Whether the preferred replica automatically becomes leader again.
     "auto.leader.rebalance.enable"
         auto_leader_rebalance_enable: bool = "true", Any, ReadOnly;

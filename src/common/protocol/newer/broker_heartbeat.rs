@@ -1,8 +1,11 @@
 //! BrokerHeartbeat: v1 failed log directories (KIP-858) · v2 cordoned log directories (KIP-1066).
+//!
+//! The tags from 1001 on are ours. With them, the controller asks for logs that it has to compare,
+//! and the next heartbeat describes them. So it needs no login at the brokers.
 
 use super::api::api;
 use crate::codec::message;
-use barnabas_base::{DirectoryId, NodeId};
+use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, TopicId, Uuid};
 
 api!(63 [0..=2] BrokerHeartbeatRequest => BrokerHeartbeatResponse);
 
@@ -17,6 +20,9 @@ message! {
     } tagged {
         [1..] 0 offline_log_dirs: Vec<DirectoryId>,
         [2..] 1 cordoned_log_dirs: Option<Vec<DirectoryId>>,
+        1001 describes_logs: bool,
+        1002 has_crashed: bool,
+        1003 logs: Vec<LogDescription>,
     }
 
     /// The state of the broker according to the controller.
@@ -26,5 +32,28 @@ message! {
         is_caught_up: bool,
         is_fenced: bool = true,
         should_shut_down: bool,
+    } tagged {
+        1001 wanted_logs: Vec<LeaderlessPartition>,
+    }
+
+    /// A partition in an epoch without a leader, during which its logs get no records.
+    pub struct LeaderlessPartition {
+        topic_id: TopicId = TopicId(Uuid::ZERO),
+        index: i32,
+        leader_epoch: LeaderEpoch = LeaderEpoch(-1),
+    }
+
+    /// A log with the last of its epochs that have records. The end is -1 if the replica is offline.
+    pub struct LogDescription {
+        partition: LeaderlessPartition,
+        start_offset: i64,
+        end_offset: i64 = -1,
+        last_epochs: Vec<EpochStart>,
+    }
+
+    /// The first offset of a leader epoch.
+    pub struct EpochStart {
+        epoch: i32,
+        offset: i64,
     }
 }

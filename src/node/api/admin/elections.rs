@@ -4,6 +4,7 @@
 //!   request (KIP-460)
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
@@ -12,9 +13,12 @@ use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use crate::controller::{ControllerContext, check_timeout};
 use crate::serve::{Refuse, Reply};
 use crate::text::{error_message, invalid_request, specific_error_message, topic_name};
-use barnabas_controller::requests::{ElectLeaders, Election};
-use barnabas_protocol::error::Refusal;
+use barnabas_controller::requests::{ElectLeaders, Election, PartitionResultsByName};
+use barnabas_os::clock;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::Operation;
+
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl Refuse for ElectLeadersRequest {
     type Response = ElectLeadersResponse;
@@ -57,8 +61,11 @@ pub(crate) async fn elect(
     let controller_request = ElectLeaders {
         election,
         partitions: partitions.map(|topics| topics.iter().map(to_pair).collect()),
+        waited: Duration::ZERO,
     };
-    let results = ctx.send_to_controller(controller_request).await?;
+    let mut results = ctx.send_to_controller(controller_request).await?;
+    let timeout = Duration::from_millis(request.timeout_ms.unsigned_abs().into());
+    complete_comparisons(&ctx, &mut results, timeout).await?;
     let topics = results.into_iter().map(|(name, partitions)| {
         let partitions = partitions.iter();
         let partitions = partitions.map(|(index, result)| partition_result(*index, result));
@@ -69,6 +76,39 @@ pub(crate) async fn elect(
     Ok(ElectLeadersResponse::default()
         .with_replica_election_results(topics.collect())
         .into())
+}
+
+/// Repeats the unclean elections that wait for replicas to describe their logs.
+async fn complete_comparisons(
+    ctx: &ControllerContext,
+    results: &mut PartitionResultsByName<Result<(), Refusal>>,
+    timeout: Duration,
+) -> Result<(), Refusal> {
+    let waits =
+        |it: &Result<(), Refusal>| matches!(it, Err(it) if it.code == ErrorCode::RequestTimedOut);
+    let began = clock::now();
+    while clock::now() < began + timeout && !ctx.node.shutdown.is_stopping() {
+        let topics = results.iter().map(|(name, partitions)| {
+            let waiting = partitions.iter().filter(|it| waits(&it.1));
+            (name.clone(), waiting.map(|it| it.0).collect::<Vec<_>>())
+        });
+        let topics: Vec<_> = topics.filter(|it| !it.1.is_empty()).collect();
+        if topics.is_empty() {
+            break;
+        }
+        clock::sleep(RETRY_DELAY).await;
+        let repeated = ctx.send_to_controller(ElectLeaders {
+            election: Election::Unclean,
+            partitions: Some(topics),
+            waited: clock::now() - began,
+        });
+        let newer = repeated.await?.into_iter().flat_map(|it| it.1);
+        let older = results.iter_mut().flat_map(|it| &mut it.1);
+        for (older, newer) in older.filter(|it| waits(&it.1)).zip(newer) {
+            *older = newer;
+        }
+    }
+    Ok(())
 }
 
 fn partition_result(index: i32, result: &Result<(), Refusal>) -> PartitionResult {

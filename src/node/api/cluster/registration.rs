@@ -152,12 +152,15 @@ pub(crate) async fn heartbeat(
         want_shut_down: request.want_shut_down,
         offline_directories: request.offline_log_dirs.clone(),
         cordoned_directories: request.cordoned_log_dirs.clone(),
+        has_crashed: request.has_crashed,
+        logs: request.describes_logs.then(|| request.logs.clone()),
     };
     let reply = ctx.controller.active.send(heartbeat).await?;
     Ok(Reply::from(BrokerHeartbeatResponse {
         is_caught_up: reply.is_caught_up,
         is_fenced: reply.is_fenced,
         should_shut_down: reply.should_shut_down,
+        wanted_logs: reply.wanted_logs,
         ..Default::default()
     }))
 }

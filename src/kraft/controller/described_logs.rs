@@ -1,0 +1,101 @@
+//! What brokers have reported about the logs of partitions without a leader, and which of these logs
+//! is the best. It is kept in memory, and a new controller asks again.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Instant;
+
+use super::requests::Heartbeat;
+use barnabas_base::{NodeId, TopicId};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::topics::Partition;
+use barnabas_protocol::newer::broker_heartbeat::LogDescription;
+
+pub(super) type PartitionKey = (TopicId, i32);
+
+#[derive(Debug, Default)]
+pub(super) struct DescribedLogs {
+    pub(super) brokers: HashMap<NodeId, BrokerLogs>,
+    /// The time since which each automatic election waits for descriptions.
+    pub(super) waiting: BTreeMap<PartitionKey, Instant>,
+}
+
+/// The reports of one broker process.
+#[derive(Debug, Default)]
+pub(super) struct BrokerLogs {
+    /// `None` if it has registered with an earlier controller.
+    pub(super) registered_at: Option<Instant>,
+    /// Whether its heartbeats are those of Apache Kafka or of an earlier release.
+    pub(super) cannot_describe: bool,
+    pub(super) has_crashed: bool,
+    logs: BTreeMap<PartitionKey, LogDescription>,
+}
+
+impl DescribedLogs {
+    pub(super) fn register(&mut self, broker: NodeId, now: Instant) {
+        let logs = BrokerLogs {
+            registered_at: Some(now),
+            ..BrokerLogs::default()
+        };
+        self.brokers.insert(broker, logs);
+    }
+
+    /// Adds the reports of a heartbeat, and forgets those of past epochs.
+    pub(super) fn update(&mut self, heartbeat: &Heartbeat, image: &MetadataImage) {
+        let broker = self.brokers.entry(heartbeat.broker_id).or_default();
+        broker.cannot_describe = heartbeat.logs.is_none();
+        broker.has_crashed = heartbeat.has_crashed;
+        for log in heartbeat.logs.iter().flatten() {
+            let key = (log.partition.topic_id, log.partition.index);
+            broker.logs.insert(key, log.clone());
+        }
+        broker.logs.retain(|(topic, index), log| {
+            let partition = image.partition_by_id(*topic, *index);
+            partition.is_some_and(|it| it.leader_epoch == log.partition.leader_epoch)
+        });
+    }
+
+    pub(super) fn has_crashed(&self, broker: NodeId) -> bool {
+        self.brokers.get(&broker).is_some_and(|it| it.has_crashed)
+    }
+
+    /// The description of a log in the current epoch of its partition.
+    pub(super) fn of(
+        &self,
+        broker: NodeId,
+        key: PartitionKey,
+        partition: &Partition,
+    ) -> Option<&LogDescription> {
+        let log = self.brokers.get(&broker)?.logs.get(&key)?;
+        (log.partition.leader_epoch == partition.leader_epoch).then_some(log)
+    }
+}
+
+/// The replica with the highest epoch, and then the longest log. Of equal ones, the first wins.
+pub(super) fn best<'a>(
+    logs: impl Iterator<Item = (NodeId, &'a LogDescription)>,
+) -> Option<(NodeId, &'a LogDescription)> {
+    logs.reduce(|best, next| {
+        if is_better(next.1, best.1) {
+            next
+        } else {
+            best
+        }
+    })
+}
+
+fn is_better(log: &LogDescription, other: &LogDescription) -> bool {
+    // A log whose records were all deleted has no epoch.
+    let epochs = last_epoch(log).zip(last_epoch(other)).unwrap_or_default();
+    (epochs.0, log.end_offset) > (epochs.1, other.end_offset)
+}
+
+/// Whether `log` has the last record of `other`, and so all earlier ones that it has not deleted.
+pub(super) fn continues(log: &LogDescription, other: &LogDescription) -> bool {
+    let at_end = (log.last_epochs.iter()).rfind(|it| it.offset < other.end_offset);
+    let epochs = at_end.zip(last_epoch(other));
+    log.end_offset >= other.end_offset && epochs.is_none_or(|(own, other)| own.epoch == other)
+}
+
+fn last_epoch(log: &LogDescription) -> Option<i32> {
+    log.last_epochs.last().map(|it| it.epoch)
+}

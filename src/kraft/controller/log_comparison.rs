@@ -1,0 +1,211 @@
+//! Elections after which records could be missing first compare the logs of the replicas (KIP-966).
+//!
+//! `partition_change` decides whether a partition may get a leader at all. If the replica that it finds,
+//! the *candidate*, is not known to be complete, the partition stays without a leader until the running
+//! replicas have described their logs. Then the highest epoch wins, and then the longest log.
+//!
+//! An eligible replica or the last leader gives way only to a log that continues its own. It may have
+//! committed records of an old epoch that a replica with a higher epoch has never had.
+//!
+//! Replicas that have proved their syncs are compared too, since a snapshot of a disk has the same proof.
+
+use std::time::{Duration, Instant};
+
+use super::described_logs::{PartitionKey, best, continues};
+use super::partition_change::Choice;
+use super::requests::{Election, Heartbeat};
+use super::sessions::Deadline;
+use super::state::{BrokerTransition, ControllerState, MAX_ELECTIONS};
+use barnabas_base::NodeId;
+use barnabas_base::logging::info;
+use barnabas_metadata::image::topics::{Partition, Topic};
+use barnabas_metadata::record::{PartitionChangeRecord, Record};
+use barnabas_protocol::newer::broker_heartbeat::LeaderlessPartition;
+
+const LOGGER: &str = "barnabas::controller::log_comparison";
+
+/// The time within which machines count as starting together.
+const GRACE: Duration = Duration::from_secs(3);
+/// The most logs in one heartbeat.
+const WANTED_MAX: usize = 500;
+
+/// The outcome of an election that compares logs.
+pub(super) enum Comparison {
+    Elected(Box<PartitionChangeRecord>),
+    /// More descriptions may arrive within this time.
+    Waits(Duration),
+}
+
+impl ControllerState {
+    /// Whether all running replicas can take part in a comparison, as far as that is known.
+    pub(super) fn can_compare(&self, partition: &Partition) -> bool {
+        let is_unable = |id: &NodeId| {
+            let broker = self.described_logs.brokers.get(id);
+            broker.is_some_and(|it| it.cannot_describe) && self.sessions.has_session(*id)
+        };
+        partition.replicas.len() > 1
+            && !self.settings.comparison_timeout.is_zero()
+            && !partition.replicas.iter().any(is_unable)
+    }
+
+    /// Stores the descriptions in a heartbeat, and returns the partitions that still need one.
+    pub(super) fn exchange_log_descriptions(
+        &mut self,
+        now: Instant,
+        heartbeat: &Heartbeat,
+    ) -> Vec<LeaderlessPartition> {
+        self.described_logs.update(heartbeat, &self.image);
+        let (id, leaderless) = (heartbeat.broker_id, self.comparable_partitions());
+        let is_due = !leaderless.is_empty() || !self.described_logs.waiting.is_empty();
+        let missing = leaderless.into_iter().filter(|(key, _, it)| {
+            it.replicas.contains(&id) && self.described_logs.of(id, *key, it).is_none()
+        });
+        let wanted = missing.map(|((topic_id, index), _, it)| LeaderlessPartition {
+            topic_id,
+            index,
+            leader_epoch: it.leader_epoch,
+        });
+        let wanted = wanted.take(WANTED_MAX).collect();
+        if is_due {
+            self.sessions.timers.set(Deadline::LogComparison, now);
+        }
+        wanted
+    }
+
+    /// Completes the automatic elections that need not wait any longer.
+    pub(super) fn elect_best_logs(&mut self, now: Instant) -> Vec<Record> {
+        let (mut records, mut waiting, mut delay) = (Vec::new(), Vec::new(), Duration::MAX);
+        for (key, topic, _) in self.comparable_partitions() {
+            let since = *self.described_logs.waiting.get(&key).unwrap_or(&now);
+            let election = self.election_for_topic(&topic.name);
+            let comparison = if records.len() < MAX_ELECTIONS {
+                self.compare_logs(topic, key.1, election, now - since, now)
+            } else {
+                Some(Comparison::Waits(Duration::ZERO))
+            };
+            match comparison {
+                Some(Comparison::Elected(record)) => records.push(Record::from(*record)),
+                Some(Comparison::Waits(time)) => {
+                    waiting.push((key, since));
+                    delay = delay.min(time);
+                }
+                None => {}
+            }
+        }
+        if !waiting.is_empty() {
+            self.sessions
+                .timers
+                .set(Deadline::LogComparison, now + delay);
+        }
+        self.described_logs.waiting = waiting.into_iter().collect();
+        if !records.is_empty() {
+            info!(
+                partitions = records.len(),
+                "elected the replicas with the best logs"
+            );
+        }
+        records
+    }
+
+    /// Returns `None` if a partition without a leader has no candidate, or one that needs no comparison.
+    pub(super) fn compare_logs(
+        &self,
+        topic: &Topic,
+        index: i32,
+        election: Election,
+        waited: Duration,
+        now: Instant,
+    ) -> Option<Comparison> {
+        let (key, partition) = ((topic.id, index), topic.partitions.get(&index)?);
+        let mut change = self.partition_change(topic, index, partition);
+        change.election = election;
+        let mut choice = change.candidate_for_comparison()?;
+        let time = self.time_to_wait(key, partition, choice, waited, now);
+        if !time.is_zero() {
+            return Some(Comparison::Waits(time));
+        }
+        choice.leader = self.best_replica(key, partition, choice);
+        change.compared = Some(choice);
+        change.build().map(Box::new).map(Comparison::Elected)
+    }
+
+    fn time_to_wait(
+        &self,
+        key: PartitionKey,
+        partition: &Partition,
+        candidate: Choice,
+        waited: Duration,
+        now: Instant,
+    ) -> Duration {
+        let has_answered = |id: &NodeId| {
+            self.image.is_alive(*id) && self.described_logs.of(*id, key, partition).is_some()
+        };
+        let missing = Vec::from_iter(partition.replicas.iter().filter(|id| !has_answered(id)));
+        let has_majority = 2 * missing.len() < partition.replicas.len();
+        let left = self.settings.comparison_timeout.saturating_sub(waited);
+        if missing.iter().any(|id| self.sessions.has_session(**id)) {
+            // A slow start must not delay a partition that has an eligible replica and enough others.
+            if has_majority && partition.elr.contains(&candidate.leader) {
+                return left.min(GRACE.saturating_sub(waited));
+            }
+            return left;
+        }
+        let brokers = partition.replicas.iter();
+        let starts = brokers.filter_map(|id| self.described_logs.brokers.get(id)?.registered_at);
+        let last_start = starts.max().filter(|_| !has_majority);
+        last_start.map_or(Duration::ZERO, |at| {
+            left.min(GRACE.saturating_sub(now - at))
+        })
+    }
+
+    fn best_replica(&self, key: PartitionKey, partition: &Partition, candidate: Choice) -> NodeId {
+        let may_lead = |id| {
+            self.may_lead(
+                BrokerTransition::default(),
+                id,
+                partition.directory(id).into_iter(),
+            )
+        };
+        let replicas = std::iter::once(&candidate.leader).chain(&partition.replicas);
+        let logs =
+            replicas.filter_map(|id| Some((*id, self.described_logs.of(*id, key, partition)?)));
+        let logs = logs.filter(|(id, log)| may_lead(*id) && log.end_offset >= 0);
+        let is_reference = |id: &NodeId| {
+            if candidate.is_unclean {
+                partition.last_known_elr.contains(id)
+            } else {
+                partition.elr.contains(id) || partition.isr.contains(id)
+            }
+        };
+        let winner = match best(logs.clone().filter(|(id, _)| is_reference(id))) {
+            Some(reference) => {
+                // Only an eligible replica is known to have all records, so that deletions can decide.
+                let is_eligible = partition.elr.contains(&reference.0);
+                let start = if is_eligible {
+                    reference.1.start_offset
+                } else {
+                    0
+                };
+                let others =
+                    logs.filter(|(_, it)| continues(it, reference.1) && it.start_offset >= start);
+                best(std::iter::once(reference).chain(others))
+            }
+            // Without a description of the candidate, only the options can allow another replica.
+            None if is_reference(&candidate.leader) => None,
+            None => best(logs),
+        };
+        winner.map_or(candidate.leader, |(id, _)| id)
+    }
+
+    /// The partitions without a leader whose logs can be compared, in a fixed order.
+    fn comparable_partitions(&self) -> Vec<(PartitionKey, &Topic, &Partition)> {
+        let found = self.last_replicas.partitions().filter_map(|key| {
+            let topic = self.image.topics.topic_by_id(key.0)?;
+            Some((key, &**topic, &**topic.partitions.get(&key.1)?))
+        });
+        let mut all =
+            Vec::from_iter(found.filter(|(.., it)| !it.has_leader() && self.can_compare(it)));
+        all.sort_unstable_by_key(|it| it.0);
+        all
+    }
+}
