@@ -291,6 +291,15 @@ message! {
         0 leader_recovery_state: i8 = 0,
         [2..] 1 eligible_leader_replicas: Option<Vec<NodeId>>,
         [2..] 2 last_known_elr: Option<Vec<NodeId>>,
+        // Apache Kafka and earlier releases lack this field and skip it.
+        1000 unclean_elections: Vec<UncleanElection>,
+    }
+
+    /// An election whose leader may have lacked committed records.
+    #[derive(Copy, Eq)]
+    pub struct UncleanElection {
+        leader_epoch: LeaderEpoch = LeaderEpoch(-1),
+        timestamp: i64,
     }
 
     /// A dynamic option of a resource; a null value removes the option.
@@ -315,6 +324,8 @@ message! {
         [2..] 6 eligible_leader_replicas: Option<Vec<NodeId>>,
         [2..] 7 last_known_elr: Option<Vec<NodeId>>,
         [1..] 8 directories: Option<Vec<DirectoryId>>,
+        // Apache Kafka and earlier releases lack this field and skip it.
+        1000 unclean_election_timestamp: i64 = -1,
     }
 
     /// The fencing of a broker, as written by old releases.

@@ -689,7 +689,8 @@ macro_rules! message {
                         {
                             let absent: $tag_ty =
                                 $crate::codec::message!(@default $($tag_default)?);
-                            self.$tag_field != absent
+                            // The tools print what Kafka's do, which lack our tags.
+                            self.$tag_field != absent && $tag < $crate::tags::FIRST_OWN
                         },
                         stringify!($tag_field),
                         &self.$tag_field,

@@ -8,6 +8,8 @@ use bytes::Bytes;
 
 use crate::codec::{self, Field, Limits, Reader};
 
+pub const FIRST_OWN: i32 = 1000;
+
 /// In an Envelope response: the high watermark of the metadata log after the request, as 64 bits.
 pub const COMMITTED_END_OFFSET: i32 = 1000;
 

@@ -204,6 +204,7 @@ impl Machine for Controller {
     type Effect = AuditEntry;
 
     fn handle(&mut self, now: Now, request_id: RequestId, event: Event) -> Outcome<Self> {
+        self.state.wall_ms = now.wall_ms;
         let mut audited = None;
         if let Event::Audited(it) = &event {
             audited = Some((it.requester.clone(), PartitionChanges::of(&it.request)));
@@ -249,6 +250,7 @@ impl Machine for Controller {
     }
 
     fn expire_timer(&mut self, now: Now) -> Outcome<Self> {
+        self.state.wall_ms = now.wall_ms;
         let due = self.state.sessions.timers.pop_due(now.instant);
         let records = due.map_or_else(Vec::new, |due| match due {
             Deadline::Session(broker) => self.state.fence_expired_broker(now, broker),

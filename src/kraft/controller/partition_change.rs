@@ -233,6 +233,11 @@ impl PartitionChangeBuilder<'_> {
         if leader == self.partition.leader {
             return;
         }
+        // Without eligible leader replicas, a crash does not take the last member out of the ISR.
+        let has_crashed = || self.compared.is_some() || self.returns_from_crash(leader);
+        if is_unclean || (!self.elr_enabled && has_crashed()) {
+            record.unclean_election_timestamp = self.state.wall_ms;
+        }
         if elr.contains(&leader) || self.compared.is_some() {
             self.isr = vec![leader];
             elr.retain(|id| *id != leader);

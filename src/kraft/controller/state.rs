@@ -73,6 +73,8 @@ const UNCLEAN_LEADER_ELECTION: &str = "unclean.leader.election.enable";
 pub(super) struct ControllerState {
     pub(super) image: MetadataImage,
     pub(super) settings: Arc<ControllerSettings>,
+    /// The wall clock at the current event.
+    pub(super) wall_ms: i64,
     pub(super) sessions: BrokerSessions,
     pub(super) last_replicas: LastReplicas,
     pub(super) described_logs: DescribedLogs,
@@ -147,6 +149,7 @@ impl ControllerState {
             token_hmacs: settings.tokens.secret.as_deref().map(HmacIndex::new),
             image,
             settings,
+            wall_ms: now.wall_ms,
             sessions,
             kraft_version,
             deferred_registrations: DeferredRegistrations::default(),

@@ -292,6 +292,7 @@ impl ControllerState {
             isr,
             elr: Vec::new(),
             last_known_elr: Vec::new(),
+            unclean_elections: Box::default(),
             removing: Vec::new(),
             adding: Vec::new(),
             leader,

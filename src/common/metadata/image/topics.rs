@@ -7,10 +7,13 @@ use crate::image::changes::Changes;
 use crate::names;
 use crate::record::{
     NO_LEADER, NO_LEADER_CHANGE, PartitionChangeRecord, PartitionRecord, Record, TopicRecord,
+    UncleanElection,
 };
 use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, SharedMap, TopicId};
 
 use super::error::ReplayError;
+
+const UNCLEAN_ELECTIONS_MAX: usize = 8;
 
 /// All topics, by id and by name.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -56,6 +59,8 @@ pub struct Partition {
     pub recovery: LeaderRecovery,
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: PartitionEpoch,
+    /// The last few, oldest first. Replicas, groups and producers may meet their losses much later.
+    pub unclean_elections: Box<[UncleanElection]>,
 }
 
 impl Topics {
@@ -233,6 +238,7 @@ impl Partition {
             recovery: LeaderRecovery::from_code(record.leader_recovery_state)?,
             leader_epoch: record.leader_epoch,
             partition_epoch: record.partition_epoch,
+            unclean_elections: record.unclean_elections.as_slice().into(),
         };
         partition.check_directories(record.topic_id, record.partition_id)
     }
@@ -250,7 +256,16 @@ impl Partition {
             NO_LEADER_CHANGE => (self.leader, self.leader_epoch),
             leader => (leader, LeaderEpoch(self.leader_epoch.0.wrapping_add(1))),
         };
+        let mut elections = self.unclean_elections.to_vec();
+        if let timestamp @ 0.. = change.unclean_election_timestamp {
+            elections.push(UncleanElection {
+                leader_epoch,
+                timestamp,
+            });
+            elections.drain(..elections.len().saturating_sub(UNCLEAN_ELECTIONS_MAX));
+        }
         let partition = Self {
+            unclean_elections: elections.into(),
             replicas: after(&change.replicas, &self.replicas),
             directories: self.directories_after(change),
             isr: after(&change.isr, &self.isr),
@@ -295,6 +310,7 @@ impl Partition {
             leader_recovery_state: self.recovery.code(),
             eligible_leader_replicas: some(&self.elr),
             last_known_elr: some(&self.last_known_elr),
+            unclean_elections: self.unclean_elections.to_vec(),
         }
     }
 
