@@ -1,4 +1,4 @@
-//! Finds and keeps the records that a rebuild of the quorum takes from a replica.
+//! Finds and keeps the records that an unclean election or a rebuild of the quorum takes from a replica.
 
 use std::io;
 use std::path::{Path, PathBuf};

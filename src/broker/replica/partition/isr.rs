@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use barnabas_base::{LeaderEpoch, NodeId, PartitionEpoch};
 use barnabas_metadata::image::topics;
-use barnabas_metadata::record::NO_LEADER;
+use barnabas_metadata::record::{NO_LEADER, UncleanElection};
 
 /// The leader, the epochs and the replicas of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,6 +15,7 @@ pub struct LeaderAndIsr {
     pub replicas: Vec<NodeId>,
     pub isr: Vec<NodeId>,
     pub(crate) limits: IsrLimits,
+    pub unclean_elections: Box<[UncleanElection]>,
 }
 
 /// The options that concern the ISR.
@@ -37,6 +38,7 @@ impl LeaderAndIsr {
             replicas: registration.replicas.clone(),
             isr: registration.isr.clone(),
             limits,
+            unclean_elections: registration.unclean_elections.clone(),
         }
     }
 
@@ -49,6 +51,7 @@ impl LeaderAndIsr {
             replicas: Vec::new(),
             isr: Vec::new(),
             limits: IsrLimits::default(),
+            unclean_elections: Box::default(),
         }
     }
 

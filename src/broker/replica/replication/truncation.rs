@@ -12,6 +12,7 @@ use super::fetch_state::Truncation;
 use crate::fault::{FollowerFault, PartitionFault};
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
+use barnabas_base::LeaderEpoch;
 use barnabas_base::logging::{info, warn};
 use barnabas_log::dirs::log_dir::LogDir;
 use barnabas_log::fault::Fault;
@@ -38,7 +39,7 @@ impl ReplicaManager {
         truncation: &Truncation,
     ) -> Result<(), FollowerFault> {
         let _no_compaction = partition.compaction.interrupt();
-        partition.keep_tail_after_rebuild(position, truncation)?;
+        partition.set_committed_tail_aside(position, truncation)?;
         if partition.hanging_move_target().is_some() {
             return Err(PartitionFault::from(JobError::Stuck).into());
         }
@@ -107,16 +108,27 @@ impl ReplicaManager {
 }
 
 impl Partition {
-    /// After a rebuild of the quorum, an outdated replica may lead. The records that it lacks may be
-    /// acknowledged ones, so they are not removed before they have a copy.
-    fn keep_tail_after_rebuild(
+    /// Whether the removed records may have been acknowledged. The high watermark of a follower is
+    /// always a little old, and after a crash by seconds, so it cannot prove that they were not.
+    fn may_be_committed(&self, position: &FollowerPosition, truncation: &Truncation) -> bool {
+        let role = self.leader_and_isr();
+        let is_outdated_leader = |last: LeaderEpoch| {
+            position.leader_epoch.is_rebuilt_since(last)
+                || (role.unclean_elections.last()).is_some_and(|it| it.leader_epoch > last)
+        };
+        position.last_epoch.is_some_and(is_outdated_leader)
+            || matches!(truncation, Truncation::To(offset) if *offset < self.high_watermark())
+    }
+
+    /// Copies the records that a truncation removes, if they may have been acknowledged.
+    fn set_committed_tail_aside(
         &self,
         position: &FollowerPosition,
         truncation: &Truncation,
     ) -> Result<(), FollowerFault> {
         if let (&(Truncation::To(offset) | Truncation::AtGap(offset)), Some(last_epoch)) =
             (truncation, position.last_epoch)
-            && position.leader_epoch.is_rebuilt_since(last_epoch)
+            && self.may_be_committed(position, truncation)
             && let wanted = (offset..position.log_end_offset, last_epoch)
             && self.saved_tail.lock().as_deref() != Some(&wanted)
         {
@@ -137,7 +149,7 @@ impl Partition {
                 }
             })?;
             *self.saved_tail.lock() = Some(wanted.into());
-            warn!(partition = %self.name, from = offset, dir = %dir.display(), data_at_risk = true, "set records aside that the leader of the rebuilt quorum does not have");
+            warn!(partition = %self.name, from = offset, to = position.log_end_offset, dir = %dir.display(), data_at_risk = true, "set records aside that the leader does not have");
         }
         Ok(())
     }
