@@ -47,6 +47,8 @@ pub struct LogConfig {
     pub max_compaction_lag_ms: i64,
     pub flush_messages: i64,
     pub flush_ms: i64,
+    /// Whether the batches and markers of transactions are synced before they are acknowledged.
+    pub syncs_transactions: bool,
     /// `preallocate`: whether a new segment file gets its full size at once.
     pub preallocate: bool,
     pub producer_id_expiration_ms: i64,
@@ -103,6 +105,7 @@ impl Default for LogConfig {
             min_compaction_lag_ms: 0,
             max_compaction_lag_ms: i64::MAX,
             flush_messages: i64::MAX,
+            syncs_transactions: false,
             flush_ms: i64::MAX,
             preallocate: false,
             producer_id_expiration_ms: 86_400_000,

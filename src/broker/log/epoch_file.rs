@@ -86,7 +86,7 @@ impl Log {
     pub(super) fn is_epoch_file_due(&mut self, now_ms: impl FnOnce() -> i64) -> bool {
         // A flush that a response waits for must not fail for lack of space after the batch is written.
         let is_flush_near = self.epochs.latest() > self.epoch_file.latest
-            && self.config().flush_messages != i64::MAX;
+            && (self.config().flush_messages != i64::MAX || self.config().syncs_transactions);
         self.epoch_file.is_outdated
             || is_flush_near
             || (self.has_unstored_epochs() && self.is_roll_near(now_ms()))

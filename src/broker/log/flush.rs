@@ -59,6 +59,9 @@ impl Log {
 
     /// When the records not flushed yet must be durable (`flush.messages`, `flush.ms`).
     pub(super) fn flush_deadline(&self) -> FlushDeadline {
+        if self.flush.required_offset > self.flush.recovery_point() {
+            return FlushDeadline::Immediate;
+        }
         let config = self.shared.config();
         let unflushed_records = self.log_end_offset() - self.flush.recovery_point();
         flush_state::flush_deadline(unflushed_records, config.flush_messages, config.flush_ms)

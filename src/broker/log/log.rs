@@ -481,6 +481,9 @@ impl Log {
             self.active_state.first_timestamp = Some(header.max_timestamp);
         }
         self.limit_recent_batches(config.recent_batches_max);
+        if config.syncs_transactions && header.is_transactional() {
+            self.flush.required_offset = header.next_offset();
+        }
         self.update_producers(header, marker);
         self.shared.set_log_end(header.next_offset());
         Ok(())

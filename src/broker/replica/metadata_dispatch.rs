@@ -201,8 +201,12 @@ impl ReplicaManager {
         image: &MetadataImage,
         changes: &Changes,
     ) {
-        let is_retry = self.has_outdated_proof.swap(false, Ordering::AcqRel);
-        if changes.configs.is_empty() && !is_retry {
+        let before = self.effective_image.borrow().clone();
+        let concerns_all = self.has_outdated_proof.swap(false, Ordering::AcqRel)
+            || (changes.configs.iter()).any(|it| it.kind == ResourceType::Broker)
+            || (!image.configs.is_clone_of(&before.configs)
+                && config::has_synced_user_topic(image) != config::has_synced_user_topic(&before));
+        if changes.configs.is_empty() && !concerns_all {
             return;
         }
         // The proof of each directory names the topics of all.
@@ -220,12 +224,7 @@ impl ReplicaManager {
                 update.reconfigured.insert((topic.id, index));
             }
         };
-        if is_retry
-            || changes
-                .configs
-                .iter()
-                .any(|it| it.kind == ResourceType::Broker)
-        {
+        if concerns_all {
             let all = image.partitions_on_broker(self.node);
             return all.for_each(|(topic, index, _)| reconfigure(topic, index));
         }

@@ -13,8 +13,11 @@ use barnabas_config::{BrokerConfig, CompressionType, OptionValues, TimestampType
 use barnabas_log::config::{LogConfig, Tiering};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::configs::{Resource, ResourceType};
-use barnabas_metadata::names::{REMOTE_LOG_METADATA_TOPIC, SHARE_GROUP_STATE_TOPIC};
-use barnabas_metadata::own_topics::Owner;
+use barnabas_metadata::names::{
+    GROUP_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, SHARE_GROUP_STATE_TOPIC,
+    TRANSACTION_STATE_TOPIC,
+};
+use barnabas_metadata::own_topics::{Owner, is_internal_for_tools};
 use barnabas_os::memory;
 use barnabas_protocol::records::batch;
 use barnabas_protocol::records::compress::{Codec, Compression};
@@ -125,12 +128,21 @@ pub(crate) type ConfigOf<'a> = &'a dyn Fn(&str) -> PartitionConfig;
 /// The topics whose logs sync every record under these options.
 pub(crate) fn synced_topics(options: &EffectiveOptions, image: &MetadataImage) -> SyncedTopics {
     let by_default = options.config.log_flush_interval_messages == 1;
-    let topics = BTreeMap::from_iter(topics_with_own_flush(image));
+    let mut topics = BTreeMap::from_iter(topics_with_own_flush(image));
+    if has_synced_user_topic(image) {
+        topics.insert(TRANSACTION_STATE_TOPIC, true);
+    }
     let exceptions = topics.into_iter().filter(|(_, syncs)| *syncs != by_default);
     SyncedTopics {
         by_default,
         exceptions: exceptions.map(|(name, _)| name.to_owned()).collect(),
     }
+}
+
+/// Whether a transaction can have synced records while the broker's option does not sync its state.
+/// Followers of the coordinators cannot see which topics a transaction has, so this holds for all.
+pub(crate) fn has_synced_user_topic(image: &MetadataImage) -> bool {
+    topics_with_own_flush(image).any(|(name, syncs)| syncs && !is_internal_for_tools(name))
 }
 
 /// The topics that set `flush.messages`, and whether they sync every record.
@@ -177,6 +189,12 @@ pub(crate) fn partition_config(
     }
     if Owner::by_name(topic).is_some() {
         Arc::make_mut(&mut config.log).tiering = None;
+    }
+    if topic == TRANSACTION_STATE_TOPIC && has_synced_user_topic(image) {
+        Arc::make_mut(&mut config.log).flush_messages = 1;
+    }
+    if topic == GROUP_METADATA_TOPIC {
+        Arc::make_mut(&mut config.log).syncs_transactions = has_synced_user_topic(image);
     }
     if topic == REMOTE_LOG_METADATA_TOPIC {
         let log = Arc::make_mut(&mut config.log);
