@@ -252,7 +252,13 @@ fn build_batch<R: StoredRecord>(
             producer,
             committed,
             coordinator_epoch,
-        }) => return (marker_batch(*producer, *committed, *coordinator_epoch), 1),
+            timestamp,
+        }) => {
+            return (
+                marker_batch(*producer, *committed, *coordinator_epoch, *timestamp),
+                1,
+            );
+        }
     };
     let batch = producer.map(|producer| transactional_batch(producer, FIRST_SEQUENCE));
     let mut batch = batch
@@ -278,14 +284,19 @@ fn build_batch<R: StoredRecord>(
 }
 
 /// The batch that ends a transaction in one partition.
-pub fn marker_batch(producer: Producer, committed: bool, coordinator_epoch: i32) -> Bytes {
+pub fn marker_batch(
+    producer: Producer,
+    committed: bool,
+    coordinator_epoch: i32,
+    timestamp: Option<i64>,
+) -> Bytes {
     let control = ControlRecord::EndTransaction {
         committed,
         coordinator_epoch,
     };
     let mut batch = transactional_batch(producer, NO_SEQUENCE).control();
     batch.append(
-        clock::wall_ms(),
+        timestamp.unwrap_or_else(clock::wall_ms),
         Some(&control.key()),
         Some(&control.value()),
         &[],
@@ -397,6 +408,7 @@ mod tests {
             JournalEntry::Transactional(PRODUCER, commit(1)),
             JournalEntry::Transactional(PRODUCER, commit(2)),
             JournalEntry::EndTransaction {
+                timestamp: None,
                 producer: PRODUCER,
                 coordinator_epoch: 4,
                 committed: true,

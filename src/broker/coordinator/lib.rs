@@ -13,6 +13,7 @@
 //! - `txn_coordinator`: the coordinator of all transactions.
 //! - `txn`: transactional ids and their transactions, kept in `__transaction_state`.
 //! - `markers`: ends transactions in their partitions.
+//! - `lost_state`: keeps transactions apart after logs have lost records.
 //! - `share_state`: the delivery state of share partitions, kept in `__share_group_state`.
 //! - `share_settings`: the options that apply to a share group.
 //! - `dead_letters`: writes the records that share groups give up to other topics.
@@ -29,6 +30,7 @@ mod journal;
 pub mod lag;
 pub mod leaders;
 pub mod load;
+mod lost_state;
 mod markers;
 pub mod shards;
 mod share_changes;

@@ -117,6 +117,7 @@ fn replay<M: Hosted>(
             }) = control
             {
                 machine.replay(&JournalEntry::EndTransaction {
+                    timestamp: None,
                     producer,
                     coordinator_epoch,
                     committed,

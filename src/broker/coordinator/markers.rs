@@ -12,6 +12,7 @@ use super::group::requests::EndOffsetTransaction;
 use super::group_coordinator::GroupCoordinator;
 use super::journal::{marker_batch, producer_error};
 use super::leaders::LeaderConnections;
+use super::lost_state;
 use super::txn::TxnMachine;
 use super::txn::records::by_topic;
 use super::txn::requests::{Event, Marker, MarkersMissing, MarkersWritten, WriteMarkers};
@@ -27,7 +28,7 @@ use barnabas_protocol::newer::txn_markers::{
 use barnabas_replica::TransactionVerification;
 use barnabas_replica::fault::PartitionFault;
 use barnabas_replica::manager::ReplicaManager;
-use barnabas_replica::partition::{LeaderAppendError, commit};
+use barnabas_replica::partition::{LeaderAppendError, Partition, commit};
 use barnabas_state_machine::handle::{SendError, WeakHandle};
 
 const LOGGER: &str = "barnabas::coordinator::markers";
@@ -37,6 +38,7 @@ const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
 /// A transaction is logged as delayed when its first attempt and this many more have failed.
 const RETRIES_BEFORE_WARNING: u32 = 99;
+const CLOCK_DIFFERENCE_MAX_MS: u64 = 60_000;
 
 pub struct MarkerWriter {
     pub(super) node: NodeId,
@@ -55,9 +57,13 @@ impl MarkerWriter {
     ) {
         let WriteMarkers {
             transactional_id,
-            marker,
+            mut marker,
             mut partitions,
         } = work;
+        if marker.may_be_repeated {
+            let loss = lost_state::last_loss_of(&(self.leaders.image)(), &transactional_id);
+            marker.may_be_repeated = loss.is_some();
+        }
         let mut backoff = Backoff::doubling(RETRY_DELAY_MIN);
         loop {
             let missing_before = partitions.len();
@@ -156,10 +162,32 @@ impl MarkerWriter {
         let topic = (self.leaders.image)().topics.topic_id(&name.topic);
         let partition = topic.and_then(|topic| self.replicas.partition(topic, name.partition));
         let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let verification = match marker.has_next_epoch {
-            true => TransactionVerification::EndsEarlierEpoch,
-            false => TransactionVerification::NotRequired,
-        };
+        if marker.commit && !self.prepare_commit(&partition, marker).await? {
+            return Ok(());
+        }
+        if marker.has_next_epoch {
+            let verification = TransactionVerification::EndsEarlierEpoch;
+            return self.append(&partition, marker, verification).await;
+        }
+        self.append(&partition, marker, TransactionVerification::NotRequired)
+            .await?;
+        if !marker.commit {
+            // Only this marker separates the aborted records from the next transaction.
+            Box::pin(partition.flush()).await;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn append(
+        &self,
+        partition: &Arc<Partition>,
+        marker: Marker,
+        verification: TransactionVerification,
+    ) -> Result<(), ErrorCode> {
+        let name = &partition.name;
+        // Retention and the expiry of producers go by this time, which comes from another clock.
+        let timestamp = (marker.decided_ms)
+            .filter(|ms| ms.abs_diff(clock::wall_ms()) <= CLOCK_DIFFERENCE_MAX_MS);
         let producer = Producer {
             id: marker.producer.id,
             epoch: marker.producer.epoch,
@@ -171,6 +199,7 @@ impl MarkerWriter {
                 producer,
                 coordinator_epoch,
                 committed,
+                timestamp,
             };
             let ended = Box::pin(self.groups.send_to_partition(name.partition, end)).await;
             let fenced = [
@@ -189,7 +218,7 @@ impl MarkerWriter {
             .check_leader(-1)
             .map_err(retriable_error)?
             .leader_epoch;
-        let batch = marker_batch(producer, committed, coordinator_epoch);
+        let batch = marker_batch(producer, committed, coordinator_epoch, timestamp);
         let end = match partition
             .append_coordinator_records(epoch, batch, verification)
             .await
@@ -200,9 +229,14 @@ impl MarkerWriter {
                 return Err(producer_error(&rejected).unwrap_or(ErrorCode::KafkaStorageError));
             }
         };
-        commit::wait_until_committed_by(partition, end, epoch, clock::sleep(self.leaders.timeout))
-            .await
-            .map_err(retriable_error)
+        commit::wait_until_committed_by(
+            partition.clone(),
+            end,
+            epoch,
+            clock::sleep(self.leaders.timeout),
+        )
+        .await
+        .map_err(retriable_error)
     }
 }
 
@@ -212,7 +246,7 @@ fn is_final(result: Result<(), ErrorCode>) -> bool {
     matches!(result, Ok(()) | Err(ErrorCode::InvalidProducerEpoch))
 }
 
-fn retriable_error(fault: PartitionFault) -> ErrorCode {
+pub(super) fn retriable_error(fault: PartitionFault) -> ErrorCode {
     match fault {
         PartitionFault::NotEnoughReplicas => ErrorCode::NotEnoughReplicas,
         PartitionFault::NotEnoughReplicasAfterAppend => ErrorCode::NotEnoughReplicasAfterAppend,
@@ -242,6 +276,8 @@ fn markers_request(marker: Marker, partitions: &[TopicPartition]) -> WriteTxnMar
         transaction_result: marker.commit,
         coordinator_epoch: marker.coordinator_epoch,
         topics: topics.collect(),
+        decided_ms: marker.decided_ms.unwrap_or(-1),
+        may_be_repeated: marker.may_be_repeated,
         ..Default::default()
     };
     if marker.has_next_epoch {
@@ -249,5 +285,6 @@ fn markers_request(marker: Marker, partitions: &[TopicPartition]) -> WriteTxnMar
     }
     WriteTxnMarkersRequest {
         markers: vec![entry],
+        ..Default::default()
     }
 }

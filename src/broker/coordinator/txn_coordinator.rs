@@ -276,7 +276,11 @@ impl TxnCoordinator {
     }
 
     /// Starts the state machines of all partitions that this node leads at startup.
-    pub fn start(&self, image: &MetadataImage) {
+    pub fn start(self: &Arc<Self>, image: &MetadataImage) {
+        let orphans = self.clone().abort_orphans();
+        self.shards
+            .tasks
+            .spawn_until_stopped("orphaned-transactions", orphans);
         self.shards.start(image);
     }
 

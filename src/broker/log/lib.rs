@@ -10,6 +10,7 @@
 //! - [`large_batches`]: limits the memory of reads that decompress
 //! - [`batch_list`]: lists the batches at an offset
 //! - [`record_time`]: finds the timestamp at an offset
+//! - [`marker_search`]: finds the marker of a transaction
 //! - [`record_count`]: counts the records that consumers get
 //! - [`validator`]: checks a batch before a leader appends it
 //! - [`rejection`]: why a batch is not appended
@@ -68,6 +69,7 @@ pub mod layout;
 pub mod leader_epochs;
 pub mod log;
 pub mod mark;
+mod marker_search;
 mod pipelined_batches;
 mod prepare;
 pub mod producers;

@@ -231,6 +231,15 @@ impl Log {
         self.producers.active_producers()
     }
 
+    pub fn producer(&self, producer_id: i64) -> Option<ActiveProducer> {
+        self.producers.producer(producer_id)
+    }
+
+    /// The producers with an open transaction that began below `offset`.
+    pub fn open_transactions_below(&self, offset: i64) -> Vec<ActiveProducer> {
+        self.producers.open_below(offset)
+    }
+
     pub fn oldest_open_txn(&self) -> Option<OpenTransaction> {
         self.producers.oldest_open_txn()
     }

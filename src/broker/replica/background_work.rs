@@ -48,6 +48,8 @@ pub(crate) struct BackgroundWork {
     pub(super) producers: ChangedPartitions,
     /// Led partitions with an open transaction, which may hang.
     pub(super) open_transactions: ChangedPartitions,
+    /// Those of them that a check has just found.
+    pub(super) checked_transactions: ChangedPartitions,
     /// Partitions that were created or removed, or whose leader or ISR has changed.
     pub(super) roles: ChangedPartitions,
     /// Partitions to which the current metadata has to be applied again.

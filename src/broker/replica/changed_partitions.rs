@@ -30,11 +30,16 @@ pub(crate) struct ChangedPartitions {
 impl ChangedPartitions {
     /// Marks a partition as changed, so that the next round visits it.
     pub(super) fn insert(&self, key: PartitionKey) {
+        self.extend([key]);
+    }
+
+    /// Marks several partitions for the same round.
+    pub(super) fn extend(&self, changed: impl IntoIterator<Item = PartitionKey>) {
         let mut keys = self.keys.lock();
         if keys.is_empty() {
             self.not_empty.notify_one();
         }
-        keys.insert(key);
+        keys.extend(changed);
     }
 
     pub(super) async fn wait_until_not_empty(&self) {

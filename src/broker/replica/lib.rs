@@ -52,5 +52,5 @@ pub mod testkit;
 pub use self::replication::held_leaders::MARKERS_MAX;
 /// Operations on partitions fail like those on their logs.
 pub use barnabas_log::fault::Fault;
-pub use barnabas_log::producers::TransactionVerification;
+pub use barnabas_log::producers::{ActiveProducer, TransactionVerification};
 pub use barnabas_log::rejection::{ProducerFault, RejectionReason};

@@ -8,6 +8,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
 use super::background_work::{BackgroundWork, PendingDeletion};
+use super::changed_partitions::ChangedPartitions;
 use super::cleaner_stats;
 use super::fault::PartitionFault;
 use super::lost_leader::LostLeader;
@@ -162,6 +163,18 @@ impl ReplicaManager {
     /// All partitions that have a replica on this node.
     pub fn partitions(&self) -> Vec<Arc<Partition>> {
         self.partitions.read().values().cloned().collect()
+    }
+
+    /// Waits until a queue has partitions, and takes them in a fixed order.
+    pub(super) async fn next_partitions_of(
+        &self,
+        queue: &ChangedPartitions,
+    ) -> Vec<Arc<Partition>> {
+        queue.wait_until_not_empty().await;
+        let mut keys = Vec::from_iter(queue.take_all());
+        keys.sort_unstable();
+        let partitions = keys.iter().filter_map(|it| self.partition(it.0, it.1));
+        partitions.collect()
     }
 
     pub fn partition_count(&self) -> usize {

@@ -348,7 +348,7 @@ impl TieredStorage {
                 epoch: it.epoch,
                 verification: TransactionVerification::NotRequired,
             };
-            let marker = marker_batch(producer, !is_aborted, it.coordinator_epoch.max(0));
+            let marker = marker_batch(producer, !is_aborted, it.coordinator_epoch.max(0), None);
             partition.append_while_held(epoch, marker).await?;
         }
         Ok(())

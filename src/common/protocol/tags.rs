@@ -41,6 +41,11 @@ pub const LEADER_LOG: i32 = 1000;
 
 // Tag 1000 in a marker of WriteTxnMarkers version 1, without content: the marker has the epoch of the
 // producer's next transaction. A copy that arrives late must not end that one.
+// Tags 1001 and 1002 there: the timestamp that identifies the marker, and whether a partition may have
+// that marker already. See `coordinator/lost_state/mod.rs`.
+
+/// In a WriteTxnMarkers response: the [`Findings`](super::newer::txn_markers::Findings) of an inquiry.
+pub const FINDINGS: i32 = 1000;
 
 /// In a partition of a ListOffsets request: offsets, as 64 bits each. In the response: the timestamp
 /// of the next record at each of them, for the lag of groups. The list may end early.

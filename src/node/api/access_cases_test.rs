@@ -426,7 +426,7 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
             ["WRITE transactional id x", "READ group g"] => [TransactionalIdAuthorizationFailed];
         EndTxnRequest: EndTxnRequest::default().with_transactional_id(text("x").into());
             ["WRITE transactional id x"] => [TransactionalIdAuthorizationFailed];
-        WriteTxnMarkersRequest: WriteTxnMarkersRequest { markers: vec![WritableTxnMarker {
+        WriteTxnMarkersRequest: WriteTxnMarkersRequest { inquiry: Default::default(), markers: vec![WritableTxnMarker {
                 topics: vec![WritableTxnMarkerTopic { name: "t".into(), partition_indexes: vec![0] }],
                 ..Default::default() }] };
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed] or ["ALTER cluster"];

@@ -169,6 +169,7 @@ impl GroupMachine {
                     producer: req.producer,
                     coordinator_epoch: req.coordinator_epoch,
                     committed: req.committed,
+                    timestamp: req.timestamp,
                 });
                 Answer::EndOffsetTransaction(())
             }

@@ -490,6 +490,7 @@ impl GroupScenario {
     /// Appends the marker that ends a transaction.
     pub(super) fn ends_transaction(&mut self, producer: i64, committed: bool) {
         self.scenario.appends(vec![JournalEntry::EndTransaction {
+            timestamp: None,
             producer: test_producer(producer),
             coordinator_epoch: 0,
             committed,

@@ -27,14 +27,14 @@ use std::time::{Duration, Instant};
 
 use self::records::{Transaction, TxnRecord, TxnState, by_topic};
 use self::requests::{
-    AddPartitions, Answer, AwaitCompletion, DescribeTransaction, EndTransaction, Event,
+    AddPartitions, Answer, AwaitCompletion, DescribeTransaction, EndTransaction, Event, FindKnown,
     InitProducer, ListedTransaction, Marker, MarkersMissing, MarkersWritten, NotBumped,
-    ProducerEpoch, WriteMarkers,
+    ProducerEpoch, RaiseEpoch, WriteMarkers,
 };
 use self::transitions::{EPOCH_BUMP_VERSION, TxnMetadata};
 use crate::entry::JournalEntry;
 use barnabas_base::TopicPartition;
-use barnabas_base::logging::info;
+use barnabas_base::logging::{info, warn};
 use barnabas_base::timers::Timers;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_state_machine::{Machine, Now, Outcome, RequestId};
@@ -99,11 +99,14 @@ impl TxnMachine {
 
     /// Starts all timers after the log was replayed.
     pub(crate) fn start_timers(&mut self, now: Now) {
-        self.inherited = self
-            .ids
-            .iter()
-            .filter_map(|(id, it)| self.markers(id, it))
-            .collect();
+        let inherited = self.ids.iter().filter_map(|(id, it)| {
+            let mut markers = self.markers(id, it)?;
+            // Otherwise the marker of the transaction before may have the same timestamp.
+            markers.marker.may_be_repeated =
+                (markers.marker.decided_ms).is_some_and(|ms| it.stored.started_ms < ms);
+            Some(markers)
+        });
+        self.inherited = inherited.collect();
         self.timers.set(Deadline::InheritedMarkers, now.instant);
         self.schedule_checks(now);
     }
@@ -199,6 +202,32 @@ impl TxnMachine {
             transaction.topics = Some(by_topic(partitions).collect());
         }
         Some(transaction)
+    }
+
+    fn find_known(&self, FindKnown(open): &FindKnown) -> Vec<i32> {
+        let all = self.ids.values().map(|it| &it.stored);
+        let unfinished =
+            all.filter(|it| matches!(it.state, TxnState::Ongoing | TxnState::Prepare { .. }));
+        let unfinished = BTreeMap::from_iter(unfinished.map(|it| (it.producer_id.0, it)));
+        let known = (0..).zip(&**open).filter(|(_, open)| {
+            let partition = TopicPartition::new(open.topic.clone(), open.partition);
+            (unfinished.get(&open.producer_id)).is_some_and(|it| it.contains(&partition))
+        });
+        known.map(|(position, _)| position).collect()
+    }
+
+    fn raise_epoch(&mut self, step: &mut Step, request: &RaiseEpoch) -> Result<(), ErrorCode> {
+        let (id, version) = (&request.transactional_id, (self.settings.version)());
+        if let Some(known) = self.ids.get(id)
+            && let Some(next) = known.raised_above(request.logged, version)?
+        {
+            warn!(
+                transactional_id = &**id,
+                "the last transactions of a producer may have been lost in an unclean election, skipping their epochs"
+            );
+            self.write(step, id, next);
+        }
+        Ok(())
     }
 
     fn count_by_state(&self) -> BTreeMap<&'static str, u64> {
@@ -302,11 +331,14 @@ impl TxnMachine {
         let TxnState::Prepare { commit } = metadata.stored.state else {
             return None;
         };
+        let has_next_epoch = metadata.stored.client_version >= EPOCH_BUMP_VERSION;
         let marker = Marker {
             producer: metadata.producer(),
             commit,
             coordinator_epoch: self.coordinator_epoch,
-            has_next_epoch: metadata.stored.client_version >= EPOCH_BUMP_VERSION,
+            has_next_epoch,
+            decided_ms: (commit && !has_next_epoch).then_some(metadata.stored.updated_ms),
+            may_be_repeated: false,
         };
         Some(WriteMarkers {
             transactional_id: id.clone(),
@@ -351,6 +383,8 @@ impl Machine for TxnMachine {
                 step.outcome.immediate_responses.push((request_id, answer));
                 return step.outcome;
             }
+            Event::FindKnown(it) => Answer::FindKnown(self.find_known(&it)),
+            Event::RaiseEpoch(it) => Answer::RaiseEpoch(self.raise_epoch(&mut step, &it)),
             Event::AbortTimedOut(_) => {
                 self.abort_timed_out(&mut step);
                 Answer::AbortTimedOut(())

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::records::{Transaction, TxnState};
 use barnabas_base::{ProducerId, TopicPartition};
 use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::newer::txn_markers::OpenTransaction;
 use barnabas_state_machine::request::define_requests;
 
 define_requests! {
@@ -18,6 +19,8 @@ define_requests! {
     DescribeTransaction -> Option<Transaction>;
     CountTransactions -> BTreeMap<&'static str, u64>;
     ListTransactions -> Vec<ListedTransaction>;
+    FindKnown -> Vec<i32>;
+    RaiseEpoch -> Result<(), ErrorCode>;
     AbortTimedOut -> ();
     RemoveExpiredIds -> ();
 }
@@ -99,6 +102,10 @@ pub struct Marker {
     pub coordinator_epoch: i32,
     /// Whether the epoch is that of the producer's next transaction.
     pub has_next_epoch: bool,
+    /// The timestamp of the marker, if the epoch does not distinguish it from others.
+    pub decided_ms: Option<i64>,
+    /// Whether the transaction may be complete although its coordinator has no record of that.
+    pub may_be_repeated: bool,
 }
 
 /// Only these partitions of a prepared transaction still lack their marker. They are sorted.
@@ -122,6 +129,17 @@ pub struct CountTransactions;
 
 #[derive(Clone, Debug)]
 pub struct ListTransactions;
+
+/// Returns the positions of those transactions that will get a marker in their partition.
+#[derive(Clone, Debug)]
+pub struct FindKnown(pub Arc<[OpenTransaction]>);
+
+/// Keeps the next producer of a transactional id from getting an epoch that some log already has.
+#[derive(Clone, Debug)]
+pub struct RaiseEpoch {
+    pub transactional_id: Arc<str>,
+    pub logged: ProducerEpoch,
+}
 
 /// Checks the timeouts of open transactions now, ahead of the periodic check.
 #[derive(Clone, Debug)]

@@ -15,6 +15,9 @@ pub(super) const LAST_EPOCH: i16 = i16::MAX - 1;
 /// The transaction version from which on each transaction has an epoch of its own.
 pub(super) const EPOCH_BUMP_VERSION: i16 = 2;
 
+/// A producer that has outlived a power loss may have a higher epoch than any log still shows.
+const LOST_EPOCHS_MAX: i16 = 1000;
+
 /// The state of a transactional id.
 #[derive(Clone, Debug)]
 pub(super) struct TxnMetadata {
@@ -184,6 +187,25 @@ impl TxnMetadata {
             (next.stored.client_version, next.stored.last_epoch) = (0, NO_EPOCH);
         }
         next
+    }
+
+    /// Skips the epochs that were given out in records that are lost; `None` if `logged` shows no loss.
+    pub(super) fn raised_above(
+        &self,
+        logged: ProducerEpoch,
+        version: i16,
+    ) -> Result<Option<Self>, ErrorCode> {
+        if logged.id != self.stored.producer_id || logged.epoch <= self.stored.producer_epoch {
+            return Ok(None);
+        }
+        let mut next = self.clone();
+        next.stored.producer_epoch = logged.epoch.saturating_add(LOST_EPOCHS_MAX);
+        next.stored.last_epoch = NO_EPOCH;
+        match self.stored.state {
+            TxnState::Prepare { .. } => Err(ConcurrentTransactions),
+            TxnState::Ongoing => Ok(Some(next.fenced(version))),
+            TxnState::Empty | TxnState::Complete { .. } => Ok(Some(next)),
+        }
     }
 
     /// Completes the prepared transaction, if there is one.

@@ -144,6 +144,8 @@ pub enum TransactionVerification {
     /// The batch is a marker with the epoch of its producer's next transaction. If that one is
     /// already open, the marker is a delayed copy.
     EndsEarlierEpoch,
+    /// The batch is a marker for the open transaction with this first offset, and for no other.
+    EndsTransactionAt(i64),
 }
 
 /// A transactional batch that is about to be appended.
@@ -337,17 +339,26 @@ impl Producers {
 
     /// The state of all producers, ordered by id.
     pub(crate) fn active_producers(&self) -> Vec<ActiveProducer> {
-        let show = |(id, producer): (&i64, &Producer)| ActiveProducer {
-            producer_id: *id,
+        let mut active = Vec::from_iter(self.by_id.keys().filter_map(|id| self.producer(*id)));
+        active.sort_by_key(|producer| producer.producer_id);
+        active
+    }
+
+    pub(crate) fn producer(&self, producer_id: i64) -> Option<ActiveProducer> {
+        self.by_id.get(&producer_id).map(|producer| ActiveProducer {
+            producer_id,
             epoch: producer.check_epoch,
             last_sequence: producer.last_sequence(),
             last_timestamp: producer.last_timestamp,
             coordinator_epoch: producer.coordinator_epoch,
             txn_start_offset: producer.txn_first_offset,
-        };
-        let mut active: Vec<_> = self.by_id.iter().map(show).collect();
-        active.sort_by_key(|producer| producer.producer_id);
-        active
+        })
+    }
+
+    /// The producers with a transaction that began below `offset`.
+    pub(crate) fn open_below(&self, offset: i64) -> Vec<ActiveProducer> {
+        let open = self.open_txns.range(..offset);
+        open.filter_map(|(_, id)| self.producer(*id)).collect()
     }
 
     /// What compaction must keep of each producer.
@@ -503,9 +514,9 @@ impl Producers {
     ) -> Result<(), ProducerFault> {
         let (id, epoch) = (header.producer_id, header.producer_epoch);
         let proven = match proof {
-            TransactionVerification::NotRequired | TransactionVerification::EndsEarlierEpoch => {
-                true
-            }
+            TransactionVerification::NotRequired
+            | TransactionVerification::EndsEarlierEpoch
+            | TransactionVerification::EndsTransactionAt(_) => true,
             TransactionVerification::Required(guard) => {
                 !header.is_transactional()
                     || self.has_open_transaction(id, epoch)
@@ -528,6 +539,11 @@ impl Producers {
         if proof == TransactionVerification::EndsEarlierEpoch
             && header.producer_epoch < i16::MAX
             && self.has_open_transaction(header.producer_id, header.producer_epoch)
+        {
+            return Err(ProducerFault::StaleEpoch);
+        }
+        if let TransactionVerification::EndsTransactionAt(offset) = proof
+            && self.open_txns.get(&offset) != Some(&header.producer_id)
         {
             return Err(ProducerFault::StaleEpoch);
         }

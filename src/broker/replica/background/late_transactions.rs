@@ -43,6 +43,12 @@ impl ReplicaManager {
         (open.last_timestamp > 0 && age_ms > timeout_ms + GRACE_MS).then_some(open)
     }
 
+    /// Waits for the next periodic check, and returns the partitions that may have open transactions.
+    pub async fn next_check_of_transactions(&self) -> Vec<Arc<Partition>> {
+        self.next_partitions_of(&self.background.checked_transactions)
+            .await
+    }
+
     pub(super) fn start_late_transaction_check(self: &Arc<Self>, tasks: &Tasks) {
         tasks.spawn_until_stopped(
             "late-transactions",
@@ -59,6 +65,9 @@ impl ReplicaManager {
             watched.wait_until_not_empty().await;
             clock::sleep(duration_from_ms(interval_ms.into())).await;
             let (this, keys) = (self.clone(), watched.take_all());
+            self.background
+                .checked_transactions
+                .extend(keys.iter().copied());
             let late = tasks::spawn_blocking(move || this.check_transactions(keys)).await;
             let late = late.unwrap_or_default();
             // A producer may write records with old timestamps, so one sighting proves nothing.

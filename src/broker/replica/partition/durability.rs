@@ -154,6 +154,17 @@ impl Partition {
         self.flush_with(|log| log.begin_flush())
     }
 
+    /// Waits for a flush that no option requires. A failure is handled like that of any flush.
+    pub async fn flush(self: &Arc<Self>) {
+        let (this, dir) = (self.clone(), self.dir());
+        let flush = move || {
+            let _operation = dir.watch.begin();
+            this.flush_present_records()
+        };
+        let _turn = self.durability.flush_lock.lock().await;
+        let _ = self.run_blocking_write(flush).await;
+    }
+
     /// Returns whether all records that the log has now are durable afterwards. Blocks on disk I/O.
     pub(crate) fn flush_present_records(&self) -> bool {
         let (log, end) = (self.reader(), self.reader().log_end_offset());

@@ -125,6 +125,7 @@ impl Partition {
     pub fn release(&self, epoch: LeaderEpoch) {
         let order = Ordering::SeqCst;
         let _ = (self.hold.epoch).compare_exchange(epoch.0, NOT_HELD, order, order);
+        self.watch_open_transaction();
         self.wake_all();
     }
 }
@@ -132,12 +133,7 @@ impl Partition {
 impl ReplicaManager {
     /// Waits for leaders that are held.
     pub async fn next_held_leaders(&self) -> Vec<Arc<Partition>> {
-        let queue = &self.background.held_leaders;
-        queue.wait_until_not_empty().await;
-        let mut keys = Vec::from_iter(queue.take_all());
-        keys.sort_unstable();
-        let partitions = keys.iter().filter_map(|it| self.partition(it.0, it.1));
-        partitions.collect()
+        self.next_partitions_of(&self.background.held_leaders).await
     }
 
     /// Waits until no leader is held, at most until the deadline.

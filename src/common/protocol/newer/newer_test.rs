@@ -247,7 +247,10 @@ fn the_messages_of_the_crate_have_the_bytes_of_kafka_in_their_newest_version() {
 fn a_marker_with_the_next_epoch_is_recognized_in_each_version() {
     let mut markers = vec![WritableTxnMarker::default(); 2];
     markers[1].set_has_next_epoch();
-    let sent = WriteTxnMarkersRequest { markers };
+    let sent = WriteTxnMarkersRequest {
+        inquiry: Default::default(),
+        markers,
+    };
     for version in [1, 2] {
         let read: WriteTxnMarkersRequest = decode_body(&encoded(&sent, version), version).unwrap();
         let flags = read.markers.iter().map(WritableTxnMarker::has_next_epoch);

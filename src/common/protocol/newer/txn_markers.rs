@@ -1,4 +1,7 @@
 //! WriteTxnMarkers: v2 the transaction version of each marker (KIP-1228).
+//!
+//! Our brokers also send a request without markers to ask each other what a power loss has left of
+//! transactions. Apache Kafka and earlier releases respond to it without [`Findings`].
 
 use std::sync::Arc;
 
@@ -12,9 +15,40 @@ message! {
     /// Ends transactions in partitions of the receiver.
     pub struct WriteTxnMarkersRequest {
         markers: Vec<WritableTxnMarker>,
+    } tagged {
+        1000 inquiry: Inquiry,
     }
 
-    /// The end of one transaction. The tag is that of `protocol/tags.rs`.
+    /// Asks what the logs have of a producer, or which transactions will get a marker.
+    pub struct Inquiry {
+        producer_id: i64 = -1,
+        transactions: Vec<OpenTransaction>,
+    }
+
+    /// A transaction that is open in the log of a partition.
+    pub struct OpenTransaction {
+        producer_id: i64,
+        topic: Arc<str>,
+        partition: i32,
+    }
+
+    /// The response to an [`Inquiry`]. `known` has the positions of those transactions that these
+    /// coordinators will end.
+    pub struct Findings {
+        is_complete: bool,
+        highest_epoch: i16 = -1,
+        open: Vec<OpenTransaction>,
+        coordinators: Vec<CoordinatorEpoch>,
+        known: Vec<i32>,
+    }
+
+    /// A partition of `__transaction_state` in one of its leader epochs.
+    pub struct CoordinatorEpoch {
+        partition: i32,
+        epoch: i32,
+    }
+
+    /// The end of one transaction. The tags are those of `protocol/tags.rs`.
     pub struct WritableTxnMarker {
         producer_id: i64,
         producer_epoch: i16,
@@ -24,6 +58,8 @@ message! {
         [2..] transaction_version: i8,
     } tagged {
         [..=1] 1000 has_next_epoch: TagContent,
+        1001 decided_ms: i64 = -1,
+        1002 may_be_repeated: bool,
     }
 
     /// Partitions of a topic.

@@ -35,6 +35,7 @@ use barnabas_metadata::names::GROUP_METADATA_TOPIC;
 use barnabas_metadata::own_topics::is_coordinator_topic;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::newer::txn_markers::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
+use barnabas_protocol::tags;
 use barnabas_security::acl::{Operation, Resource};
 use barnabas_security::audit::Change;
 
@@ -208,15 +209,27 @@ pub(crate) async fn end(
     let id = &request.transactional_id;
     ctx.authorize(Operation::Write, Resource::TransactionalId(id))?;
     let bumps_epoch = ctx.version >= 5;
+    let producer = producer_epoch(request.producer_id, request.producer_epoch);
     let end = |unused_id| EndTransaction {
         transactional_id: to_arc_str(id),
-        producer: producer_epoch(request.producer_id, request.producer_epoch),
+        producer,
         commit: request.committed,
         bumps_epoch,
         unused_id,
     };
-    let next = ctx.bump_epoch(id, end).await;
-    let next = next.map_err(|code| fencing_code(code, knows_producer_fenced(ctx.version)))?;
+    let for_client = |code| fencing_code(code, knows_producer_fenced(ctx.version));
+    // If a power loss took such an abort, the next transaction would continue this one.
+    let (aborts_within_epoch, transactions) =
+        (!request.committed && !bumps_epoch, &ctx.broker.transactions);
+    if aborts_within_epoch {
+        Box::pin(transactions.add_lost_partitions(to_arc_str(id), producer))
+            .await
+            .map_err(for_client)?;
+    }
+    let next = ctx.bump_epoch(id, end).await.map_err(for_client)?;
+    if aborts_within_epoch {
+        Box::pin(transactions.flush_state_of(id)).await;
+    }
     let mut response = EndTxnResponse::default();
     if bumps_epoch {
         (response.producer_id, response.producer_epoch) = (next.id.0.into(), next.epoch);
@@ -240,6 +253,12 @@ pub(crate) async fn write_markers(
     if !ctx.may_quietly(Operation::Alter, Resource::Cluster) {
         ctx.authorize_on_cluster(Operation::ClusterAction)?;
     }
+    if request.markers.is_empty() && request.inquiry != Default::default() {
+        let findings = Box::pin(ctx.broker.transactions.findings(&request.inquiry)).await;
+        let mut response = WriteTxnMarkersResponse::default();
+        (response.0.unknown_tagged_fields).insert(tags::FINDINGS, tags::encode(&findings));
+        return Ok(response.into());
+    }
     let mut all = Vec::new();
     for entry in &request.markers {
         let marker = Marker {
@@ -247,6 +266,8 @@ pub(crate) async fn write_markers(
             commit: entry.transaction_result,
             coordinator_epoch: entry.coordinator_epoch,
             has_next_epoch: entry.has_next_epoch(),
+            decided_ms: Some(entry.decided_ms).filter(|ms| *ms >= 0),
+            may_be_repeated: entry.may_be_repeated,
         };
         if marker.producer.id.0 < 0 || marker.producer.epoch < 0 {
             // Kafka fails when it builds such a batch.

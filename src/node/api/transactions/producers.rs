@@ -192,6 +192,8 @@ async fn init_transactional(
     }
     let current = Some(producer_epoch(request.producer_id, request.producer_epoch))
         .filter(|it| it.id.0 != NO_PRODUCER_ID);
+    let transactions = &ctx.broker.transactions;
+    Box::pin(transactions.skip_lost_epochs(to_arc_str(id), current.is_none())).await?;
     let init = |unused_id| InitProducer {
         transactional_id: to_arc_str(id),
         timeout_ms,

@@ -35,6 +35,33 @@ impl WritingTransaction<'_> {
         ctx: &RequestContext,
         partitions: &[(Arc<Partition>, i32)],
     ) -> Vec<Result<TransactionVerification, ErrorCode>> {
+        let mut results = self.ask_coordinator(ctx, partitions).await;
+        let (markers, mut has_aborted) = (ctx.broker.transactions.markers(), false);
+        for ((partition, _), result) in partitions.iter().zip(&mut results) {
+            if result.is_ok_and(|it| it != TransactionVerification::Required(None)) {
+                match markers.abort_earlier(partition, self.producer).await {
+                    Ok(aborted) => has_aborted |= aborted,
+                    Err(_) => *result = Err(ErrorCode::NotLeaderOrFollower),
+                }
+            }
+        }
+        if has_aborted {
+            // A marker ends the verifications that are under way.
+            let repeated = Box::pin(self.ask_coordinator(ctx, partitions)).await;
+            return results
+                .into_iter()
+                .zip(repeated)
+                .map(|(first, second)| first.and(second))
+                .collect();
+        }
+        results
+    }
+
+    async fn ask_coordinator(
+        &self,
+        ctx: &RequestContext,
+        partitions: &[(Arc<Partition>, i32)],
+    ) -> Vec<Result<TransactionVerification, ErrorCode>> {
         let bumps_epoch = self.protocol == ProducerProtocol::AddsImplicitly;
         if !bumps_epoch
             && !ctx

@@ -49,6 +49,7 @@ pub struct EndOffsetTransaction {
     pub(crate) producer: Producer,
     pub(crate) coordinator_epoch: i32,
     pub(crate) committed: bool,
+    pub(crate) timestamp: Option<i64>,
 }
 
 /// Reads committed offsets (OffsetFetch).

@@ -1,0 +1,103 @@
+//! Aborts the transactions that are open in a log, but that no coordinator has any more.
+//!
+//! A log has no transactional ids, so all coordinators must respond, each in its current epoch. One
+//! that has completed a transaction since the question has also ended it here, and then the log
+//! refuses the abort. Nothing is asked in a cluster without unclean elections.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+
+use crate::txn_coordinator::TxnCoordinator;
+use barnabas_base::LeaderEpoch;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::names::TRANSACTION_STATE_TOPIC;
+use barnabas_protocol::newer::txn_markers::{Findings, Inquiry, OpenTransaction};
+use barnabas_replica::ActiveProducer;
+use barnabas_replica::partition::Partition;
+
+const TRANSACTIONS_PER_INQUIRY: usize = 500;
+
+/// A transaction that was open while this broker led its partition in an epoch.
+struct Suspect {
+    partition: Arc<Partition>,
+    epoch: LeaderEpoch,
+    producer: ActiveProducer,
+}
+
+impl TxnCoordinator {
+    /// Never ends, and sleeps while no transaction is open.
+    pub(crate) async fn abort_orphans(self: Arc<Self>) {
+        let (markers, mut ends) = (self.markers(), BTreeMap::new());
+        loop {
+            let partitions = markers.replicas.next_check_of_transactions().await;
+            let has_lost_state = has_lost_state(&(markers.leaders.image)());
+            let (earlier_ends, mut suspects) = (std::mem::take(&mut ends), Vec::new());
+            for partition in partitions {
+                let (Ok(role), log) = (partition.check_leader(-1), partition.reader()) else {
+                    continue;
+                };
+                if (!has_lost_state && role.unclean_elections.is_empty())
+                    || partition.dir().watch.is_hanging()
+                {
+                    continue;
+                }
+                ends.insert(partition.key(), log.log_end_offset());
+                // Most transactions of the present leader end before the next check.
+                let epoch = role.leader_epoch;
+                let inherited = log.end_offset_of_epoch(LeaderEpoch(epoch.0 - 1)).end_offset;
+                let end = inherited.max(*earlier_ends.get(&partition.key()).unwrap_or(&0));
+                let open = partition.with_log_async(move |log| log.open_transactions_below(end));
+                suspects.extend(open.await.into_iter().flatten().map(|producer| Suspect {
+                    partition: partition.clone(),
+                    epoch,
+                    producer,
+                }));
+            }
+            for suspects in suspects.chunks(TRANSACTIONS_PER_INQUIRY) {
+                Box::pin(self.abort_unknown(suspects)).await;
+            }
+        }
+    }
+
+    async fn abort_unknown(&self, suspects: &[Suspect]) {
+        let open = suspects.iter().map(|it| OpenTransaction {
+            producer_id: it.producer.producer_id,
+            topic: it.partition.name.topic.clone(),
+            partition: it.partition.name.partition,
+        });
+        let inquiry = Inquiry {
+            transactions: open.collect(),
+            ..Inquiry::default()
+        };
+        let image = (self.markers().leaders.image)();
+        let findings = self.inquire(&image, inquiry).await;
+        if !has_all_coordinators(&image, &findings) {
+            return;
+        }
+        let known = BTreeSet::from_iter(findings.into_iter().flat_map(|it| it.known));
+        let mut aborts = Vec::new();
+        for (position, it) in (0..).zip(suspects) {
+            if !known.contains(&position) && it.partition.check_leader(it.epoch.0).is_ok() {
+                aborts.push(self.markers().abort(&it.partition, it.producer));
+            }
+        }
+        // The next check repeats those that fail.
+        join_all(aborts).await;
+    }
+}
+
+fn has_lost_state(image: &MetadataImage) -> bool {
+    let topic = image.topics.topic_by_name(TRANSACTION_STATE_TOPIC);
+    topic.is_some_and(|it| (it.partitions.values()).any(|it| !it.unclean_elections.is_empty()))
+}
+
+fn has_all_coordinators(image: &MetadataImage, findings: &[Findings]) -> bool {
+    let coordinators = findings.iter().flat_map(|it| &it.coordinators);
+    let answered = BTreeSet::from_iter(coordinators.map(|it| (it.partition, it.epoch)));
+    let topic = image.topics.topic_by_name(TRANSACTION_STATE_TOPIC);
+    topic.is_some_and(|topic| {
+        (topic.partitions.iter()).all(|(index, it)| answered.contains(&(*index, it.leader_epoch.0)))
+    })
+}

@@ -1,0 +1,33 @@
+//! Finds the marker of a transaction by its timestamp.
+
+use super::fault::Fault;
+use super::read::LogReader;
+use super::segment::scan::HEADERS_CHUNK_BYTES;
+
+impl LogReader {
+    /// Whether a producer has a marker with exactly this timestamp. Blocks on disk I/O.
+    pub fn has_marker(&self, producer_id: i64, timestamp: i64) -> Result<bool, Fault> {
+        self.with_current_segments(|segments| {
+            for segment in segments {
+                if segment.max_timestamp()?.timestamp < timestamp {
+                    continue;
+                }
+                let from = segment.time_index.lookup(timestamp)?.offset;
+                let Some(first) = segment.locate_batch(from)? else {
+                    continue;
+                };
+                let mut scan = segment.scan_from(first.position, HEADERS_CHUNK_BYTES)?;
+                while let Some(batch) = segment.next_batch(&mut scan)? {
+                    // `LogAppendTime` replaces the greatest timestamp, but not the first.
+                    if batch.header.is_some_and(|it| {
+                        it.is_control()
+                            && (it.producer_id, it.base_timestamp) == (producer_id, timestamp)
+                    }) {
+                        return Ok(true);
+                    }
+                }
+            }
+            Ok(false)
+        })
+    }
+}
