@@ -10,6 +10,7 @@
 //! - `share_changes`: passes the changes of share groups to the share coordinator.
 //! - `share_progress`: the start offsets and the lag of share groups.
 //! - `group`: all groups and their committed offsets, kept in `__consumer_offsets`.
+//! - `lost_tails`: lowers committed offsets whose records are lost.
 //! - `txn_coordinator`: the coordinator of all transactions.
 //! - `txn`: transactional ids and their transactions, kept in `__transaction_state`.
 //! - `markers`: ends transactions in their partitions.
@@ -31,6 +32,7 @@ pub mod lag;
 pub mod leaders;
 pub mod load;
 mod lost_state;
+pub mod lost_tails;
 mod markers;
 pub mod shards;
 mod share_changes;

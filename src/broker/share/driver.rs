@@ -11,7 +11,7 @@ use super::loaded::{Job, LoadedPartition, RETRY_BACKOFF, RETRY_DELAY_MAX};
 use barnabas_base::LeaderEpoch;
 use barnabas_base::logging::warn;
 use barnabas_coordinator::share_settings::OffsetReset;
-use barnabas_coordinator::share_state::requests::NO_START_OFFSET;
+use barnabas_coordinator::share_state::requests::{LostTail, NO_START_OFFSET};
 use barnabas_coordinator::share_state::{ReadState, StoredState, WriteState};
 use barnabas_os::clock;
 use barnabas_protocol::error::Refusal;
@@ -65,7 +65,7 @@ async fn load_and_serve(partition: &LoadedPartition) {
     }
 }
 
-/// The stored start offset never falls, also if a power loss or an unclean election has cut the log.
+/// A state can lie beyond its log after a restore, or if Apache Kafka has held the unclean election.
 fn warn_of_missing_records(partition: &LoadedPartition, stored: &StoredState) {
     let after_last = stored
         .batches
@@ -112,9 +112,18 @@ async fn load(partition: &LoadedPartition) -> Result<StoredState, Failure> {
 }
 
 async fn read_state(partition: &LoadedPartition) -> Result<StoredState, Refusal> {
+    let (role, log) = (
+        partition.replica.leader_and_isr(),
+        partition.replica.reader(),
+    );
+    let lost_tails = role.unclean_elections.iter().map(|it| LostTail {
+        election: *it,
+        offset: log.end_offset_of_epoch(it.previous_epoch()).end_offset,
+    });
     let request = ReadState {
         key: partition.key.clone(),
         leader_epoch: partition.leader_epoch,
+        lost_tails: lost_tails.collect(),
     };
     partition.services.persister.read(request).await
 }

@@ -47,6 +47,9 @@ pub const LEADER_LOG: i32 = 1000;
 /// In a WriteTxnMarkers response: the [`Findings`](super::newer::txn_markers::Findings) of an inquiry.
 pub const FINDINGS: i32 = 1000;
 
+/// In a partition of a ReadShareGroupState request: where unclean elections have cut its log.
+pub const LOST_TAILS: i32 = 1000;
+
 /// In a partition of a ListOffsets request: offsets, as 64 bits each. In the response: the timestamp
 /// of the next record at each of them, for the lag of groups. The list may end early.
 pub const RECORD_TIMESTAMPS: i32 = 1000;

@@ -434,6 +434,7 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
                 key: share_partition(), state_epoch: 1, start_offset: 0 }]);
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
         ReadShareGroupStateRequest: ReadState::to_message(&[ReadState {
+                lost_tails: Vec::new(),
                 key: share_partition(), leader_epoch: LeaderEpoch(0) }]);
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
         WriteShareGroupStateRequest: WriteState::to_message(&[WriteState {

@@ -22,6 +22,7 @@ use barnabas_coordinator::group::GroupMachine;
 use barnabas_coordinator::group::requests::Client;
 use barnabas_coordinator::group_coordinator::GroupCoordinator;
 use barnabas_coordinator::lag::LagLookup;
+use barnabas_coordinator::lost_tails::LostTails;
 use barnabas_coordinator::share_state::Persister;
 use barnabas_coordinator::txn_coordinator::TxnCoordinator;
 use barnabas_metadata::image::MetadataImage;
@@ -107,6 +108,7 @@ pub struct BrokerServices {
     pub dead_letters: Arc<DeadLetterWriter>,
     pub shares: Arc<ShareManager>,
     pub lag: LagLookup,
+    pub lost_tails: LostTails,
     pub registry: Arc<Registry>,
     pub producer_ids: ProducerIdPool,
     pub fetch_sessions: FetchSessionCache,

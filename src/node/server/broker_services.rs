@@ -14,6 +14,7 @@ use barnabas_coordinator::dead_letters::DeadLetterWriter;
 use barnabas_coordinator::group::MetadataView;
 use barnabas_coordinator::group_coordinator::GroupCoordinator;
 use barnabas_coordinator::lag::LagLookup;
+use barnabas_coordinator::lost_tails::LostTails;
 use barnabas_coordinator::share_state::{Persister, ShareCoordinator};
 use barnabas_coordinator::txn_coordinator::TxnCoordinator;
 use barnabas_net::memory_limits::MemoryLimits;
@@ -34,6 +35,12 @@ pub(super) fn create(
     let images = node.quorum.image();
     let newest_image = Arc::new(move || images.borrow().image.clone());
     let lag = LagLookup::new(
+        node.id,
+        replicas.clone(),
+        brokers.clone(),
+        newest_image.clone(),
+    );
+    let lost_tails = LostTails::new(
         node.id,
         replicas.clone(),
         brokers.clone(),
@@ -94,6 +101,7 @@ pub(super) fn create(
         dead_letters,
         shares,
         lag,
+        lost_tails,
         registry,
         producer_ids: Default::default(),
         reachability: Default::default(),

@@ -10,12 +10,13 @@ use super::records::{
     GroupRecord, KEY_STRING_BYTES_MAX, NO_EXPIRY, OffsetCommitKey, OffsetCommitValue,
 };
 use super::requests::{
-    CommitOffsets, CommittedPartition, DeleteOffsets, DeleteTopicOffsets, FetchOffsets,
+    CommitOffsets, CommittedPartition, DeleteOffsets, DeleteTopicOffsets, Doubt, FetchOffsets,
     FetchedOffset, FetchedTopic, PerPartition, RequestedTopic,
 };
 use super::state::classic::{ClassicGroup, ClassicGroupState};
 use super::state::group::OffsetCommitter;
 use barnabas_base::{LeaderEpoch, ProducerId, TopicId};
+use barnabas_metadata::image::MetadataImage;
 use barnabas_protocol::error::ErrorCode;
 
 fn key(group: &Arc<str>, topic: &Arc<str>, partition: i32) -> OffsetCommitKey {
@@ -180,9 +181,14 @@ impl GroupMachine {
                 &all
             }
         };
+        let image = (self.settings.view)().image;
         let fetch = |topic: &RequestedTopic| {
-            let fetch =
-                |partition: &i32| (*partition, self.fetch_partition(req, topic, *partition));
+            let fetch = |partition: &i32| {
+                (
+                    *partition,
+                    self.fetch_partition(req, topic, *partition, &image),
+                )
+            };
             FetchedTopic {
                 name: topic.name.clone(),
                 partitions: topic.partitions.iter().map(fetch).collect(),
@@ -207,6 +213,7 @@ impl GroupMachine {
         req: &FetchOffsets,
         topic: &RequestedTopic,
         partition: i32,
+        image: &MetadataImage,
     ) -> Result<FetchedOffset, ErrorCode> {
         if req.require_stable && self.offsets.is_pending(&req.group, &topic.name, partition) {
             return Err(ErrorCode::UnstableOffsetCommit);
@@ -218,6 +225,15 @@ impl GroupMachine {
                 offset: value.offset,
                 leader_epoch: value.leader_epoch.0,
                 metadata: value.metadata(),
+                doubt: (image.partition(&topic.name, partition))
+                    .and_then(|it| {
+                        (it.unclean_elections.iter())
+                            .find(|it| it.follows(value.leader_epoch, value.commit_timestamp))
+                    })
+                    .map(|election| Doubt {
+                        election: *election,
+                        has_members: self.groups.get(&req.group).is_some_and(|it| !it.is_empty()),
+                    }),
             },
         })
     }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use super::ranges;
 use super::records::{ShareSnapshotValue, ShareUpdateValue, StateRecord, snapshot_bytes};
 use super::requests::{
-    Answer, DeleteState, DeleteTopics, Event, InitializeState, NO_COUNT, NO_START_OFFSET,
+    Answer, DeleteState, DeleteTopics, Event, InitializeState, LostTail, NO_COUNT, NO_START_OFFSET,
     ReadState, ReadSummary, SharePartitionKey, StateSummary, StoredState, WriteState,
     progress_after,
 };
@@ -181,7 +181,11 @@ impl StateMachine {
 
     fn read(
         &self,
-        ReadState { key, leader_epoch }: ReadState,
+        ReadState {
+            key,
+            leader_epoch,
+            lost_tails,
+        }: ReadState,
         now: Now,
         records: &mut Records,
     ) -> Result<StoredState, Refusal> {
@@ -189,8 +193,12 @@ impl StateMachine {
         require_not_negative("leader epoch", leader_epoch.0)?;
         let state = self.state_for_leader(&key, leader_epoch, "Read")?;
         self.require_partition(&key)?;
-        let value = &state.value;
-        if leader_epoch != value.leader_epoch {
+        let mut value = &state.value;
+        let shortened = without_lost_tail(state, &lost_tails, leader_epoch, now);
+        if let Some(shortened) = &shortened {
+            records.push(snapshot(key, shortened.clone()));
+            value = shortened;
+        } else if leader_epoch != value.leader_epoch {
             debug_assert!(
                 leader_epoch > value.leader_epoch,
                 "a former leader must be fenced"
@@ -401,6 +409,35 @@ fn apply(update: &ShareUpdateValue, value: &mut ShareSnapshotValue) {
     let mut ranges = std::mem::take(&mut value.state_batches);
     ranges.extend(&update.state_batches);
     value.state_batches = ranges::merge(ranges, value.start_offset);
+}
+
+/// The state without the offsets of lost records, if it has any. A reset leaves no leader epoch, so
+/// only its time shows whether it came before the loss.
+fn without_lost_tail(
+    state: &State,
+    tails: &[LostTail],
+    leader_epoch: LeaderEpoch,
+    now: Now,
+) -> Option<ShareSnapshotValue> {
+    let old = &state.value;
+    let is_later = |it: &&LostTail| it.election.follows(old.leader_epoch, old.create_timestamp);
+    let end = tails
+        .iter()
+        .filter(is_later)
+        .map(|it| it.offset)
+        .find(|it| *it >= 0)?;
+    if old.start_offset <= end && old.state_batches.iter().all(|it| it.last_offset < end) {
+        return None;
+    }
+    let mut value = next_snapshot(state, now);
+    value.state_batches.retain_mut(|it| {
+        it.last_offset = it.last_offset.min(end - 1);
+        it.first_offset < end
+    });
+    (value.leader_epoch, value.start_offset) = (leader_epoch, old.start_offset.min(end));
+    // The next write of the leader has the exact number.
+    value.delivery_complete_count = 0;
+    Some(value)
 }
 
 fn next_snapshot(state: &State, now: Now) -> ShareSnapshotValue {

@@ -108,7 +108,11 @@ impl Story {
 
     fn reads(&mut self, key: SharePartitionKey, epoch: i32) -> Result<StoredState, ErrorCode> {
         let leader_epoch = LeaderEpoch(epoch);
-        self.sends(ReadState { key, leader_epoch })
+        self.sends(ReadState {
+            key,
+            leader_epoch,
+            lost_tails: Vec::new(),
+        })
     }
 
     fn sleeps(&mut self, span: Duration) {

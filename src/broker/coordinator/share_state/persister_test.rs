@@ -86,7 +86,13 @@ async fn a_local_write_is_stored_in_its_first_poll_and_survives_a_reload() {
         .collect();
     assert_eq!(starts, [7, 6, 7, 4, 3, 2, 1, 0]);
     let (key, leader_epoch) = (key(5), LeaderEpoch(0));
-    let state = persister.read(ReadState { key, leader_epoch }).await;
+    let state = persister
+        .read(ReadState {
+            key,
+            leader_epoch,
+            lost_tails: Vec::new(),
+        })
+        .await;
     assert_eq!(state.unwrap().batches, batches);
 }
 

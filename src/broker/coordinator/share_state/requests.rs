@@ -4,6 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use barnabas_base::{LeaderEpoch, TopicId};
+use barnabas_metadata::record::UncleanElection;
+use barnabas_protocol::codec::message;
 use barnabas_protocol::error::Refusal;
 pub use barnabas_protocol::newer::share_state::StateBatch;
 use barnabas_state_machine::request::define_requests;
@@ -64,6 +66,15 @@ pub struct InitializeState {
 pub struct ReadState {
     pub key: SharePartitionKey,
     pub leader_epoch: LeaderEpoch,
+    pub lost_tails: Vec<LostTail>,
+}
+
+message! {
+    /// New records have the offsets from here on, so a state from before the election ends here.
+    pub struct LostTail {
+        election: UncleanElection,
+        offset: i64,
+    }
 }
 
 /// The state of a share partition.

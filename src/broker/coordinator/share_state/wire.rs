@@ -19,6 +19,7 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::newer::share_state::{
     ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
 };
+use barnabas_protocol::tags::{self, LOST_TAILS};
 use barnabas_state_machine::request::Request;
 
 /// The outcome for a partition in a topic.
@@ -166,8 +167,17 @@ state_call! {
 
 state_call! {
     ReadState.key as ReadShareGroupStateRequest -> StoredState, "read share group state";
-    request: |key, it| Self { key, leader_epoch: LeaderEpoch(it.leader_epoch) },
-        |call, it| it.leader_epoch = call.leader_epoch.0;
+    request: |key, it| Self {
+            key,
+            leader_epoch: LeaderEpoch(it.leader_epoch),
+            lost_tails: tags::read(&it.unknown_tagged_fields, LOST_TAILS).unwrap_or_default(),
+        },
+        |call, it| {
+            it.leader_epoch = call.leader_epoch.0;
+            if !call.lost_tails.is_empty() {
+                it.unknown_tagged_fields.insert(LOST_TAILS, tags::encode(&call.lost_tails));
+            }
+        };
     response: |it| StoredState {
             state_epoch: it.state_epoch,
             start_offset: it.start_offset,

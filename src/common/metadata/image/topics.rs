@@ -347,6 +347,19 @@ impl Partition {
     }
 }
 
+impl UncleanElection {
+    /// Whether a group has stored a position before this election. The epoch alone cannot show that,
+    /// because some clients store none, and others the same one for ever.
+    pub fn follows(&self, leader_epoch: LeaderEpoch, stored_ms: i64) -> bool {
+        leader_epoch < self.leader_epoch && stored_ms < self.timestamp
+    }
+
+    /// The end of this epoch in the leader's log is the end of the records that have survived.
+    pub fn previous_epoch(&self) -> LeaderEpoch {
+        LeaderEpoch(self.leader_epoch.0.saturating_sub(1))
+    }
+}
+
 impl LeaderRecovery {
     /// The number of this leader recovery state in partition records.
     pub const fn code(self) -> i8 {

@@ -161,6 +161,10 @@ async fn fetch_group_offsets(
     if is_for_all {
         fetched.retain(|topic| ctx.visible(Resource::Topic(&topic.name)));
     }
+    ctx.broker
+        .lost_tails
+        .lower(requested.group, &mut fetched)
+        .await?;
     // A response with ids cannot name a deleted topic whose offsets are not removed yet.
     let with_id = |topic: FetchedTopic| match topics_by {
         TopicsBy::Name => Some((TopicId::ZERO, topic)),

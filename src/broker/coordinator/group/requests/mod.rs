@@ -38,7 +38,7 @@ pub use self::offsets::{
     CommitOffsets, CommittedPartition, CommittedTopic, DeleteOffsets, ExpireOffsets, FetchOffsets,
     FetchedOffset, FetchedTopic, RequestedTopic,
 };
-pub(crate) use self::offsets::{DeleteTopicOffsets, EndOffsetTransaction, PerPartition};
+pub(crate) use self::offsets::{DeleteTopicOffsets, Doubt, EndOffsetTransaction, PerPartition};
 pub use self::share::{
     AlterShareOffsets, DeleteShareGroup, DeleteShareOffsets, DescribeShareGroups,
     DescribedShareGroup, DescribedShareMember, ListSharePartitions, ShareHeartbeat,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::entry::Producer;
 use barnabas_base::TopicId;
+use barnabas_metadata::record::UncleanElection;
 use barnabas_protocol::error::ErrorCode;
 
 /// One result for each partition of each topic, in the order of the request.
@@ -86,6 +87,14 @@ pub struct FetchedOffset {
     pub offset: i64,
     pub leader_epoch: i32,
     pub metadata: Arc<str>,
+    pub(crate) doubt: Option<Doubt>,
+}
+
+/// An unclean election since a commit, which may have lost the records below the committed offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Doubt {
+    pub(crate) election: UncleanElection,
+    pub(crate) has_members: bool,
 }
 
 impl FetchedOffset {
@@ -95,6 +104,7 @@ impl FetchedOffset {
             offset: -1,
             leader_epoch: -1,
             metadata: Arc::from(""),
+            doubt: None,
         }
     }
 }
