@@ -33,6 +33,7 @@ use barnabas_controller::Controller;
 use barnabas_controller::testkit::test_settings;
 use barnabas_coordinator::dead_letters::DeadLetterWriter;
 use barnabas_coordinator::lag::LagLookup;
+use barnabas_coordinator::lost_tails::LostTails;
 use barnabas_coordinator::testkit::{NODE_ID, TestGroupNode, new_topic_records, topic_id};
 use barnabas_coordinator::txn::requests::InitProducer;
 use barnabas_metadata::image::features::{GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION};
@@ -236,6 +237,12 @@ impl TestBroker {
         );
         let (connector, image) = (route.connector.clone(), metadata.borrow().image.clone());
         let image = Arc::new(move || image.clone());
+        let lost_tails = LostTails::new(
+            NODE_ID,
+            node.replicas.clone(),
+            connector.clone(),
+            image.clone(),
+        );
         let lag = LagLookup::new(NODE_ID, node.replicas.clone(), connector, image);
         let registry =
             barnabas_schema_registry::Registry::new(barnabas_schema_registry::BrokerLinks {
@@ -262,6 +269,7 @@ impl TestBroker {
             dead_letters: Arc::new(dead_letters),
             shares: new_share_manager(&node),
             lag,
+            lost_tails,
             producer_ids: Default::default(),
             fetch_sessions: FetchSessionCache::new(10, 1 << 20),
             reachability: Default::default(),
