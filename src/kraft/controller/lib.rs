@@ -54,6 +54,8 @@ mod features;
 mod features_test;
 mod last_replicas;
 mod log_comparison;
+#[cfg(test)]
+mod log_comparison_test;
 mod own_topics;
 mod partition_change;
 mod partitions;

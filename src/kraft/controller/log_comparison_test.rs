@@ -1,0 +1,193 @@
+//! Who leads after all replicas of a partition have crashed, and how long the controller waits.
+
+use std::time::Duration;
+
+use super::requests::{ElectLeaders, Election, RegisterBroker};
+use super::testkit::{
+    BrokerProcess, TestCluster, cluster_at_metadata_version, config, new_cluster, secs,
+    topic_on_brokers, uuid,
+};
+use barnabas_base::{DirectoryId, NodeId};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::newer::broker_heartbeat::{EpochStart, LogDescription};
+
+/// The epochs of a log with their first offsets, and its end.
+type Log = (&'static [(i32, i64)], i64);
+
+const SHORT: Log = (&[(0, 0)], 10);
+const LONG: Log = (&[(0, 0)], 30);
+const NEWER: Log = (&[(0, 0), (1, 10)], 20);
+
+/// The brokers 1 to 3 have just crashed, and 1 was the leader.
+fn after_crash(mut cluster: TestCluster) -> TestCluster {
+    for id in 1..=3 {
+        cluster.start_broker(id, -1);
+    }
+    let mut topic = topic_on_brokers("t", [1, 2, 3]);
+    topic.configs.push(config("min.insync.replicas", "2"));
+    cluster.create_topic(topic).unwrap();
+    cluster.story.reloads();
+    cluster
+}
+
+impl TestCluster {
+    fn registers(&mut self, id: i32) -> BrokerProcess {
+        self.registers_with(id, |_| {})
+    }
+
+    fn registers_synced(&mut self, id: i32, change: fn(&mut RegisterBroker)) -> BrokerProcess {
+        let brokers = &self.story.machine.image().brokers;
+        let earlier = brokers.registration(NodeId(id)).unwrap().incarnation_id;
+        self.registers_with(id, |request| {
+            request.sync_proof.processes.push(earlier);
+            request.sync_proof.topics.by_default = true;
+            change(request);
+        })
+    }
+
+    fn registers_with(
+        &mut self,
+        id: i32,
+        change: impl FnOnce(&mut RegisterBroker),
+    ) -> BrokerProcess {
+        let mut request = self.registration(id, -1);
+        request.known_broker_epoch = Some(i64::MAX);
+        change(&mut request);
+        let (id, epoch) = (NodeId(id), self.send(request).unwrap());
+        BrokerProcess { id, epoch }
+    }
+
+    /// Lets seconds pass in which these brokers run. One without a log is still opening it.
+    fn runs(&mut self, seconds: u64, brokers: &[(BrokerProcess, Option<Log>)]) {
+        for _ in 0..seconds {
+            for (broker, log) in brokers {
+                let mut heartbeat = self.heartbeat(*broker);
+                (heartbeat.has_crashed, heartbeat.want_fence) = (true, log.is_none());
+                heartbeat.logs = Some(Vec::new());
+                let wanted = self.send(heartbeat.clone()).unwrap().wanted_logs;
+                let logs = wanted
+                    .into_iter()
+                    .zip(*log)
+                    .map(|(partition, (epochs, end_offset))| LogDescription {
+                        partition,
+                        start_offset: 0,
+                        end_offset,
+                        last_epochs: epochs
+                            .iter()
+                            .map(|&(epoch, offset)| EpochStart { epoch, offset })
+                            .collect(),
+                    });
+                heartbeat.logs = Some(logs.collect());
+                self.send(heartbeat).unwrap();
+            }
+            self.story.sleeps(secs(1));
+        }
+    }
+
+    fn elects_uncleanly(&mut self, waited: Duration) -> Result<(), ErrorCode> {
+        let request = ElectLeaders {
+            election: Election::Unclean,
+            partitions: None,
+            waited,
+        };
+        self.send(request)
+            .unwrap()
+            .remove(0)
+            .1
+            .remove(0)
+            .1
+            .map_err(|it| it.code)
+    }
+
+    /// The leader, and the number of unclean elections.
+    fn outcome(&self) -> (i32, usize) {
+        let partition = self.partition("t", 0);
+        (partition.leader.0, partition.unclean_elections.len())
+    }
+}
+
+#[test]
+fn the_best_log_that_continues_that_of_the_last_leader_wins() {
+    for (logs, leader) in [
+        ([SHORT, SHORT, SHORT], 1),
+        ([SHORT, LONG, SHORT], 2),
+        ([SHORT, LONG, NEWER], 3),
+        ([(&[], 0), SHORT, (&[], 0)], 2),
+        // Broker 1 has led again after epoch 1, and committed its older records.
+        ([LONG, LONG, (&[(0, 0), (1, 10)], 40)], 1),
+    ] {
+        for cluster in [new_cluster(), cluster_at_metadata_version(21)] {
+            let mut cluster = after_crash(cluster);
+            let brokers = Vec::from_iter(
+                (1..)
+                    .zip(logs)
+                    .map(|(id, log)| (cluster.registers(id), Some(log))),
+            );
+            cluster.runs(1, &brokers);
+            assert_eq!(cluster.outcome(), (leader, 1), "{logs:?}");
+            cluster.check_reload();
+        }
+    }
+}
+
+#[test]
+fn a_broker_that_opens_its_logs_is_awaited_until_the_timeout() {
+    for (third, leader) in [(Some(LONG), 3), (None, 1)] {
+        let mut cluster = after_crash(new_cluster());
+        let [one, two, three] = [1, 2, 3].map(|id| cluster.registers(id));
+        cluster.runs(19, &[(one, Some(SHORT)), (two, Some(SHORT)), (three, None)]);
+        assert_eq!(cluster.outcome(), (-1, 0));
+        cluster.runs(2, &[(one, Some(SHORT)), (two, Some(SHORT)), (three, third)]);
+        assert_eq!(cluster.outcome(), (leader, 1));
+    }
+}
+
+#[test]
+fn beside_a_broker_of_kafka_the_last_leader_is_elected() {
+    let mut cluster = after_crash(new_cluster());
+    let [one, two] = [1, 2].map(|id| cluster.registers(id));
+    cluster.runs(1, &[(one, Some(SHORT)), (two, Some(LONG))]);
+    cluster.start_broker(3, -1);
+    assert_eq!(cluster.outcome(), (1, 1));
+}
+
+#[test]
+fn without_the_eligible_replica_only_an_operator_elects() {
+    let mut cluster = after_crash(new_cluster());
+    let [two, three] = [2, 3].map(|id| cluster.registers(id));
+    cluster.runs(30, &[(two, Some(LONG)), (three, None)]);
+    assert_eq!(
+        cluster.elects_uncleanly(secs(19)),
+        Err(ErrorCode::RequestTimedOut)
+    );
+    cluster.runs(30, &[(two, Some(LONG)), (three, Some(NEWER))]);
+    assert_eq!(cluster.outcome(), (-1, 0));
+    assert_eq!(cluster.elects_uncleanly(secs(0)), Ok(()));
+    assert_eq!(cluster.outcome(), (3, 1));
+}
+
+#[test]
+fn any_two_synced_replicas_elect_the_longer_log_cleanly() {
+    for ids in [[1, 2], [2, 1], [1, 3], [3, 1], [2, 3], [3, 2]] {
+        let mut cluster = after_crash(new_cluster());
+        let [first, second] = ids.map(|id| cluster.registers_synced(id, |_| {}));
+        cluster.runs(11, &[(first, Some(LONG)), (second, Some(SHORT))]);
+        assert_eq!(cluster.outcome(), (ids[0], 0));
+        cluster.check_reload();
+    }
+}
+
+#[test]
+fn a_proof_holds_only_for_its_process_its_topics_and_its_disk() {
+    let changes: [fn(&mut RegisterBroker); 3] = [
+        |it| it.sync_proof.processes = vec![uuid(7)],
+        |it| it.sync_proof.topics.exceptions.push("t".to_owned()),
+        |it| it.directories = vec![DirectoryId(uuid(7000))],
+    ];
+    for change in changes {
+        let mut cluster = after_crash(new_cluster());
+        cluster.registers(1);
+        cluster.registers_synced(2, change);
+        assert_eq!(cluster.partition("t", 0).elr, []);
+    }
+}
