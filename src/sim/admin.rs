@@ -175,6 +175,11 @@ pub(super) async fn delete_records_before(
     leader: i32,
     offset: i64,
 ) -> Option<()> {
+    request_deletion(client, leader, offset).await.map(drop)
+}
+
+/// The same with the error code.
+pub(super) async fn request_deletion(client: &mut Client, leader: i32, offset: i64) -> Option<i16> {
     info!(offset, "deleting records");
     let partition = DeleteRecordsPartition::default().with_offset(offset);
     let topic = DeleteRecordsTopic::default()
@@ -183,7 +188,7 @@ pub(super) async fn delete_records_before(
     let request = DeleteRecordsRequest::default()
         .with_timeout_ms(SERVER_TIMEOUT_MS)
         .with_topics(vec![topic]);
-    client.call(leader, &request).await.map(drop)
+    Some(client.call(leader, &request).await?.topics[0].partitions[0].error_code)
 }
 
 /// Raises the level of a feature.

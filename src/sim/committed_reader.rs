@@ -34,16 +34,28 @@ pub(super) async fn run(world: Rc<World>) {
     }
 }
 
-/// Reads everything again. A transaction that hangs makes this wait for ever.
 pub(super) async fn check_atomicity(world: &Rc<World>) {
+    let places = read_everything(world).await;
+    world.history.borrow().transactions.check_complete(&places);
+}
+
+/// Returns the committed transactions of each partition and of the offsets. A transaction that hangs
+/// makes this wait for ever.
+pub(super) async fn read_everything(world: &Rc<World>) -> Vec<BTreeSet<usize>> {
     let mut places = Vec::new();
     for partition in 0..PARTITIONS {
         let mut reader = Reader::new(world, partition);
         while reader.read().await > reader.position {}
         places.push(reader.committed);
     }
-    places.push(Client::new(world).retry(transactions_with_offsets).await);
-    world.history.borrow().transactions.check_complete(&places);
+    let with_offsets = Client::new(world).retry(transactions_with_offsets).await;
+    world
+        .history
+        .borrow()
+        .transactions
+        .check_requested(&with_offsets);
+    places.push(with_offsets);
+    places
 }
 
 struct Reader {

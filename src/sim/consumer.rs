@@ -187,6 +187,29 @@ async fn check_and_commit(client: &mut Client, partition: i32, offset: i64) -> O
     let coordinator = find_coordinator(client).await?;
     let start = clock::now();
     let before = committed_offset(client, coordinator, partition).await?;
+    let response = commit(client, coordinator, partition, offset).await;
+
+    let mut history = client.world.history.borrow_mut();
+    let history = history.partition(partition);
+    let Some(code) = response else {
+        history.unanswered_commits.insert(offset);
+        return None;
+    };
+    succeeded(code, COORDINATOR_ERRORS)?;
+    if clock::now() - start < REELECTION_MIN {
+        history.check_committed_offset(before);
+    }
+    history.acknowledged_commit = Some(offset);
+    Some(())
+}
+
+/// Returns the error code of a commit.
+pub(super) async fn commit(
+    client: &mut Client,
+    coordinator: i32,
+    partition: i32,
+    offset: i64,
+) -> Option<i16> {
     let committed = OffsetCommitRequestPartition::default()
         .with_partition_index(partition)
         .with_committed_offset(offset);
@@ -199,22 +222,7 @@ async fn check_and_commit(client: &mut Client, partition: i32, offset: i64) -> O
     let response = client
         .call_port((coordinator, BROKER_PORT), &request, OFFSETS_VERSION)
         .await;
-
-    let mut history = client.world.history.borrow_mut();
-    let history = history.partition(partition);
-    let Some(response) = response else {
-        history.unanswered_commits.insert(offset);
-        return None;
-    };
-    succeeded(
-        response.topics[0].partitions[0].error_code,
-        COORDINATOR_ERRORS,
-    )?;
-    if clock::now() - start < REELECTION_MIN {
-        history.check_committed_offset(before);
-    }
-    history.acknowledged_commit = Some(offset);
-    Some(())
+    Some(response?.topics[0].partitions[0].error_code)
 }
 
 /// The coordinator of all groups, since their topic has one partition.

@@ -96,7 +96,7 @@ const FAULTS_TIMEOUT: Duration = Duration::from_secs(180);
 async fn run(theme: &Theme, dir: &Path, acks: i16) -> String {
     let busy_partitions = match theme.workload {
         Workload::Shares => SHARE_PARTITIONS,
-        Workload::Full | Workload::Groups | Workload::Light => USED_PARTITIONS,
+        Workload::Full | Workload::Groups | Workload::Light | Workload::Own => USED_PARTITIONS,
     };
     let cluster = Cluster::random(dir, theme.layouts, theme.timeouts, theme.options);
     let world = World::new(cluster, busy_partitions);
@@ -116,9 +116,12 @@ async fn run(theme: &Theme, dir: &Path, acks: i16) -> String {
         }
         Workload::Shares => start_share_workload(&world, &processes).await,
         Workload::Light if has_brokers => start_writers(&world, &processes).await,
-        Workload::Light => Vec::new(),
+        Workload::Light | Workload::Own => Vec::new(),
     };
-    if matches!(theme.workload, Workload::Groups | Workload::Light) {
+    if matches!(
+        theme.workload,
+        Workload::Groups | Workload::Light | Workload::Own
+    ) {
         world.settle().await;
     }
     world.tolerate(&[], 0);
@@ -138,7 +141,7 @@ async fn run(theme: &Theme, dir: &Path, acks: i16) -> String {
     } else if theme.workload == Workload::Shares {
         let checks = main.spawn(share_checks::check_share_group(client()));
         complete("the final checks", checks).await;
-    } else if has_brokers {
+    } else if has_brokers && theme.workload != Workload::Own {
         complete(
             "the final checks",
             main.spawn(checks::check_writes(client())),
@@ -226,7 +229,7 @@ fn summary(world: &World, workload: Workload) -> String {
         Workload::Full => parts.push(history.transactions.to_string()),
         Workload::Groups => parts.push(history.groups.to_string()),
         Workload::Shares => parts.push(history.shares.to_string()),
-        Workload::Light => {}
+        Workload::Light | Workload::Own => {}
     }
     let objects = world.store.content().written.len();
     if objects > 0 {

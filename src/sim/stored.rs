@@ -37,6 +37,37 @@ pub(super) fn stored_log(node: &SimNode, name: &str) -> StoredLog {
     log
 }
 
+/// The end of the intact batches in the first segment of a replica, which a power loss may have torn.
+pub(super) fn intact_end(node: &SimNode, name: &str) -> i64 {
+    let content = fs::read(&segments(node, name)[&0]).unwrap();
+    let batches = Batches::new(&content).map_while(Result::ok);
+    let intact = batches
+        .zip(0..)
+        .take_while(|(it, at)| it.check_crc().is_ok() && it.header.base_offset == *at);
+    intact.last().map_or(0, |(it, _)| it.header.next_offset())
+}
+
+/// The offsets of the records that a node has set aside.
+pub(super) fn stray_offsets(node: &SimNode) -> Vec<i64> {
+    let mut offsets = Vec::new();
+    for dir in node.config.data_dirs() {
+        let dir = Path::new(&dir);
+        for stray in Disk
+            .list(dir)
+            .unwrap()
+            .iter()
+            .filter(|it| it.name.ends_with("-stray"))
+        {
+            for path in files_by_offset(&dir.join(&stray.name), ".log").values() {
+                offsets.extend(
+                    Batches::new(&fs::read(path).unwrap()).map(|it| it.unwrap().header.base_offset),
+                );
+            }
+        }
+    }
+    offsets
+}
+
 /// The directory of the metadata log in a data directory.
 pub(super) fn metadata_log_dir(data_dir: &Path) -> PathBuf {
     data_dir.join(format!("{METADATA_TOPIC}-0"))

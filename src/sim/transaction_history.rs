@@ -63,6 +63,11 @@ impl TransactionHistory {
         self.skipped.insert(number);
     }
 
+    pub(super) fn check_requested(&self, with_offsets: &BTreeSet<usize>) {
+        let dirty = (with_offsets.iter()).find(|it| self.commits[**it] == Commit::NotRequested);
+        assert_eq!(dirty, None, "dirty read: the offset of a transaction");
+    }
+
     /// Checks the transactions that each partition, and the committed offsets, contain at the end.
     pub(super) fn check_complete(&self, places: &[BTreeSet<usize>]) {
         for (number, commit) in self.commits.iter().enumerate() {

@@ -60,19 +60,11 @@ const ADD_VERSION: i16 = 3;
 
 /// Runs transactions until the repaired cluster has committed a new one.
 pub(super) async fn run(world: Rc<World>, transactional_id: &'static str) {
-    let client = || Client::of_topic(&world, TRANSACTIONAL_TOPIC);
-    let mut producer = Producer {
-        transactional_id,
-        versions: sim::pick(&[VERSION_1, VERSION_2, VERSION_2]),
-        id: ProducerId(-1),
-        epoch: -1,
-        coordinators: client(),
-        leaders: (0..PARTITIONS).map(|_| client()).collect(),
-    };
+    let mut producer = Producer::new(&world, transactional_id, Losses::None);
     let mut has_unused_epoch = false;
     loop {
         if !has_unused_epoch {
-            (producer.id, producer.epoch) = producer.init().await;
+            producer.restart().await;
         }
         let is_last = world.is_repaired.get();
         let has_ended = producer
@@ -94,8 +86,16 @@ pub(super) fn group_of(number: usize) -> GroupId {
     text(&format!("transaction-{number}"))
 }
 
+/// Whether the cluster may forget what it has acknowledged.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Losses {
+    None,
+    /// The producer then neither pauses nor gets a successor, so that only a loss can fail it.
+    Possible,
+}
+
 /// Its steps are repeated until they succeed, or return `None` after one of [`FATAL_ERRORS`].
-struct Producer {
+pub(super) struct Producer {
     transactional_id: &'static str,
     versions: Versions,
     id: ProducerId,
@@ -103,10 +103,32 @@ struct Producer {
     coordinators: Client,
     /// A client for each partition.
     leaders: Vec<Client>,
+    /// The sequence of the next transaction in each partition.
+    sequence: i32,
+    losses: Losses,
 }
 
 impl Producer {
-    async fn transact(&mut self, commit: bool) -> Option<()> {
+    pub(super) fn new(world: &Rc<World>, transactional_id: &'static str, losses: Losses) -> Self {
+        let client = || Client::of_topic(world, TRANSACTIONAL_TOPIC);
+        Self {
+            transactional_id,
+            versions: sim::pick(&[VERSION_1, VERSION_2]),
+            id: ProducerId(-1),
+            epoch: -1,
+            coordinators: client(),
+            leaders: (0..PARTITIONS).map(|_| client()).collect(),
+            sequence: 0,
+            losses,
+        }
+    }
+
+    /// Begins anew with the next epoch.
+    pub(super) async fn restart(&mut self) {
+        ((self.id, self.epoch), self.sequence) = (self.init().await, 0);
+    }
+
+    pub(super) async fn transact(&mut self, commit: bool) -> Option<()> {
         let world = self.coordinators.world.clone();
         let number = world.history.borrow_mut().transactions.begin();
         let set_commit = |it| {
@@ -150,6 +172,7 @@ impl Producer {
     /// Returns whether a successor has taken the transactional id, which this producer ignores.
     async fn pause_or_start_successor(&mut self) -> bool {
         match sim::below(20) {
+            _ if self.losses == Losses::Possible => {}
             0 => {
                 self.init().await;
                 return true;
@@ -163,7 +186,10 @@ impl Producer {
     async fn init(&mut self) -> (ProducerId, i16) {
         let request = InitProducerIdRequest::default()
             .with_transactional_id(Some(text(self.transactional_id)))
-            .with_transaction_timeout_ms(sim::pick(&[1000, 30_000, 30_000]));
+            .with_transaction_timeout_ms(match self.losses {
+                Losses::None => sim::pick(&[1000, 30_000, 30_000]),
+                Losses::Possible => 20_000,
+            });
         let response = self
             .call(CoordinatorKind::Transaction, &request, 5, |it| {
                 it.error_code
@@ -172,6 +198,7 @@ impl Producer {
         let response = response.expect("a new producer is never fenced");
         assert!(
             self.epoch < 0
+                || self.losses == Losses::Possible
                 || (response.producer_id == self.id && response.producer_epoch > self.epoch),
             "the epoch went back from {} to {response:?}",
             self.epoch
@@ -206,7 +233,7 @@ impl Producer {
 
     async fn produce(&mut self, number: usize, partition: i32) -> Option<()> {
         let mut batch = BatchBuilder::new(0)
-            .producer(self.id.0, self.epoch, 0)
+            .producer(self.id.0, self.epoch, self.sequence)
             .transactional();
         batch.append(clock::wall_ms(), None, Some(&number.to_be_bytes()), &[]);
         let request = produce_request(TRANSACTIONAL_TOPIC, partition, batch)
@@ -216,10 +243,12 @@ impl Producer {
         let attempt = async |client: &mut Client| {
             let leader = (client.leader(partition).await?, BROKER_PORT);
             let response = client.call_port(leader, &request, version).await?;
-            is_success(
-                response.responses[0].partition_responses[0].error_code,
-                PRODUCE_ERRORS,
-            )
+            let code = response.responses[0].partition_responses[0].error_code;
+            if self.losses == Losses::Possible && code == ErrorCode::OutOfOrderSequenceNumber.code()
+            {
+                return Some(false);
+            }
+            is_success(code, PRODUCE_ERRORS)
         };
         let client = &mut self.leaders[usize::try_from(partition).unwrap()];
         client.retry(attempt).await.then_some(())
@@ -262,6 +291,8 @@ impl Producer {
             .await?;
         if self.versions == VERSION_2 {
             (self.id, self.epoch) = (response.producer_id, response.producer_epoch);
+        } else {
+            self.sequence += 1;
         }
         Some(())
     }

@@ -110,22 +110,31 @@ impl World {
         complete_within(limit, what, met).await;
     }
 
+    /// Whether the present process of a broker is unfenced.
+    pub(super) fn is_active(&self, id: i32) -> bool {
+        let (metadata, image) = (self.metadata.borrow(), self.image());
+        image.brokers.registration(NodeId(id)).is_some_and(|it| {
+            it.is_active()
+                && self
+                    .cluster
+                    .node(id)
+                    .is_healthy_since(metadata.time_of(it.epoch))
+        })
+    }
+
     /// Waits until all brokers are unfenced, all replicas are in sync, and all nodes know that.
     pub(super) async fn settle(&self) {
         let is_settled = || {
             let (metadata, image) = (self.metadata.borrow(), self.image());
-            let is_active = |id: i32| {
-                let broker = image.brokers.registration(NodeId(id));
-                let node = self.cluster.node(id);
-                broker.is_some_and(|it| {
-                    it.is_active() && node.is_healthy_since(metadata.time_of(it.epoch))
-                })
-            };
             let is_current = |id| metadata.applied_offset(id) == metadata.end_offset();
             let mut partitions = image.topics.iter().flat_map(|it| it.partitions.values());
             metadata.end_offset() > 0
                 && self.cluster.ids().into_iter().all(is_current)
-                && self.cluster.brokers().into_iter().all(is_active)
+                && self
+                    .cluster
+                    .brokers()
+                    .into_iter()
+                    .all(|id| self.is_active(id))
                 && partitions.all(|it| it.isr.len() == it.replicas.len())
         };
         self.until("a cluster that settles", is_settled).await;

@@ -9,15 +9,18 @@ mod addresses;
 mod copies;
 mod hangs;
 mod links;
+mod lost_tails;
 mod options;
 mod outage;
 mod pipelines;
+mod power;
 mod shares;
 mod shortages;
 mod snapshots;
 mod steps;
 mod throttles;
 mod tiered;
+mod torn;
 mod unclean;
 mod voter_disks;
 mod voters;
@@ -51,6 +54,8 @@ pub(super) enum Workload {
     Shares,
     /// The `writer`, if the cluster has brokers.
     Light,
+    /// The theme has clients and checks of its own.
+    Own,
 }
 
 const THREE: Layout = &[BOTH; 3];
@@ -89,6 +94,19 @@ const TIERED: Theme = Theme {
     ..MIXED
 };
 
+const POWER: Theme = Theme {
+    name: "power",
+    layouts: &[THREE],
+    options: "log.flush.interval.messages=1",
+    faults: |client| Box::pin(power::run(client)),
+    ..MIXED
+};
+const POWER_SHARES: Theme = Theme {
+    name: "power-shares",
+    workload: Workload::Shares,
+    ..POWER
+};
+
 macro_rules! light_theme {
     ($name:literal, $faults:path, $layouts:expr) => {
         Theme {
@@ -124,6 +142,19 @@ const SNAPSHOTS: Theme = light_theme!(
     snapshots::run,
     [THREE_CONTROLLERS, THREE_CONTROLLERS, FIVE_CONTROLLERS]
 );
+
+const LOST_TAILS: Theme = Theme {
+    workload: Workload::Own,
+    ..light_theme!(
+        "lost-tails",
+        lost_tails::run,
+        [THREE, ONE_CONTROLLER, ONE_CONTROLLER]
+    )
+};
+const TORN: Theme = Theme {
+    workload: Workload::Own,
+    ..light_theme!("torn", torn::run, [ONE_CONTROLLER])
+};
 
 const OF_VOTERS: [Layout; 4] = [
     THREE,
@@ -161,14 +192,14 @@ const THEMES: [&Theme; 24] = [
     &EMPTY_VOTER,
     &OUTAGE,
     &MIXED,
-    &LINKS,
+    &TORN,
     &COPIES,
     &DEPOSED_LEADER,
     &SNAPSHOTS,
-    &MIXED,
+    &POWER,
     &PIPELINES,
     &SHORTAGES,
-    &EMPTY_VOTER,
+    &LOST_TAILS,
     &THROTTLES,
     &HANGS,
     &GROUPS,
@@ -178,7 +209,7 @@ const THEMES: [&Theme; 24] = [
     &VOTERS,
     &VOTERS,
     &SHARES,
-    &SHARES,
+    &POWER_SHARES,
 ];
 
 /// From this seed on, every seventh has the theme `tiered`. Seven shares no factor with the length of

@@ -1,0 +1,107 @@
+//! Brokers that do not sync lose power during transactions, so each log ends at another point. No record
+//! is committed by another transaction, none stays open, and a new producer gets in at once. If the
+//! topic of the records syncs, every transaction stays whole.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use super::steps::{cut_power, sleep_ms, start_together};
+use crate::client::Client;
+use crate::topics::{PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC};
+use crate::transactional_producer::{Losses, Producer};
+use crate::world::{PROGRESS_TIMEOUT, World, complete_within};
+use crate::{admin, committed_reader};
+use barnabas_metadata::image::configs::Resource;
+use barnabas_metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
+use barnabas_os::{clock, sim};
+
+pub(super) async fn run(mut client: Client) {
+    let (world, is_synced) = (client.world.clone(), sim::one_in(5));
+    world.tolerate_everything();
+    create_topics(&mut client, is_synced).await;
+    let mut producers = ["a", "b", "c"].map(|id| Producer::new(&world, id, Losses::Possible));
+    for _ in 0..=sim::below(2) {
+        join_all(producers.iter_mut().map(start)).await;
+        let until_cut = sim::millis(0..=250);
+        let outage = async {
+            clock::sleep(until_cut).await;
+            let brokers = &sim::shuffled(world.cluster.brokers())[..sim::pick(&[1, 2, 3])];
+            cut_power(&world, brokers);
+            sleep_ms(10..=100).await;
+            start_together(&world, brokers);
+            world.settle().await;
+        };
+        tokio::join!(
+            outage,
+            join_all(producers.iter_mut().map(|it| work(it, until_cut)))
+        );
+    }
+    join_all(producers.iter_mut().filter(|_| sim::one_in(2)).map(start)).await;
+    complete_within(
+        PROGRESS_TIMEOUT,
+        "the end of all transactions",
+        check(&world, is_synced),
+    )
+    .await;
+}
+
+async fn create_topics(client: &mut Client, is_synced: bool) {
+    let replicas = sim::pick(&[1, 1, 3]);
+    let topics = [
+        (TOPIC, 1),
+        (TRANSACTIONAL_TOPIC, PARTITIONS),
+        (GROUP_METADATA_TOPIC, 1),
+        (TRANSACTION_STATE_TOPIC, 1),
+    ];
+    for (name, partitions) in topics {
+        let create = async |client: &mut Client| {
+            let (topic, voter) = (Resource::topic(name), client.world.controller());
+            admin::create_topic(client, name, partitions, replicas).await;
+            // A closed segment would be synced.
+            admin::set_option(client, voter, &topic, ("internal.segment.bytes", "1000000")).await?;
+            if is_synced && name == TRANSACTIONAL_TOPIC {
+                admin::set_option(client, voter, &topic, ("flush.messages", "1")).await?;
+            }
+            Some(())
+        };
+        client.retry(create).await;
+    }
+    client.world.settle().await;
+    sleep_ms(50..=100).await;
+}
+
+async fn start(producer: &mut Producer) {
+    producer.restart().await;
+    let ended = producer.transact(!sim::one_in(4)).await;
+    assert!(
+        ended.is_some(),
+        "the first transaction of a new producer has failed"
+    );
+}
+
+/// Runs transactions until the producer ends with the power, or until it fails or has outlasted that.
+async fn work(producer: &mut Producer, until_cut: Duration) {
+    let (cut, aborts_one_in) = (clock::now() + until_cut, sim::pick(&[2, 2, 1000]));
+    let transactions = async {
+        while clock::now() <= cut {
+            producer.transact(!sim::one_in(aborts_one_in)).await?;
+        }
+        producer.transact(true).await
+    };
+    let life = if sim::one_in(2) {
+        until_cut
+    } else {
+        PROGRESS_TIMEOUT
+    };
+    let _ = clock::timeout(life, transactions).await;
+}
+
+async fn check(world: &Rc<World>, is_synced: bool) {
+    if is_synced {
+        committed_reader::check_atomicity(world).await;
+    } else {
+        committed_reader::read_everything(world).await;
+    }
+}
