@@ -210,6 +210,7 @@ pub const ALL: &[Cell] = &[
     orders::GUARDED,
     orders::SECURED,
     orders::FLUSHED,
+    orders::SYNCED,
     orders::WIDE,
     orders::MANY_GROUPS,
     failover::KILLED,

@@ -134,6 +134,25 @@ pub(super) const FLUSHED: Cell = Cell {
     ..GUARDED
 };
 
+pub(super) const SYNCED: Cell = Cell {
+    name: "orders-synced",
+    title: "`orders` with `log.flush.interval.messages=1`",
+    figures: &[
+        Figure::new("cores", "CPU at 2,000 records a second", "cores"),
+        Figure::new("p50", "p50 from send to poll", "ms"),
+        Figure::new("p99", "p99", "ms"),
+    ],
+    run: |it| {
+        let shape = Shape {
+            node_options: &[("log.flush.interval.messages", "1")],
+            rates: &RATES[..1],
+            ..USUAL
+        };
+        measure(it, shape)
+    },
+    ..JAVA
+};
+
 pub(super) const WIDE: Cell = Cell {
     name: "orders-120",
     title: "`orders` with 120 partitions",
@@ -178,6 +197,7 @@ struct Shape {
     groups: u32,
     rates: &'static [Rate],
     protection: Protection,
+    node_options: &'static [(&'static str, &'static str)],
     topic_options: &'static [(&'static str, &'static str)],
 }
 
@@ -196,6 +216,7 @@ const USUAL: Shape = Shape {
     groups: 3,
     rates: &RATES,
     protection: Protection::None,
+    node_options: &[],
     topic_options: &[],
 };
 
@@ -264,6 +285,9 @@ fn start(contestant: &Contestant, shape: Shape) -> (Cluster, Orders) {
     for id in cluster.ids() {
         let node = cluster.node_mut(id);
         node.set_option("group.initial.rebalance.delay.ms", "0");
+        for (name, value) in shape.node_options {
+            node.set_option(name, value);
+        }
         if shape.protection >= Protection::Acls {
             for (name, value) in [acls::AUTHORIZER, acls::ALLOW_EVERYONE] {
                 node.set_option(name, value);
