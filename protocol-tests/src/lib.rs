@@ -40,6 +40,7 @@ pub mod page;
 mod pauses;
 pub mod permission;
 pub mod ports;
+pub mod power;
 pub mod probes;
 pub mod process;
 pub mod prometheus;

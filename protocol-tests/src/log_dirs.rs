@@ -227,12 +227,12 @@ impl Drop for FailingDisk {
 }
 
 #[track_caller]
-fn run_as_root(words: &[&str]) {
+pub(crate) fn run_as_root(words: &[&str]) {
     assert!(succeeds_as_root(words), "{words:?} failed");
 }
 
 /// Runs a command as root, with sudo if necessary.
-fn succeeds_as_root(words: &[&str]) -> bool {
+pub(crate) fn succeeds_as_root(words: &[&str]) -> bool {
     crate::permission::require_foreign(words[0]);
     let is_root = fs::metadata("/proc/self").unwrap().uid() == 0;
     let words = match is_root {

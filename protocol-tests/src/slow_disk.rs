@@ -27,6 +27,11 @@ impl HeldSyncs {
         Self(HeldCalls::start(broker, "fsync,fdatasync", files))
     }
 
+    /// The number of syncs that have begun.
+    pub fn count(&self) -> usize {
+        self.0.0.output().matches("sync(").count()
+    }
+
     #[track_caller]
     pub fn release(self) {
         self.0.release();

@@ -91,9 +91,14 @@ impl Applications {
         self.wait_for_progress();
         let acknowledged = self.journal.clone();
         self.wait(|journal| checker::undelivered(&acknowledged, journal).is_empty());
+        (acknowledged, self.end_period())
+    }
+
+    /// Returns the journal, and begins a new period.
+    pub(super) fn end_period(&mut self) -> Journal {
         let journal = self.journal.clone();
         self.journal.begin_period();
-        (acknowledged, journal)
+        journal
     }
 
     /// The checker reports what has not happened within the limit.

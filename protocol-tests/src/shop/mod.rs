@@ -18,6 +18,7 @@
 mod applications;
 mod checker;
 mod journal;
+pub mod power_cuts;
 mod services;
 pub mod soak;
 mod steps;
@@ -31,6 +32,7 @@ use self::services::Services;
 pub use self::steps::{STEPS, Step};
 use crate::machines::Machines;
 use crate::minio::{self, Minio};
+use crate::power::Disks;
 use crate::skip;
 
 /// The machines beyond the first three are for the nodes that steps add.
@@ -66,12 +68,14 @@ pub struct Opening<'a> {
     pub binary: Option<&'a Path>,
     /// Further lines for the options of all nodes.
     pub options: &'a str,
+    pub can_lose_power: bool,
 }
 
 /// A running shop. Its fields are dropped in this order, so nothing outlives what it uses.
 pub struct Shop {
     applications: Applications,
     services: Services,
+    disks: Option<Disks>,
     pub machines: Machines,
     _store: Minio,
 }
@@ -84,6 +88,10 @@ impl Shop {
             return None;
         };
         let mut machines = Machines::new(MACHINES);
+        let mut disks = None;
+        if opening.can_lose_power {
+            disks = Some(Disks::mount(&machines.cluster, &[1, 2, 3])?);
+        }
         machines.has_pauses = true;
         machines.add_options(OPTIONS);
         machines.add_options(opening.options);
@@ -109,6 +117,7 @@ impl Shop {
         let mut shop = Self {
             applications: Applications::start(&machines),
             services: Services::default(),
+            disks,
             machines,
             _store: store,
         };
@@ -130,7 +139,7 @@ impl Shop {
         let opening = Opening {
             is_unsecured: names.contains(&steps::SECURE),
             binary: previous.as_deref().filter(|_| is_upgraded).map(Path::new),
-            options: "",
+            ..Opening::default()
         };
         let mut shop = Self::open(opening)?;
         steps.into_iter().for_each(|step| shop.take(step));

@@ -1,5 +1,6 @@
 //! One cluster with every feature on; `protocol_tests::shop` describes it.
 
 mod nodes_do_not_grow_with_age;
+mod power_cuts_take_at_most_tails;
 mod procedures_keep_the_shop_open;
 mod the_checker_finds_damage;

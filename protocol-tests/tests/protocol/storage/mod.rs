@@ -2,6 +2,7 @@
 
 mod a_full_disk_can_be_left;
 mod a_hanging_disk_costs_only_its_partitions;
+mod a_power_loss_spares_what_is_synced;
 mod a_start_neither_harms_nor_hides_data;
 mod acknowledged_records_survive_kills;
 mod built_in_dump_log_matches_kafka;
@@ -11,6 +12,7 @@ mod deleted_files_are_closed;
 mod kafka_dump_log_finds_no_error;
 mod kafka_log_directories_are_usable;
 mod log_directory_tools_match_kafka;
+mod lost_tails_mislead_no_client;
 mod lost_writes_leave_no_holes;
 mod metadata_outlasts_a_full_disk;
 mod missed_deletions_are_completed;

@@ -1,0 +1,174 @@
+//! A crash cuts one log of a node at a chosen point, and leaves the others whole.
+
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use protocol_tests::share::{ACCEPT, EARLIEST, Member, QUICK_GROUPS, Session, set_group_options};
+use protocol_tests::transactions::TransactionVersion::{V1, V2};
+use protocol_tests::transactions::{
+    GROUP, TransactionalProducer, find_coordinator, read_committed, stable_offset, wait_for_state,
+};
+use protocol_tests::wait::{pause, wait_until};
+use protocol_tests::wire::{Connection, commit_request};
+use protocol_tests::{Broker, skip_unless_barnabas};
+
+const STATE: &str = "__transaction_state";
+const CHECK_INTERVAL: &str = "transaction.abort.timed.out.transaction.cleanup.interval.ms";
+
+/// Without a short interval, only the next transaction can find an interrupted one.
+fn start(check_interval_ms: &str) -> (Broker, Connection) {
+    let own = [
+        ("transaction.state.log.num.partitions", "1"),
+        (CHECK_INTERVAL, check_interval_ms),
+    ];
+    let broker = Broker::start_with(&[QUICK_GROUPS, &own].concat());
+    let mut client = Connection::open(&broker);
+    client.create_topic_with_leaders("t", 1);
+    (broker, client)
+}
+
+fn segment(broker: &Broker, topic: &str) -> PathBuf {
+    broker.log_dir().join(format!("{topic}-0/{:020}.log", 0))
+}
+
+/// Kills the node, and starts it with only the first batches of a topic.
+fn lose_tail(broker: &mut Broker, topic: &str, kept_batches: usize) -> Connection {
+    broker.kill();
+    let bytes = fs::read(segment(broker, topic)).unwrap();
+    let after = |at: usize, _| {
+        at + 12 + u32::from_be_bytes(*bytes[at + 8..].first_chunk().unwrap()) as usize
+    };
+    let end = (0..kept_batches).fold(0, after);
+    assert!(end < bytes.len());
+    fs::write(segment(broker, topic), &bytes[..end]).unwrap();
+    broker.restart();
+    Connection::open(broker)
+}
+
+/// Writes three records to the log of the coordinator.
+fn commit(producer: &mut TransactionalProducer, client: &mut Connection, value: &str) {
+    producer.send(client, "t", 0, value);
+    pause(Duration::from_millis(2));
+    producer.commit(client);
+    wait_for_state(client, "p", "CompleteCommit");
+}
+
+#[test]
+fn a_restarted_producer_gets_in_and_commits_only_its_own_records() {
+    skip_unless_barnabas!();
+    for (version, kept) in [V1, V2]
+        .into_iter()
+        .flat_map(|it| (1..=4).map(move |kept| (it, kept)))
+    {
+        let (mut broker, ref mut client) = start("600000");
+        let mut producer = TransactionalProducer::init(client, "p", version);
+        for _ in 0..3 {
+            commit(&mut producer, client, "old");
+        }
+        producer.send(client, "t", 0, "interrupted");
+        let client = &mut lose_tail(&mut broker, STATE, kept);
+        commit(
+            &mut TransactionalProducer::init(client, "p", version),
+            client,
+            "new",
+        );
+        let values = read_committed(client, "t", 0).values;
+        assert_eq!(values, ["old", "old", "old", "new"], "{version:?}, {kept}");
+    }
+}
+
+#[test]
+fn a_later_commit_does_not_replace_a_lost_abort() {
+    skip_unless_barnabas!();
+    let (mut broker, ref mut client) = start("600000");
+    let mut producer = TransactionalProducer::init(client, "p", V2);
+    producer.send(client, "t", 0, "aborted");
+    producer.abort(client);
+    producer.send(client, "t", 0, "lost");
+    let client = &mut lose_tail(&mut broker, "t", 1);
+    producer.commit(client);
+    commit(&mut producer, client, "new");
+    assert_eq!(read_committed(client, "t", 0).values, ["new"]);
+}
+
+#[test]
+fn an_abort_reaches_a_partition_that_the_coordinator_has_lost() {
+    skip_unless_barnabas!();
+    let (mut broker, ref mut client) = start("600000");
+    let mut producer = TransactionalProducer::init(client, "p", V1);
+    producer.send_offset(client, "g", "t", 0);
+    producer.send(client, "t", 0, "aborted");
+    let client = &mut lose_tail(&mut broker, STATE, 2);
+    producer.abort(client);
+    commit(&mut producer, client, "new");
+    assert_eq!(read_committed(client, "t", 0).values, ["new"]);
+}
+
+#[test]
+fn a_forgotten_transaction_is_aborted_but_a_known_one_goes_on() {
+    skip_unless_barnabas!();
+    let (mut broker, ref mut client) = start("100");
+    let mut known = TransactionalProducer::init(client, "p", V2);
+    known.send(client, "t", 0, "known");
+    let mut forgotten = TransactionalProducer::init(client, "q", V2);
+    forgotten.send(client, "t", 0, "forgotten");
+    forgotten.send_offset(client, "g", "t", 1);
+    let client = &mut lose_tail(&mut broker, STATE, 2);
+    wait_until("the offset is stable", || {
+        stable_offset(client, "g", "t") == Some(-1)
+    });
+    wait_until("a marker is written", || client.end_offset("t", 0) == 3);
+    commit(&mut known, client, "new");
+    assert_eq!(read_committed(client, "t", 0).values, ["known", "new"]);
+}
+
+#[test]
+fn only_a_commit_from_before_the_loss_is_lowered() {
+    skip_unless_barnabas!();
+    let (mut broker, ref mut client) = start("600000");
+    let commit = |client: &mut Connection, group, offset| {
+        find_coordinator(client, GROUP, group);
+        let request = commit_request(group, "t", offset);
+        wait_until("the commit succeeds", || {
+            client.call(8, &request).topics[0].partitions[0].error_code == 0
+        });
+    };
+    client.produce("t", -1, &[b"kept", b"kept"]);
+    client.produce("t", -1, &[b"lost"]);
+    commit(client, "behind", 1);
+    commit(client, "beyond", 3);
+    let client = &mut lose_tail(&mut broker, "t", 1);
+    assert_eq!(stable_offset(client, "beyond", "t"), Some(3));
+    client.produce("t", -1, &[b"new", b"new"]);
+    commit(client, "later", 3);
+    broker.stop();
+    broker.restart();
+    let client = &mut Connection::open(&broker);
+    let offsets = ["behind", "beyond", "later"].map(|it| stable_offset(client, it, "t"));
+    assert_eq!(offsets, [1, 2, 3].map(Some));
+}
+
+#[test]
+fn a_share_group_gets_the_records_that_replace_finished_ones() {
+    skip_unless_barnabas!();
+    let (mut broker, ref mut client) = start("600000");
+    let partition = (client.topic_id_and_partition_count("t").0, 0);
+    set_group_options(client, "g", &[EARLIEST]);
+    Member::join(client, "g", &["t"]);
+    let work_off = |broker: &Broker| {
+        let mut session = Session::new(broker, "g", partition);
+        let fetched = session.fetch_some();
+        assert_eq!(session.close(&fetched.all(ACCEPT)), 0);
+        Vec::from_iter(fetched.records.iter().map(|it| it.0))
+    };
+    client.produce("t", -1, &[b"kept"]);
+    client.produce("t", -1, &[b"lost"]);
+    assert_eq!(work_off(&broker), [0, 1]);
+    lose_tail(&mut broker, "t", 1).produce("t", -1, &[b"new", b"new"]);
+    assert_eq!(work_off(&broker), [1, 2]);
+    broker.kill();
+    broker.restart();
+    Connection::open(&broker).produce("t", -1, &[b"last"]);
+    assert_eq!(work_off(&broker), [3]);
+}
