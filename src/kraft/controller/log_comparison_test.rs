@@ -191,3 +191,17 @@ fn a_proof_holds_only_for_its_process_its_topics_and_its_disk() {
         assert_eq!(cluster.partition("t", 0).elr, []);
     }
 }
+
+#[test]
+fn no_replica_stays_eligible_beside_a_leader_that_commits_alone() {
+    let mut cluster = new_cluster();
+    for id in 1..=2 {
+        cluster.start_broker(id, -1);
+    }
+    cluster.create_topic(topic_on_brokers("t", [1, 2])).unwrap();
+    cluster.story.reloads();
+    let [two, one] = [2, 1].map(|id| cluster.registers_synced(id, |_| {}));
+    cluster.runs(1, &[(one, Some(SHORT)), (two, Some(LONG))]);
+    assert_eq!(cluster.outcome(), (2, 0));
+    assert_eq!(cluster.partition("t", 0).elr, []);
+}

@@ -242,6 +242,10 @@ impl PartitionChangeBuilder<'_> {
             self.isr = vec![leader];
             elr.retain(|id| *id != leader);
         }
+        if self.compared.is_some() && self.isr.len() >= self.min_isr {
+            // The leader commits records alone, which the others will lack.
+            elr.clear();
+        }
         record.leader = leader;
         if !self.may_lead(leader) && self.has_lost_log(leader) {
             let directory = self.state.default_directory(leader);
