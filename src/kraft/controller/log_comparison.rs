@@ -55,7 +55,8 @@ impl ControllerState {
         heartbeat: &Heartbeat,
     ) -> Vec<LeaderlessPartition> {
         self.described_logs.update(heartbeat, &self.image);
-        let (id, leaderless) = (heartbeat.broker_id, self.comparable_partitions());
+        let (id, mut leaderless) = (heartbeat.broker_id, self.leaderless_partitions());
+        leaderless.retain(|(.., it)| self.can_compare(it));
         let is_due = !leaderless.is_empty() || !self.described_logs.waiting.is_empty();
         let missing = leaderless.into_iter().filter(|(key, _, it)| {
             it.replicas.contains(&id) && self.described_logs.of(id, *key, it).is_none()
@@ -75,7 +76,8 @@ impl ControllerState {
     /// Completes the automatic elections that need not wait any longer.
     pub(super) fn elect_best_logs(&mut self, now: Instant) -> Vec<Record> {
         let (mut records, mut waiting, mut delay) = (Vec::new(), Vec::new(), Duration::MAX);
-        for (key, topic, _) in self.comparable_partitions() {
+        for (key, topic, partition) in self.leaderless_partitions() {
+            let has_waited = self.described_logs.waiting.contains_key(&key);
             let since = *self.described_logs.waiting.get(&key).unwrap_or(&now);
             let election = self.election_for_topic(&topic.name);
             let comparison = if records.len() < MAX_ELECTIONS {
@@ -88,6 +90,14 @@ impl ControllerState {
                 Some(Comparison::Waits(time)) => {
                     waiting.push((key, since));
                     delay = delay.min(time);
+                }
+                // Its reason for a comparison has gone, and no other event would elect a leader.
+                None if has_waited => {
+                    let change = self.build_partition_change(topic, key.1, partition, |it| {
+                        it.election = election
+                    });
+                    let elected = change.filter(|it| it.leader.0 >= 0 && it.directories.is_none());
+                    records.extend(elected.map(Record::from));
                 }
                 None => {}
             }
@@ -197,14 +207,13 @@ impl ControllerState {
         winner.map_or(candidate.leader, |(id, _)| id)
     }
 
-    /// The partitions without a leader whose logs can be compared, in a fixed order.
-    fn comparable_partitions(&self) -> Vec<(PartitionKey, &Topic, &Partition)> {
+    /// The partitions without a leader, in a fixed order.
+    fn leaderless_partitions(&self) -> Vec<(PartitionKey, &Topic, &Partition)> {
         let found = self.last_replicas.partitions().filter_map(|key| {
             let topic = self.image.topics.topic_by_id(key.0)?;
             Some((key, &**topic, &**topic.partitions.get(&key.1)?))
         });
-        let mut all =
-            Vec::from_iter(found.filter(|(.., it)| !it.has_leader() && self.can_compare(it)));
+        let mut all = Vec::from_iter(found.filter(|(.., it)| !it.has_leader()));
         all.sort_unstable_by_key(|it| it.0);
         all
     }
