@@ -105,6 +105,7 @@ async fn find_producer(partitions: &[Arc<Partition>], producer_id: i64) -> Findi
             if known.txn_start_offset.is_some() {
                 findings.open.push(OpenTransaction {
                     producer_id,
+                    epoch: known.epoch,
                     topic: partition.name.topic.clone(),
                     partition: partition.name.partition,
                 });

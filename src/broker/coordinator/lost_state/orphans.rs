@@ -64,6 +64,7 @@ impl TxnCoordinator {
     async fn abort_unknown(&self, suspects: &[Suspect]) {
         let open = suspects.iter().map(|it| OpenTransaction {
             producer_id: it.producer.producer_id,
+            epoch: it.producer.epoch,
             topic: it.partition.name.topic.clone(),
             partition: it.partition.name.partition,
         });

@@ -1,5 +1,5 @@
 //! Completes what a coordinator has of a producer with what the logs of all partitions have, before
-//! that producer starts or aborts. After a crash that has lost nothing, this changes nothing.
+//! that producer starts or ends a transaction. After a crash without a loss, this changes nothing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +8,8 @@ use super::last_loss_of;
 use crate::shards;
 use crate::txn::records::{Transaction, TxnState};
 use crate::txn::requests::{
-    AddMode, AddPartitions, DescribeTransaction, ProducerEpoch, RaiseEpoch,
+    AddMode, AddPartitions, DescribeTransaction, EndTransaction, IsUnconfirmed, ProducerEpoch,
+    RaiseEpoch,
 };
 use crate::txn_coordinator::TxnCoordinator;
 use barnabas_base::{ProducerId, TopicPartition};
@@ -51,28 +52,42 @@ impl TxnCoordinator {
         self.send(&id, request).await?
     }
 
-    /// Lets an abort reach the partitions whose addition to the transaction was lost.
-    pub async fn add_lost_partitions(
-        &self,
-        id: Arc<str>,
-        producer: ProducerEpoch,
-    ) -> Result<(), ErrorCode> {
+    /// Whether an election may have lost state of this transactional id.
+    pub fn may_have_lost(&self, id: &str) -> bool {
+        last_loss_of(&(self.markers().leaders.image)(), id).is_some()
+    }
+
+    /// Lets the end of a transaction reach the partitions whose addition to it was lost.
+    pub async fn add_lost_partitions(&self, end: EndTransaction) -> Result<(), ErrorCode> {
+        let (id, producer) = (end.transactional_id, end.producer);
+        // The next epoch aborts what such an abort misses.
+        if !end.commit && end.bumps_epoch {
+            return Ok(());
+        }
+        if end.commit && !self.send(&id, IsUnconfirmed(id.clone())).await? {
+            return Ok(());
+        }
         let doubtful = self.doubtful_state(&id).await?;
         let is_own =
             |it: &Transaction| (it.producer_id, it.producer_epoch) == (producer.id, producer.epoch);
         let Some((stored, used_after_ms)) = doubtful.filter(|it| is_own(&it.0)) else {
             return Ok(());
         };
-        // The coordinator refuses the abort in these states.
-        if let TxnState::Prepare { commit: true } | TxnState::Complete { commit: true } =
-            stored.state
-        {
+        let can_succeed = match stored.state {
+            TxnState::Ongoing => true,
+            TxnState::Empty => !end.commit,
+            TxnState::Prepare { commit } | TxnState::Complete { commit } => {
+                commit == end.commit && !end.bumps_epoch
+            }
+        };
+        if !can_succeed {
             return Ok(());
         }
         let may_be_interrupted = used_after_ms <= stored.timeout_ms.into();
         let open = self.search_logs(producer.id, may_be_interrupted).await.open;
         let partitions = open
             .into_iter()
+            .filter(|it| it.epoch == producer.epoch)
             .map(|it| TopicPartition::new(it.topic, it.partition));
         let request = AddPartitions {
             transactional_id: id.clone(),

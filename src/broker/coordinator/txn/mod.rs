@@ -28,8 +28,8 @@ use std::time::{Duration, Instant};
 use self::records::{Transaction, TxnRecord, TxnState, by_topic};
 use self::requests::{
     AddPartitions, Answer, AwaitCompletion, DescribeTransaction, EndTransaction, Event, FindKnown,
-    InitProducer, ListedTransaction, Marker, MarkersMissing, MarkersWritten, NotBumped,
-    ProducerEpoch, RaiseEpoch, WriteMarkers,
+    InitProducer, IsUnconfirmed, ListedTransaction, Marker, MarkersMissing, MarkersWritten,
+    NotBumped, ProducerEpoch, RaiseEpoch, WriteMarkers,
 };
 use self::transitions::{EPOCH_BUMP_VERSION, TxnMetadata};
 use crate::entry::JournalEntry;
@@ -67,6 +67,8 @@ pub struct TxnMachine {
     timers: Timers<Deadline>,
     /// The markers of the transactions that an earlier coordinator has prepared.
     inherited: Vec<WriteMarkers>,
+    /// The loaded ids whose producer can commit partitions that they lack, and when that times out.
+    unconfirmed: BTreeMap<Arc<str>, Instant>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -94,6 +96,7 @@ impl TxnMachine {
             first_checks: BTreeMap::new(),
             timers: Timers::default(),
             inherited: Vec::new(),
+            unconfirmed: BTreeMap::new(),
         }
     }
 
@@ -107,6 +110,11 @@ impl TxnMachine {
             Some(markers)
         });
         self.inherited = inherited.collect();
+        let unconfirmed = self.ids.iter().map(|(id, it)| {
+            let timeout = Duration::from_millis(it.stored.timeout_ms.unsigned_abs().into());
+            (id.clone(), now.instant + timeout)
+        });
+        self.unconfirmed = unconfirmed.collect();
         self.timers.set(Deadline::InheritedMarkers, now.instant);
         self.schedule_checks(now);
     }
@@ -204,7 +212,14 @@ impl TxnMachine {
         Some(transaction)
     }
 
-    fn find_known(&self, FindKnown(open): &FindKnown) -> Vec<i32> {
+    fn find_known(&self, now: Now, FindKnown(open): &FindKnown) -> Vec<i32> {
+        let unconfirmed = self.unconfirmed.iter().filter_map(|(id, until)| {
+            let stored = &self.ids.get(id)?.stored;
+            let can_commit = stored.state == TxnState::Ongoing
+                || (stored.client_version < EPOCH_BUMP_VERSION && now.instant < *until);
+            can_commit.then_some((stored.producer_id.0, stored.producer_epoch))
+        });
+        let unconfirmed = BTreeMap::from_iter(unconfirmed);
         let all = self.ids.values().map(|it| &it.stored);
         let unfinished =
             all.filter(|it| matches!(it.state, TxnState::Ongoing | TxnState::Prepare { .. }));
@@ -212,6 +227,7 @@ impl TxnMachine {
         let known = (0..).zip(&**open).filter(|(_, open)| {
             let partition = TopicPartition::new(open.topic.clone(), open.partition);
             (unfinished.get(&open.producer_id)).is_some_and(|it| it.contains(&partition))
+                || unconfirmed.get(&open.producer_id) == Some(&open.epoch)
         });
         known.map(|(position, _)| position).collect()
     }
@@ -383,7 +399,12 @@ impl Machine for TxnMachine {
                 step.outcome.immediate_responses.push((request_id, answer));
                 return step.outcome;
             }
-            Event::FindKnown(it) => Answer::FindKnown(self.find_known(&it)),
+            Event::FindKnown(it) => Answer::FindKnown(self.find_known(now, &it)),
+            Event::IsUnconfirmed(IsUnconfirmed(id)) => {
+                let answer = Answer::IsUnconfirmed(self.unconfirmed.contains_key(&id));
+                step.outcome.immediate_responses.push((request_id, answer));
+                return step.outcome;
+            }
             Event::RaiseEpoch(it) => Answer::RaiseEpoch(self.raise_epoch(&mut step, &it)),
             Event::AbortTimedOut(_) => {
                 self.abort_timed_out(&mut step);
@@ -425,6 +446,10 @@ impl Machine for TxnMachine {
             return;
         };
         let id = &record.transactional_id;
+        let state = record.value.as_ref().map(|it| it.state);
+        if !matches!(state, Some(TxnState::Ongoing | TxnState::Complete { .. })) {
+            self.unconfirmed.remove(id);
+        }
         match record.value.clone() {
             Some(stored) => self.ids.insert(id.clone(), TxnMetadata { stored }),
             None => self.ids.remove(id),

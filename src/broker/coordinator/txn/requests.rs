@@ -19,6 +19,7 @@ define_requests! {
     DescribeTransaction -> Option<Transaction>;
     CountTransactions -> BTreeMap<&'static str, u64>;
     ListTransactions -> Vec<ListedTransaction>;
+    IsUnconfirmed -> bool;
     FindKnown -> Vec<i32>;
     RaiseEpoch -> Result<(), ErrorCode>;
     AbortTimedOut -> ();
@@ -130,7 +131,11 @@ pub struct CountTransactions;
 #[derive(Clone, Debug)]
 pub struct ListTransactions;
 
-/// Returns the positions of those transactions that will get a marker in their partition.
+/// Whether a producer may still be in a transaction that began under an earlier coordinator.
+#[derive(Clone, Debug)]
+pub struct IsUnconfirmed(pub Arc<str>);
+
+/// Returns the positions of those transactions that may get a marker in their partition.
 #[derive(Clone, Debug)]
 pub struct FindKnown(pub Arc<[OpenTransaction]>);
 

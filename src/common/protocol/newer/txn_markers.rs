@@ -28,6 +28,7 @@ message! {
     /// A transaction that is open in the log of a partition.
     pub struct OpenTransaction {
         producer_id: i64,
+        epoch: i16,
         topic: Arc<str>,
         partition: i32,
     }

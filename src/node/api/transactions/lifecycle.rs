@@ -221,8 +221,8 @@ pub(crate) async fn end(
     // If a power loss took such an abort, the next transaction would continue this one.
     let (aborts_within_epoch, transactions) =
         (!request.committed && !bumps_epoch, &ctx.broker.transactions);
-    if aborts_within_epoch {
-        Box::pin(transactions.add_lost_partitions(to_arc_str(id), producer))
+    if transactions.may_have_lost(id) {
+        Box::pin(transactions.add_lost_partitions(end(None)))
             .await
             .map_err(for_client)?;
     }
