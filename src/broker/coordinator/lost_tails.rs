@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use kafka_protocol::messages::offset_for_leader_epoch_request::{
@@ -31,7 +31,7 @@ use barnabas_replica::manager::ReplicaManager;
 const LOGGER: &str = "barnabas::coordinator::lost_tails";
 
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// For this long after an election, a client must ask again if the leader does not respond.
+/// For this long after an election or a start, a client must ask again if no leader responds.
 const PATIENCE_MS: u64 = 60_000;
 
 /// An epoch of a partition.
@@ -45,6 +45,7 @@ pub struct LostTails {
     /// The end offsets of past epochs, each with the epoch of the leader that has reported it.
     ends: Mutex<BTreeMap<EpochKey, (LeaderEpoch, i64)>>,
     log_limit: LogLimit,
+    started: Instant,
 }
 
 impl LostTails {
@@ -61,11 +62,18 @@ impl LostTails {
             leaders: LeaderConnections::new(pool, image, TIMEOUT),
             ends: Mutex::default(),
             log_limit: LogLimit::default(),
+            started: clock::now(),
         }
     }
 
     /// Corrects the fetched offsets of a group.
     pub async fn lower(&self, group: &str, topics: &mut [FetchedTopic]) -> Result<(), ErrorCode> {
+        if clock::now() - self.started < Duration::from_millis(PATIENCE_MS) {
+            let image = (self.leaders.image)();
+            if topics.iter().any(|it| awaits_unclean_election(&image, it)) {
+                return Err(ErrorCode::CoordinatorLoadInProgress);
+            }
+        }
         let has_doubt = |topic: &FetchedTopic| {
             (topic.partitions.iter()).any(|it| matches!(&it.1, Ok(it) if it.doubt.is_some()))
         };
@@ -202,6 +210,16 @@ impl LostTails {
         }
         ends
     }
+}
+
+/// Whether a commit is for a partition whose next leader may lack records. A consumer asks only once.
+fn awaits_unclean_election(image: &MetadataImage, topic: &FetchedTopic) -> bool {
+    let committed = topic
+        .partitions
+        .iter()
+        .filter(|it| matches!(&it.1, Ok(it) if it.offset > 0));
+    let mut partitions = committed.filter_map(|it| image.partition(&topic.name, it.0));
+    partitions.any(|it| it.isr.is_empty() && it.elr.is_empty())
 }
 
 fn find(image: &MetadataImage, (topic, index, _): EpochKey) -> Option<(&Topic, &Partition)> {
