@@ -216,6 +216,7 @@ impl TestGroupNode {
             offset,
             leader_epoch: -1,
             metadata: "".into(),
+            timestamp_min: 0,
         };
         let request = CommitOffsets {
             group: "g".into(),

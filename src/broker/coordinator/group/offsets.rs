@@ -60,7 +60,7 @@ impl GroupMachine {
                     offset: partition.offset,
                     leader_epoch: LeaderEpoch(partition.leader_epoch),
                     metadata: metadata.clone(),
-                    commit_timestamp: now_ms,
+                    commit_timestamp: now_ms.max(partition.timestamp_min),
                     expire_timestamp,
                     topic_id: topic.id,
                 };

@@ -433,6 +433,7 @@ impl GroupScenario {
                     offset,
                     leader_epoch: 3,
                     metadata: arc("m"),
+                    timestamp_min: 0,
                 }],
             }],
         }

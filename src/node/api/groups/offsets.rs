@@ -168,8 +168,17 @@ fn select_known_topics(
         };
         let partitions = topic.partitions.iter().enumerate();
         let (indexes, partitions): (Vec<_>, Vec<_>) = partitions
-            .filter(|(_, it)| found.partitions.contains_key(&it.partition_index))
-            .map(|(nth, it)| (nth, to_committed_partition(it)))
+            .filter_map(|(nth, it)| {
+                let election = found
+                    .partitions
+                    .get(&it.partition_index)?
+                    .unclean_elections
+                    .last();
+                Some((
+                    nth,
+                    to_committed_partition(it, election.map_or(0, |it| it.timestamp)),
+                ))
+            })
             .unzip();
         if !indexes.is_empty() {
             positions.push((at, indexes));
@@ -183,8 +192,12 @@ fn select_known_topics(
     (positions, known)
 }
 
-fn to_committed_partition(partition: &OffsetCommitRequestPartition) -> CommittedPartition {
+fn to_committed_partition(
+    partition: &OffsetCommitRequestPartition,
+    timestamp_min: i64,
+) -> CommittedPartition {
     CommittedPartition {
+        timestamp_min,
         partition: partition.partition_index,
         offset: partition.committed_offset,
         leader_epoch: partition.committed_leader_epoch,

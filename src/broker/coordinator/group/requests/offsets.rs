@@ -42,6 +42,8 @@ pub struct CommittedPartition {
     pub offset: i64,
     pub leader_epoch: i32,
     pub metadata: Arc<str>,
+    /// The time of the last unclean election. With an earlier timestamp, the commit would be doubted.
+    pub timestamp_min: i64,
 }
 
 /// Commits or discards the pending offsets of a transaction (WriteTxnMarkers).
