@@ -70,8 +70,8 @@ pub(super) struct Fetcher {
     partitions: BTreeMap<PartitionKey, Followed>,
     /// The partitions whose place in the next request has to be decided.
     unsettled: BTreeSet<PartitionKey>,
-    /// The partitions whose log start offset has risen since the last request.
-    new_starts: Vec<Arc<Partition>>,
+    /// The acknowledged and the new log start offset, where that may not be durable yet.
+    new_starts: BTreeMap<PartitionKey, (i64, i64)>,
     /// How often a partition of this node had gone offline when the fetcher last looked for such.
     offline_count: u64,
     link: LeaderLink,
@@ -157,7 +157,7 @@ impl Fetcher {
             metadata_version: MetadataVersion::OLDEST,
             partitions: BTreeMap::new(),
             unsettled: BTreeSet::new(),
-            new_starts: Vec::new(),
+            new_starts: BTreeMap::new(),
             offline_count: 0,
             backoff: BACKOFF,
             refused_since: None,
@@ -191,12 +191,7 @@ impl Fetcher {
             return None;
         }
         if !self.new_starts.is_empty() {
-            // The next fetch acknowledges them. A full disk must not keep it from learning of more.
-            Box::pin(
-                self.manager
-                    .sync_log_starts(std::mem::take(&mut self.new_starts)),
-            )
-            .await;
+            Box::pin(self.sync_new_starts()).await;
         }
         self.find_offline_partitions();
         let wait_max = self.update_session(clock::now());
@@ -205,6 +200,26 @@ impl Fetcher {
             return None;
         }
         self.fetch(wait_max).await
+    }
+
+    /// The next fetch acknowledges only the starts that are synced. It is sent even if a disk is full,
+    /// to learn of more deletions.
+    async fn sync_new_starts(&mut self) {
+        let followed = self
+            .new_starts
+            .keys()
+            .filter_map(|key| self.partitions.get(key));
+        let partitions = followed.map(|it| it.partition.clone()).collect();
+        let failed = self.manager.sync_log_starts(partitions).await;
+        let failed = BTreeSet::from_iter(failed.iter().map(|it| it.key()));
+        self.new_starts.retain(|key, (old, new)| {
+            if let Some(it) = self.partitions.get_mut(key) {
+                let start = if failed.contains(key) { *old } else { *new };
+                it.position.log_start_offset = start.min(it.partition.reader().log_start_offset());
+                self.unsettled.insert(*key);
+            }
+            failed.contains(key)
+        });
     }
 
     /// The leader would take further fetches of an offline replica as proof that it is in sync.
@@ -621,7 +636,8 @@ impl Fetcher {
             return self.remove_partition(key);
         };
         if position.log_start_offset > it.position.log_start_offset {
-            self.new_starts.push(it.partition.clone());
+            let old = it.position.log_start_offset;
+            self.new_starts.entry(key).or_insert((old, old)).1 = position.log_start_offset;
         }
         it.position = position;
         it.first_fetched_offset = it.first_fetched_offset.min(position.log_end_offset);
