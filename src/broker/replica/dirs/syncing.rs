@@ -48,7 +48,9 @@ impl ReplicaManager {
             }
             config
         });
-        if !is_restricted || !dirs.iter().all(|it| self.extend_proof(it, &topics)) {
+        // A full directory must not keep the others from their proofs.
+        let failures = dirs.iter().filter(|it| !self.extend_proof(it, &topics));
+        if !is_restricted || failures.count() > 0 {
             self.has_outdated_proof.store(true, Ordering::Release);
             self.background
                 .retry_log_creation_at(clock::now() + RETRY_DELAY);
