@@ -171,9 +171,9 @@ impl MarkerWriter {
         }
         self.append(&partition, marker, TransactionVerification::NotRequired)
             .await?;
-        if !marker.commit {
-            // Only this marker separates the aborted records from the next transaction.
-            Box::pin(partition.flush()).await;
+        // Only this marker separates the aborted records from the next transaction.
+        if !marker.commit && !Box::pin(partition.flush()).await {
+            return Err(ErrorCode::KafkaStorageError);
         }
         Ok(())
     }

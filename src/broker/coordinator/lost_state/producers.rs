@@ -102,14 +102,16 @@ impl TxnCoordinator {
     }
 
     /// Syncs the state of a transactional id on this broker.
-    pub async fn flush_state_of(&self, id: &str) {
+    pub async fn flush_state_of(&self, id: &str) -> Result<(), ErrorCode> {
         let image = (self.markers().leaders.image)();
         if let Some(topic) = image.topics.topic_id(TRANSACTION_STATE_TOPIC)
             && let Some(index) = shards::partition_in(&image, TRANSACTION_STATE_TOPIC, id)
             && let Some(partition) = self.markers().replicas.partition(topic, index)
+            && !partition.flush().await
         {
-            partition.flush().await;
+            return Err(ErrorCode::CoordinatorLoadInProgress);
         }
+        Ok(())
     }
 
     /// A state that may lack records, and how long after their loss a producer has last used it.

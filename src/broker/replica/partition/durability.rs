@@ -154,15 +154,15 @@ impl Partition {
         self.flush_with(|log| log.begin_flush())
     }
 
-    /// Waits for a flush that no option requires. A failure is handled like that of any flush.
-    pub async fn flush(self: &Arc<Self>) {
+    /// Waits for a flush that no option requires. Returns whether it has succeeded.
+    pub async fn flush(self: &Arc<Self>) -> bool {
         let (this, dir) = (self.clone(), self.dir());
         let flush = move || {
             let _operation = dir.watch.begin();
             this.flush_present_records()
         };
         let _turn = self.durability.flush_lock.lock().await;
-        let _ = self.run_blocking_write(flush).await;
+        self.run_blocking_write(flush).await.unwrap_or(false)
     }
 
     /// Returns whether all records that the log has now are durable afterwards. Blocks on disk I/O.

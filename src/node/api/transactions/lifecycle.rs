@@ -228,7 +228,7 @@ pub(crate) async fn end(
     }
     let next = ctx.bump_epoch(id, end).await.map_err(for_client)?;
     if aborts_within_epoch {
-        Box::pin(transactions.flush_state_of(id)).await;
+        Box::pin(transactions.flush_state_of(id)).await?;
     }
     let mut response = EndTxnResponse::default();
     if bumps_epoch {
