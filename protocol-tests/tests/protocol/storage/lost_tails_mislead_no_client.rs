@@ -106,6 +106,23 @@ fn an_abort_reaches_a_partition_that_the_coordinator_has_lost() {
 }
 
 #[test]
+fn a_commit_reaches_a_partition_that_the_coordinator_has_lost() {
+    skip_unless_barnabas!();
+    for version in [V1, V2] {
+        let (mut broker, ref mut client) = start("100");
+        let mut producer = TransactionalProducer::init(client, "p", version);
+        producer.send_offset(client, "g", "t", 0);
+        producer.send(client, "t", 0, "kept");
+        TransactionalProducer::init(client, "q", version).send(client, "t", 0, "forgotten");
+        let client = &mut lose_tail(&mut broker, STATE, 2);
+        wait_until("orphans are aborted", || client.end_offset("t", 0) >= 3);
+        producer.commit(client);
+        wait_for_state(client, "p", "CompleteCommit");
+        assert_eq!(read_committed(client, "t", 0).values, ["kept"]);
+    }
+}
+
+#[test]
 fn a_forgotten_transaction_is_aborted_but_a_known_one_goes_on() {
     skip_unless_barnabas!();
     let (mut broker, ref mut client) = start("100");
