@@ -80,10 +80,14 @@ fn truncate(node: &TestNode, offset: i64) -> Result<(), FollowerFault> {
         .truncate(&node.partition(), &position(node), &truncation)
 }
 
-/// Adds a segment with a committed batch of epoch 1, and makes everything durable.
-async fn fetch_and_checkpoint(node: &TestNode) {
+/// Adds a segment with a batch of epoch 1, and makes everything durable.
+async fn fetch_and_checkpoint(node: &TestNode, high_watermark: i64) {
     node.partition().with_log(|log| log.roll(9, 0)).unwrap();
-    store(node, response(9, 1)).await.unwrap();
+    let fetched = FetchedRecords {
+        high_watermark,
+        ..response(9, 1)
+    };
+    store(node, fetched).await.unwrap();
     node.partition().flush_now().unwrap();
     assert!(node.manager.dirs().checkpoint().is_empty());
     node.manager
@@ -151,7 +155,7 @@ async fn invalid_batches_are_not_stored() {
 async fn a_truncation_removes_whole_batches_and_lowers_the_checkpoints() {
     let dir = TempDir::new();
     let node = former_leader(dir.path());
-    fetch_and_checkpoint(&node).await;
+    fetch_and_checkpoint(&node, 12).await;
     let (partition, log_dir) = (node.partition(), node.partition().dir());
     log_dir
         .set_cleaner_offset(&partition.name, Some(9))
@@ -197,7 +201,7 @@ async fn a_truncation_that_fails_halfway_takes_the_directory_offline() {
     for successes in 0.. {
         let dir = TempDir::new();
         let node = former_leader(dir.path());
-        fetch_and_checkpoint(&node).await;
+        fetch_and_checkpoint(&node, 3).await;
         sim_disk::start_recording_in(dir.path()).unwrap();
         sim_disk::fail_after(successes, Failure::Broken);
         let truncated = truncate(&node, 3);
@@ -218,7 +222,7 @@ async fn a_truncation_that_fails_halfway_takes_the_directory_offline() {
 async fn a_truncation_on_a_full_disk_leaves_no_offset_above_the_log() {
     let dir = TempDir::new();
     let node = former_leader(dir.path());
-    fetch_and_checkpoint(&node).await;
+    fetch_and_checkpoint(&node, 3).await;
     let (partition, log_dir) = (node.partition(), node.partition().dir());
     log_dir
         .set_cleaner_offset(&partition.name, Some(9))
@@ -238,10 +242,24 @@ async fn a_truncation_on_a_full_disk_leaves_no_offset_above_the_log() {
 }
 
 #[tokio::test]
+async fn committed_records_stay_until_their_copy_has_room() {
+    let dir = TempDir::new();
+    let node = former_leader(dir.path());
+    fetch_and_checkpoint(&node, 12).await;
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    sim_disk::set_lack(Some(Lack::Space));
+    assert!(truncate(&node, 3).is_err());
+    sim_disk::stop_recording();
+    assert_eq!(node.end(), 12);
+    truncate(&node, 3).unwrap();
+    assert_eq!(node.end(), 3);
+}
+
+#[tokio::test]
 async fn a_truncation_waits_for_descriptors() {
     let dir = TempDir::new();
     let node = former_leader(dir.path());
-    fetch_and_checkpoint(&node).await;
+    fetch_and_checkpoint(&node, 3).await;
     sim_disk::start_recording_in(dir.path()).unwrap();
     sim_disk::set_lack(Some(Lack::Descriptors { opens_left: 2 }));
     assert!(truncate(&node, 3).is_err());
