@@ -30,7 +30,8 @@ const MARKERS: [&str; 3] = ["a", "b", OFFSETS];
 /// The number of crashes, and of partitions of each topic.
 const PARTITIONS: i32 = 52;
 const TIMEOUT_INTERVAL: &str = "transaction.abort.timed.out.transaction.cleanup.interval.ms";
-const OFFSET: i64 = 7;
+/// All groups commit it for partition 0, which keeps one record. A higher one would be beyond a lost tail.
+const OFFSET: i64 = 1;
 
 #[test]
 fn barnabas_recovers_its_transactions_and_kafka_dump_log_reads_them() {
