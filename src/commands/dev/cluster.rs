@@ -24,7 +24,7 @@ use barnabas_admin::declared::file::{self, LocalNode};
 use barnabas_api::faults::RequestControls;
 use barnabas_api::new_request_controls;
 use barnabas_api::state::advertised::{AdvertisedAddresses, HostAndPorts};
-use barnabas_base::logging::info;
+use barnabas_base::logging::{info, warn};
 use barnabas_base::{NodeId, ProducerId};
 use barnabas_config::BrokerConfig;
 use barnabas_config::listeners::HttpAddress;
@@ -52,6 +52,10 @@ pub enum Fault {
     Start { node: NodeId, cause: String },
     #[error("the cluster is unchanged, because its resources have mistakes: {}", .0.join("; "))]
     Resources(Vec<String>),
+    #[error("the cluster is unchanged, because {0}")]
+    SharedStore(&'static str),
+    #[error("the nodes are empty, but their remote store is not, so repeat the reset: {0}")]
+    Store(String),
     #[error(transparent)]
     NotRunning(#[from] NotRunning),
     #[error("the change was not complete after {} s", CHANGE_TIMEOUT.as_secs())]
@@ -84,7 +88,7 @@ pub struct Cluster {
     /// Locked during a change.
     turn: tokio::sync::Mutex<()>,
     changes: Tasks,
-    store_claim: tokio::sync::Mutex<store::Claim>,
+    store: tokio::sync::Mutex<Option<store::Store>>,
 }
 
 impl Cluster {
@@ -101,6 +105,8 @@ impl Cluster {
         for config in configs.values_mut() {
             config.cluster_id_variable = Some(data.cluster_id());
         }
+        let broker = configs.values().find(|it| it.roles.broker);
+        let store = broker.and_then(|it| store::Store::of(it, &data));
         let addresses = HostAndPorts {
             host: advertised_host.or_else(|| ports.specific_host().map(str::to_owned)),
             ports: ports.of_clients(),
@@ -115,7 +121,7 @@ impl Cluster {
             nodes: Mutex::default(),
             turn: tokio::sync::Mutex::default(),
             changes: Tasks::new(),
-            store_claim: tokio::sync::Mutex::default(),
+            store: store.into(),
         }))
     }
 
@@ -230,20 +236,23 @@ impl Cluster {
     pub(super) async fn reset(&self) -> Result<(), Fault> {
         self.data.check_marks()?;
         self.check_resources()?;
+        self.claim_store().await;
+        if let Some(store) = &*self.store.lock().await {
+            store.check().await.map_err(Fault::SharedStore)?;
+        }
         info!("resetting the cluster");
         self.crash_all().await;
         self.requests.clear();
         clock_jumps::clear();
         self.tokens_aged_ms.store(0, Ordering::Relaxed);
         record_ages::retain_topics(|_| false);
-        self.claim_store().await;
         self.data.reset().await?;
-        self.release_store().await;
+        let released = self.release_store().await;
         let started = self.start().await;
         if started.is_err() {
             self.crash_all().await;
         }
-        started
+        started.and(released.map_err(Fault::Store))
     }
 
     /// Starts or thaws a broker, and waits until the running replicas of its partitions are in sync.
@@ -299,27 +308,25 @@ impl Cluster {
         self.crash_all().await;
         if self.data.is_temporary() && self.data.check_marks().is_ok() {
             self.claim_store().await;
-            self.release_store().await;
+            if let Err(why) = self.release_store().await {
+                warn!("the objects of the former topics may stay in the store: {why}");
+            }
         }
         self.data.close().await;
     }
 
-    /// With a given id, the store may be that of a real cluster, so its objects stay.
-    fn brokers_with_own_store(&self) -> impl Iterator<Item = &BrokerConfig> {
-        let has_random_id = self.data.has_random_id();
-        (self.configs.values()).filter(move |it| it.roles.broker && has_random_id)
-    }
-
     async fn claim_store(&self) {
-        let mut claim = self.store_claim.lock().await;
-        for config in self.brokers_with_own_store() {
-            claim.add_broker(config).await;
+        if let Some(store) = &mut *self.store.lock().await {
+            for config in self.configs.values().filter(|it| it.roles.broker) {
+                store.add_broker(config).await;
+            }
         }
     }
 
-    async fn release_store(&self) {
-        if let Some(config) = self.brokers_with_own_store().next() {
-            store::release(config, &self.id(), &mut *self.store_claim.lock().await).await;
+    async fn release_store(&self) -> Result<(), String> {
+        match &mut *self.store.lock().await {
+            Some(store) => store.release().await,
+            None => Ok(()),
         }
     }
 

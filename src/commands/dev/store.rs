@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use barnabas_base::logging::warn;
+use super::data_dir::DataDir;
 use barnabas_config::BrokerConfig;
 use barnabas_config::remote_store::StoreLocation;
 use barnabas_os::{clock, tasks};
@@ -15,70 +15,113 @@ use barnabas_tiered_storage::owner::{OWNER_KEY, Owner, Usage};
 use barnabas_tiered_storage::places::{Place, Places};
 use barnabas_tiered_storage::store;
 
-const LOGGER: &str = "barnabas::dev::store";
-
 const TIME_MAX: Duration = Duration::from_secs(10);
+/// After an upgrade or a take-over, the brokers enter their places in their next round.
+const ROUND_MAX: Duration = Duration::from_secs(32);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Shows which marks in a store are from this data, and not from a copy of it or from its original.
-#[derive(Default)]
-pub(super) struct Claim {
-    /// The places of the brokers that this process has run since the store was last emptied.
+const SHARED: &str = "a copy of this data, or its original, may need the remote store. If none does, run \
+    `barnabas tiered take-over`; otherwise set remote.log.storage.read.only=true, or use another store";
+
+/// A store to which the cluster may write.
+pub(super) struct Store {
+    location: StoreLocation,
+    config: BrokerConfig,
+    cluster_id: String,
+    /// With a given id, the store may be that of a real cluster, so its objects stay.
+    has_random_id: bool,
+    /// The places of the brokers that this process has run since the store was last released. They
+    /// show which marks are from this data, and not from a copy of it or from its original.
     places: Vec<Place>,
 }
 
-impl Claim {
+impl Store {
+    pub(super) fn of(config: &BrokerConfig, data: &DataDir) -> Option<Self> {
+        Some(Self {
+            location: (config.remote_store()).filter(|_| !config.remote_log_storage_read_only)?,
+            config: config.clone(),
+            cluster_id: data.cluster_id(),
+            has_random_id: data.has_random_id(),
+            places: Vec::new(),
+        })
+    }
+
     /// Must be called before the data of the broker is removed.
     pub(super) async fn add_broker(&mut self, config: &BrokerConfig) {
-        if let Some(directory) = config.remote_store().and_then(|_| config.metadata_dir()) {
+        if let Some(directory) = config.metadata_dir() {
             let find = move || Place::find(directory.as_ref(), "").ok();
             (self.places).extend(tasks::spawn_blocking(find).await.ok().flatten());
         }
     }
 
-    fn covers(&self, owner: &Owner) -> bool {
+    /// Fails if [`Self::release`] would be refused. A store that does not respond passes.
+    pub(super) async fn check(&self) -> Result<(), &'static str> {
+        let deadline = clock::now() + ROUND_MAX;
+        while let Ok(Ok(Some((_, owner)))) = clock::timeout(TIME_MAX, Box::pin(self.open())).await {
+            match self.is_own(&owner) {
+                Err(_) if owner.places == Places::default() && clock::now() < deadline => {
+                    clock::sleep(POLL_INTERVAL).await;
+                }
+                result => return result.map(drop),
+            }
+        }
+        Ok(())
+    }
+
+    /// Lets the next cluster use the store. All nodes must have ended. It can be repeated after a failure.
+    pub(super) async fn release(&mut self) -> Result<(), String> {
+        let late = |_| Err(format!("it has taken more than {} s", TIME_MAX.as_secs()));
+        let released = clock::timeout(TIME_MAX, Box::pin(self.release_if_own())).await;
+        released.unwrap_or_else(late)?;
+        self.places.clear();
+        Ok(())
+    }
+
+    async fn release_if_own(&self) -> Result<(), String> {
+        let Some((objects, owner)) = self.open().await? else {
+            return Ok(());
+        };
+        if !self.is_own(&owner)? {
+            return Ok(());
+        }
+        if self.has_random_id {
+            return delete_objects(&objects, &self.cluster_id).await;
+        }
+        let replaced = owner
+            .replace(&objects, Usage::Unused, Places::default())
+            .await;
+        replaced
+            .map_err(|it| it.to_string())?
+            .then_some(())
+            .ok_or_else(|| SHARED.to_owned())
+    }
+
+    /// Returns `None` unless the store has an owner with the id of this cluster.
+    async fn open(&self) -> Result<Option<(Objects, Owner)>, String> {
+        let (location, config) = (self.location.clone(), self.config.clone());
+        let opened = tasks::spawn_blocking(move || store::open(&location, &config)).await;
+        let objects = Objects(opened.map_err(|_| "opening it has crashed")??);
+        let owner = Owner::read(&objects).await.map_err(|it| it.to_string())?;
+        Ok(owner
+            .filter(|it| it.cluster_id == self.cluster_id)
+            .map(|it| (objects, it)))
+    }
+
+    /// Returns false for a store that a cluster with a given id has never written to.
+    fn is_own(&self, owner: &Owner) -> Result<bool, &'static str> {
         let is_named = self.places.iter().any(|it| owner.places.has_files_of(*it));
         let is_free = owner.usage == Usage::Unused && owner.places == Places::default();
-        owner.places.other.is_none() && (is_named || is_free)
+        if !is_named && !self.has_random_id {
+            Ok(false)
+        } else if owner.places.other.is_none() && (is_named || is_free) {
+            Ok(true)
+        } else {
+            Err(SHARED)
+        }
     }
 }
 
-/// Empties a store that belongs to the cluster, so that any cluster can use it next. All nodes must
-/// have ended, and only a copy of the data may have the id.
-pub(super) async fn release(config: &BrokerConfig, cluster_id: &str, claim: &mut Claim) {
-    let Some(store) = (config.remote_store()).filter(|_| !config.remote_log_storage_read_only)
-    else {
-        return claim.places.clear();
-    };
-    let deleted = Box::pin(delete_objects(
-        store.clone(),
-        config.clone(),
-        cluster_id,
-        claim,
-    ));
-    let late = |_| Err(format!("it has taken more than {} s", TIME_MAX.as_secs()));
-    match clock::timeout(TIME_MAX, deleted).await.unwrap_or_else(late) {
-        Ok(()) => claim.places.clear(),
-        Err(why) => warn!(%store, "the objects of the former topics may stay in the store: {why}"),
-    }
-}
-
-async fn delete_objects(
-    location: StoreLocation,
-    config: BrokerConfig,
-    cluster_id: &str,
-    claim: &Claim,
-) -> Result<(), String> {
-    let opened = tasks::spawn_blocking(move || store::open(&location, &config)).await;
-    let objects = Objects(opened.map_err(|_| "opening it has crashed")??);
-    let owner = Owner::read(&objects).await.map_err(|it| it.to_string())?;
-    let Some(owner) = owner.filter(|it| it.cluster_id == cluster_id) else {
-        return Ok(());
-    };
-    if !claim.covers(&owner) {
-        let why = "a cluster with a copy of this data, or its original, may need them. If none does, run \
-            `barnabas tiered take-over`, or the new cluster cannot upload";
-        return Err(why.to_owned());
-    }
+async fn delete_objects(objects: &Objects, cluster_id: &str) -> Result<(), String> {
     let listed = objects.0.list("").await.map_err(|it| it.to_string())?;
     let mut by_topic: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for (key, _) in &listed {
@@ -86,7 +129,7 @@ async fn delete_objects(
         by_topic.entry(folder).or_default().push(key.clone());
     }
     for keys in by_topic.into_values() {
-        let deleted = delete_if_own(&objects, keys, cluster_id).await;
+        let deleted = delete_if_own(objects, keys, cluster_id).await;
         deleted.map_err(|it| it.to_string())?;
     }
     let deleted = objects.delete(vec![OWNER_KEY.to_owned()]).await;

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use nix::sys::signal::Signal;
+use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::dev::DevCluster;
 use protocol_tests::log_dirs::{copy_dir, segment_objects_below, utf8};
 use protocol_tests::skip_unless_barnabas;
@@ -28,6 +29,10 @@ impl Place {
 
     fn store(&self) -> PathBuf {
         self.0.path().join("store")
+    }
+
+    fn store_option(&self) -> String {
+        format!("remote.log.storage.url=file://{}", utf8(&self.store()))
     }
 
     fn has_owner(&self) -> bool {
@@ -58,8 +63,7 @@ impl Place {
 
     fn command(&self) -> Command {
         let mut command = DevCluster::command(1);
-        let url = format!("remote.log.storage.url=file://{}", utf8(&self.store()));
-        command.args(["--override", &url]);
+        command.args(["--override", &self.store_option()]);
         command.args(["--override", "remote.log.manager.task.interval.ms=50"]);
         command
             .arg("--resources")
@@ -75,6 +79,14 @@ fn write_remote_records(dev: &DevCluster) {
     wait_until("the records have left the disk", || {
         client.local_start_offset("t") == end
     });
+}
+
+#[track_caller]
+fn expect_refused_reset(dev: &DevCluster) {
+    let end = dev.connect(1).end_offset("t", 0);
+    dev.call("POST", "/reset", "{}")
+        .expect_error(409, "shared_store");
+    assert_eq!(dev.connect(1).end_offset("t", 0), end);
 }
 
 #[test]
@@ -141,24 +153,58 @@ fn a_reset_and_the_exit_delete_only_the_own_objects() {
 fn the_objects_of_a_given_cluster_id_stay() {
     skip_unless_barnabas!();
     let place = Place::new();
-    let dev = place.start(&[("CLUSTER_ID", "q1Sh-9_ISia_zwGINzRvyQ")]);
-    write_remote_records(&dev);
-    dev.post("/reset", "{}");
-    assert!(dev.end_with(Signal::SIGTERM).success());
-    assert_eq!(segment_objects_below(&place.store()).len(), 3);
-    assert!(place.has_owner());
+    for run in 1..=2 {
+        let dev = place.start(&[("CLUSTER_ID", "q1Sh-9_ISia_zwGINzRvyQ")]);
+        write_remote_records(&dev);
+        dev.post("/reset", "{}");
+        write_remote_records(&dev);
+        assert!(dev.end_with(Signal::SIGTERM).success());
+        assert_eq!(segment_objects_below(&place.store()).len(), run * 6);
+        assert!(place.has_owner());
+    }
 }
 
 #[test]
-fn resets_of_copied_data_leave_the_objects_of_its_original() {
+fn a_reset_that_leaves_objects_fails_and_can_be_repeated() {
+    skip_unless_barnabas!();
+    let place = Place::new();
+    let dev = place.start(&[]);
+    write_remote_records(&dev);
+    dev.post("/nodes/1/stop", "{}");
+    let owner = place.store().join("barnabas/owner");
+    let intact = fs::read(&owner).unwrap();
+    fs::write(&owner, "{").unwrap();
+    dev.call("POST", "/reset", "{}")
+        .expect_error(500, "storage_error");
+    fs::write(&owner, intact).unwrap();
+    dev.post("/reset", "{}");
+    assert_eq!(segment_objects_below(&place.store()).len(), 0);
+    write_remote_records(&dev);
+}
+
+#[test]
+fn copied_data_is_reset_only_after_a_take_over() {
     skip_unless_barnabas!();
     let place = Place::with_copy();
     let copy = place.start_in("copy");
-    for _ in 0..2 {
-        copy.post("/reset", "{}");
-        assert_eq!(segment_objects_below(&place.store()).len(), 3);
-        assert!(place.has_owner());
-    }
+    expect_refused_reset(&copy);
+    write_remote_records(&copy);
+    expect_refused_reset(&copy);
+    assert_eq!(segment_objects_below(&place.store()).len(), 6);
+    let (option, address) = (place.store_option(), format!("127.0.0.1:{}", copy.port(1)));
+    let arguments = [
+        "take-over",
+        "--execute",
+        "--override",
+        &option,
+        "--bootstrap-server",
+        &address,
+    ];
+    let output = run_built_in_tool("tiered", &arguments, b"");
+    assert!(output.stdout.contains("This cluster owns"), "{output:?}");
+    copy.post("/reset", "{}");
+    assert_eq!(segment_objects_below(&place.store()).len(), 0);
+    write_remote_records(&copy);
 }
 
 #[test]
@@ -169,10 +215,8 @@ fn only_the_original_of_a_copy_that_is_behind_empties_the_store() {
     write_remote_records(&original);
     for _ in 0..2 {
         let copy = place.start_in("copy");
-        for _ in 0..2 {
-            copy.post("/reset", "{}");
-            assert_eq!(segment_objects_below(&place.store()).len(), 6);
-        }
+        expect_refused_reset(&copy);
+        assert_eq!(segment_objects_below(&place.store()).len(), 6);
         assert!(copy.end_with(Signal::SIGTERM).success());
     }
     for _ in 0..2 {

@@ -71,8 +71,11 @@ impl From<cluster::Fault> for ApiError {
             Fault::NotRunning(fault) => return fault.into(),
             Fault::Data(data_dir::Fault::Foreign(_)) => (StatusCode::CONFLICT, "foreign_data"),
             Fault::Resources(_) => (StatusCode::CONFLICT, "invalid_resources"),
+            Fault::SharedStore(_) => (StatusCode::CONFLICT, "shared_store"),
             Fault::TimedOut => (StatusCode::CONFLICT, "timeout"),
-            Fault::Data(_) => (StatusCode::INTERNAL_SERVER_ERROR, "storage_error"),
+            Fault::Data(_) | Fault::Store(_) => {
+                (StatusCode::INTERNAL_SERVER_ERROR, "storage_error")
+            }
             Fault::Start { .. } => (StatusCode::INTERNAL_SERVER_ERROR, "start_failed"),
             Fault::Stopping => (StatusCode::SERVICE_UNAVAILABLE, "stopping"),
         };
