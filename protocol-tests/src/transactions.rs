@@ -173,13 +173,17 @@ impl TransactionalProducer {
         self.end(client, false);
     }
 
-    #[track_caller]
-    pub fn end(&mut self, client: &mut Connection, commit: bool) {
-        let request = EndTxnRequest::default()
+    pub fn end_request(&self, commit: bool) -> EndTxnRequest {
+        EndTxnRequest::default()
             .with_transactional_id(self.transactional_id.clone())
             .with_producer_id(self.id)
             .with_producer_epoch(self.epoch)
-            .with_committed(commit);
+            .with_committed(commit)
+    }
+
+    #[track_caller]
+    pub fn end(&mut self, client: &mut Connection, commit: bool) {
+        let request = self.end_request(commit);
         let response = call_ok(client, self.api_version(5), &request, |it| it.error_code);
         if self.version == TransactionVersion::V2 {
             (self.id, self.epoch) = (response.producer_id, response.producer_epoch);

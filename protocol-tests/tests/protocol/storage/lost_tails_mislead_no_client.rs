@@ -4,6 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use protocol_tests::cluster::Cluster;
 use protocol_tests::share::{ACCEPT, EARLIEST, Member, QUICK_GROUPS, Session, set_group_options};
 use protocol_tests::transactions::TransactionVersion::{V1, V2};
 use protocol_tests::transactions::{
@@ -120,6 +121,30 @@ fn a_commit_reaches_a_partition_that_the_coordinator_has_lost() {
         wait_for_state(client, "p", "CompleteCommit");
         assert_eq!(read_committed(client, "t", 0).values, ["kept"]);
     }
+}
+
+#[test]
+fn a_transaction_does_not_end_while_a_partition_that_it_may_have_is_offline() {
+    skip_unless_barnabas!();
+    const COORDINATOR_LOAD_IN_PROGRESS: i16 = 14;
+    let mut cluster = Cluster::start_combined(3, &[]);
+    for (topic, node) in [(STATE, 1), ("t", 1), ("away", 3)] {
+        cluster.create_topic_on(topic, &[&[node]], &[("min.insync.replicas", "1")]);
+    }
+    let client = &mut Connection::open(cluster.node(1));
+    let mut producer = TransactionalProducer::init(client, "p", V2);
+    producer.send(client, "t", 0, "kept");
+    producer.send(&mut Connection::open(cluster.node(3)), "away", 0, "kept");
+    cluster.stop(3);
+    let client = &mut lose_tail(cluster.node_mut(1), STATE, 2);
+    wait_for_state(client, "p", "Ongoing");
+    let response = client.call(5, &producer.end_request(true));
+    assert_eq!(response.error_code, COORDINATOR_LOAD_IN_PROGRESS);
+    cluster.restart(3);
+    producer.commit(client);
+    wait_for_state(client, "p", "CompleteCommit");
+    let client = &mut Connection::open(cluster.node(3));
+    assert_eq!(read_committed(client, "away", 0).values, ["kept"]);
 }
 
 #[test]

@@ -57,14 +57,16 @@ impl TxnCoordinator {
         last_loss_of(&(self.markers().leaders.image)(), id).is_some()
     }
 
-    /// Lets the end of a transaction reach the partitions whose addition to it was lost.
+    /// Lets the end of a transaction reach the partitions whose addition to it was lost. While one of
+    /// them may be offline, the producer has to retry.
     pub async fn add_lost_partitions(&self, end: EndTransaction) -> Result<(), ErrorCode> {
         let (id, producer) = (end.transactional_id, end.producer);
         // The next epoch aborts what such an abort misses.
         if !end.commit && end.bumps_epoch {
             return Ok(());
         }
-        if end.commit && !self.send(&id, IsUnconfirmed(id.clone())).await? {
+        let is_unconfirmed = self.send(&id, IsUnconfirmed(id.clone())).await?;
+        if end.commit && !is_unconfirmed {
             return Ok(());
         }
         let doubtful = self.doubtful_state(&id).await?;
@@ -83,9 +85,13 @@ impl TxnCoordinator {
         if !can_succeed {
             return Ok(());
         }
-        let may_be_interrupted = used_after_ms <= stored.timeout_ms.into();
-        let open = self.search_logs(producer.id, may_be_interrupted).await.open;
-        let partitions = open
+        let may_be_interrupted = is_unconfirmed && used_after_ms <= stored.timeout_ms.into();
+        let found = self.search_logs(producer.id, may_be_interrupted).await;
+        if may_be_interrupted && !found.is_complete {
+            return Err(ErrorCode::CoordinatorLoadInProgress);
+        }
+        let partitions = found
+            .open
             .into_iter()
             .filter(|it| it.epoch == producer.epoch)
             .map(|it| TopicPartition::new(it.topic, it.partition));
