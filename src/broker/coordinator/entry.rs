@@ -26,7 +26,7 @@ pub enum JournalEntry<R> {
         producer: Producer,
         coordinator_epoch: i32,
         committed: bool,
-        /// The timestamp of a new marker, unless it is the current time.
+        /// The base timestamp of a new marker, unless it is the current time.
         timestamp: Option<i64>,
     },
 }

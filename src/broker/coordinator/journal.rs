@@ -283,6 +283,9 @@ fn build_batch<R: StoredRecord>(
     (finish(batch), count)
 }
 
+/// How far the time of a marker may be from the clock of its leader.
+const CLOCK_DIFFERENCE_MAX_MS: u64 = 60_000;
+
 /// The batch that ends a transaction in one partition.
 pub fn marker_batch(
     producer: Producer,
@@ -295,12 +298,15 @@ pub fn marker_batch(
         coordinator_epoch,
     };
     let mut batch = transactional_batch(producer, NO_SEQUENCE).control();
-    batch.append(
-        timestamp.unwrap_or_else(clock::wall_ms),
-        Some(&control.key()),
-        Some(&control.value()),
-        &[],
-    );
+    let mut record_ms = clock::wall_ms();
+    if let Some(base_ms) = timestamp {
+        batch = batch.base_timestamp(base_ms);
+        // Retention and the expiry of producers go by the time of the record.
+        if base_ms.abs_diff(record_ms) <= CLOCK_DIFFERENCE_MAX_MS {
+            record_ms = base_ms;
+        }
+    }
+    batch.append(record_ms, Some(&control.key()), Some(&control.value()), &[]);
     finish(batch)
 }
 
@@ -331,6 +337,7 @@ mod tests {
     use super::*;
     use barnabas_base::ProducerId;
     use barnabas_protocol::records::batch::Batch;
+    use barnabas_protocol::records::batch::Batches;
     use barnabas_protocol::records::compress::Codec;
     use barnabas_protocol::records::record::Records;
 
@@ -428,5 +435,14 @@ mod tests {
             (1, -1, (false, false)),
         ];
         assert_eq!(built.iter().map(header).collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn a_late_marker_has_the_time_of_its_decision_but_is_not_old() {
+        let now_ms = clock::wall_ms();
+        let bytes = marker_batch(PRODUCER, true, 0, Some(now_ms - 600_000));
+        let header = Batches::new(&bytes).next().unwrap().unwrap().header;
+        assert_eq!(header.base_timestamp, now_ms - 600_000);
+        assert!(header.max_timestamp >= now_ms);
     }
 }

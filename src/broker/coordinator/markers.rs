@@ -38,7 +38,6 @@ const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
 /// A transaction is logged as delayed when its first attempt and this many more have failed.
 const RETRIES_BEFORE_WARNING: u32 = 99;
-const CLOCK_DIFFERENCE_MAX_MS: u64 = 60_000;
 
 pub struct MarkerWriter {
     pub(super) node: NodeId,
@@ -162,7 +161,7 @@ impl MarkerWriter {
         let topic = (self.leaders.image)().topics.topic_id(&name.topic);
         let partition = topic.and_then(|topic| self.replicas.partition(topic, name.partition));
         let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        if marker.commit && !self.prepare_commit(&partition, marker).await? {
+        if !self.prepare_marker(&partition, marker).await? {
             return Ok(());
         }
         if marker.has_next_epoch {
@@ -184,10 +183,7 @@ impl MarkerWriter {
         marker: Marker,
         verification: TransactionVerification,
     ) -> Result<(), ErrorCode> {
-        let name = &partition.name;
-        // Retention and the expiry of producers go by this time, which comes from another clock.
-        let timestamp = (marker.decided_ms)
-            .filter(|ms| ms.abs_diff(clock::wall_ms()) <= CLOCK_DIFFERENCE_MAX_MS);
+        let (name, timestamp) = (&partition.name, marker.decided_ms);
         let producer = Producer {
             id: marker.producer.id,
             epoch: marker.producer.epoch,

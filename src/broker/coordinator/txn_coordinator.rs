@@ -14,6 +14,7 @@ use tokio::sync::Semaphore;
 use super::group_coordinator::GroupCoordinator;
 use super::hosted::Hosted;
 use super::leaders::{ImageSource, LeaderConnections};
+use super::lost_state::decisions::LastDecisions;
 use super::markers::MarkerWriter;
 use super::shards::{self, ShardOptions, Shards};
 use super::txn::records::{TxnRecord, TxnState, by_topic};
@@ -51,6 +52,7 @@ pub struct TxnCoordinator {
     retry_backoff: Duration,
     completion_wait: Duration,
     waiting_broker_requests: Semaphore,
+    pub last_decisions: LastDecisions,
 }
 
 impl TxnCoordinator {
@@ -121,6 +123,7 @@ impl TxnCoordinator {
             retry_backoff: time(config.add_partitions_to_txn_retry_backoff_ms),
             completion_wait,
             waiting_broker_requests: Semaphore::new(WAITING_BROKER_REQUESTS_MAX),
+            last_decisions: LastDecisions::default(),
         }
     }
 

@@ -5,8 +5,8 @@ use super::read::LogReader;
 use super::segment::scan::HEADERS_CHUNK_BYTES;
 
 impl LogReader {
-    /// Whether a producer has a marker with exactly this timestamp. Blocks on disk I/O.
-    pub fn has_marker(&self, producer_id: i64, timestamp: i64) -> Result<bool, Fault> {
+    /// Whether a producer id and epoch have a marker with this base timestamp. Blocks on disk I/O.
+    pub fn has_marker(&self, producer: (i64, i16), timestamp: i64) -> Result<bool, Fault> {
         self.with_current_segments(|segments| {
             for segment in segments {
                 if segment.max_timestamp()?.timestamp < timestamp {
@@ -21,7 +21,8 @@ impl LogReader {
                     // `LogAppendTime` replaces the greatest timestamp, but not the first.
                     if batch.header.is_some_and(|it| {
                         it.is_control()
-                            && (it.producer_id, it.base_timestamp) == (producer_id, timestamp)
+                            && (it.producer_id, it.producer_epoch) == producer
+                            && it.base_timestamp == timestamp
                     }) {
                         return Ok(true);
                     }

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use protocol_tests::cluster::Cluster;
 use protocol_tests::share::{ACCEPT, EARLIEST, Member, QUICK_GROUPS, Session, set_group_options};
@@ -10,7 +9,7 @@ use protocol_tests::transactions::TransactionVersion::{V1, V2};
 use protocol_tests::transactions::{
     GROUP, TransactionalProducer, find_coordinator, read_committed, stable_offset, wait_for_state,
 };
-use protocol_tests::wait::{pause, wait_until};
+use protocol_tests::wait::wait_until;
 use protocol_tests::wire::{Connection, commit_request};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
@@ -50,7 +49,6 @@ fn lose_tail(broker: &mut Broker, topic: &str, kept_batches: usize) -> Connectio
 /// Writes three records to the log of the coordinator.
 fn commit(producer: &mut TransactionalProducer, client: &mut Connection, value: &str) {
     producer.send(client, "t", 0, value);
-    pause(Duration::from_millis(2));
     producer.commit(client);
     wait_for_state(client, "p", "CompleteCommit");
 }
@@ -104,6 +102,19 @@ fn an_abort_reaches_a_partition_that_the_coordinator_has_lost() {
     producer.abort(client);
     commit(&mut producer, client, "new");
     assert_eq!(read_committed(client, "t", 0).values, ["new"]);
+}
+
+#[test]
+fn a_repeated_abort_spares_the_next_transaction() {
+    skip_unless_barnabas!();
+    let (mut broker, ref mut client) = start("600000");
+    let mut producer = TransactionalProducer::init(client, "p", V1);
+    producer.send(client, "t", 0, "aborted");
+    producer.abort(client);
+    producer.send(client, "t", 0, "before");
+    let client = &mut lose_tail(&mut broker, STATE, 3);
+    commit(&mut producer, client, "after");
+    assert_eq!(read_committed(client, "t", 0).values, ["before", "after"]);
 }
 
 #[test]

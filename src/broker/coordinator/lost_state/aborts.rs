@@ -30,9 +30,9 @@ impl MarkerWriter {
         Box::pin(self.abort(partition, open)).await.map(|()| true)
     }
 
-    /// Ensures that a marker commits no other transaction than its own. Returns false if the partition
+    /// Ensures that a marker ends no other transaction than its own. Returns false if the partition
     /// has that marker already.
-    pub(crate) async fn prepare_commit(
+    pub(crate) async fn prepare_marker(
         &self,
         partition: &Arc<Partition>,
         marker: Marker,
@@ -40,9 +40,11 @@ impl MarkerWriter {
         let mut producer = marker.producer;
         // Only a marker with this time is sure to have the epoch of its records.
         producer.epoch -= i16::from(marker.decided_ms.is_none());
-        self.abort_earlier(partition, producer).await?;
+        if marker.commit {
+            self.abort_earlier(partition, producer).await?;
+        }
         match marker.decided_ms.filter(|_| marker.may_be_repeated) {
-            Some(ms) => Ok(!Box::pin(is_overtaken(partition, producer.id, ms)).await?),
+            Some(ms) => Ok(!Box::pin(is_overtaken(partition, producer, ms)).await?),
             None => Ok(true),
         }
     }
@@ -79,15 +81,16 @@ impl MarkerWriter {
 /// Whether the partition has the marker with this timestamp, and a later transaction that is open.
 async fn is_overtaken(
     partition: &Arc<Partition>,
-    producer: ProducerId,
+    producer: ProducerEpoch,
     timestamp: i64,
 ) -> Result<bool, ErrorCode> {
     partition.check_leader(-1).map_err(retriable_error)?;
-    let open = partition.open_transaction_of(producer.0).await;
+    let open = partition.open_transaction_of(producer.id.0).await;
     if open.map_err(retriable_error)?.is_none() {
         return Ok(false);
     }
     let log = partition.reader().clone();
-    let found = partition.run_blocking_search(move || log.has_marker(producer.0, timestamp));
+    let found = partition
+        .run_blocking_search(move || log.has_marker((producer.id.0, producer.epoch), timestamp));
     found.await.map_err(retriable_error)
 }

@@ -9,12 +9,13 @@
 //!
 //! With transaction version 1, the transactions of a producer share an epoch, so more rules apply. The
 //! leaders sync the decision and the markers of an abort, which also goes to every partition that has
-//! the transaction open. A commit marker has the time of its decision, by which a partition recognizes
-//! it if the coordinator has lost the completion.
+//! the transaction open. A marker has the time of its decision (`decisions`), by which a partition
+//! recognizes it if the coordinator has lost the completion.
 //!
 //! `inquiry` has the questions that brokers ask each other for this.
 
 mod aborts;
+pub(crate) mod decisions;
 mod inquiry;
 mod orphans;
 mod producers;

@@ -104,9 +104,7 @@ impl TxnMachine {
     pub(crate) fn start_timers(&mut self, now: Now) {
         let inherited = self.ids.iter().filter_map(|(id, it)| {
             let mut markers = self.markers(id, it)?;
-            // Otherwise the marker of the transaction before may have the same timestamp.
-            markers.marker.may_be_repeated =
-                (markers.marker.decided_ms).is_some_and(|ms| it.stored.started_ms < ms);
+            markers.marker.may_be_repeated = markers.marker.decided_ms.is_some();
             Some(markers)
         });
         self.inherited = inherited.collect();
@@ -353,7 +351,7 @@ impl TxnMachine {
             commit,
             coordinator_epoch: self.coordinator_epoch,
             has_next_epoch,
-            decided_ms: (commit && !has_next_epoch).then_some(metadata.stored.updated_ms),
+            decided_ms: (!has_next_epoch).then_some(metadata.stored.updated_ms),
             may_be_repeated: false,
         };
         Some(WriteMarkers {

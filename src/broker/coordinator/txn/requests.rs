@@ -103,7 +103,7 @@ pub struct Marker {
     pub coordinator_epoch: i32,
     /// Whether the epoch is that of the producer's next transaction.
     pub has_next_epoch: bool,
-    /// The timestamp of the marker, if the epoch does not distinguish it from others.
+    /// The base timestamp of the marker, if the epoch does not distinguish it from others.
     pub decided_ms: Option<i64>,
     /// Whether the transaction may be complete although its coordinator has no record of that.
     pub may_be_repeated: bool,

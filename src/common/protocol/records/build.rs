@@ -115,6 +115,13 @@ impl BatchBuilder {
         self
     }
 
+    /// Sets the time to which the timestamps of the records are relative.
+    #[must_use]
+    pub fn base_timestamp(mut self, timestamp: i64) -> Self {
+        self.base_timestamp = Some(timestamp);
+        self
+    }
+
     /// Sets the log append time as the timestamp of all records.
     #[must_use]
     pub fn log_append_time(mut self, now_ms: i64) -> Self {

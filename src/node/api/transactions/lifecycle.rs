@@ -218,21 +218,25 @@ pub(crate) async fn end(
         unused_id,
     };
     let for_client = |code| fencing_code(code, knows_producer_fenced(ctx.version));
-    // If a power loss took such an abort, the next transaction would continue this one.
-    let (aborts_within_epoch, transactions) =
-        (!request.committed && !bumps_epoch, &ctx.broker.transactions);
+    let transactions = &ctx.broker.transactions;
     if transactions.may_have_lost(id) {
         Box::pin(transactions.add_lost_partitions(end(None)))
             .await
             .map_err(for_client)?;
     }
-    let next = ctx.bump_epoch(id, end).await.map_err(for_client)?;
-    if aborts_within_epoch {
-        Box::pin(transactions.flush_state_of(id)).await?;
+    if !bumps_epoch {
+        Box::pin(transactions.last_decisions.wait_for_turn(producer.id)).await;
     }
+    let next = ctx.bump_epoch(id, end).await.map_err(for_client)?;
     let mut response = EndTxnResponse::default();
     if bumps_epoch {
         (response.producer_id, response.producer_epoch) = (next.id.0.into(), next.epoch);
+    } else {
+        transactions.last_decisions.add(producer.id);
+        // If a power loss took such an abort, the next transaction would continue this one.
+        if !request.committed {
+            Box::pin(transactions.flush_state_of(id)).await?;
+        }
     }
     Ok(response.into())
 }
