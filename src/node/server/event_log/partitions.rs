@@ -4,7 +4,7 @@
 //! are compared apart from the publisher, so the log never delays a change. A change that is undone
 //! before the next comparison leaves no line.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -175,10 +175,16 @@ fn log_state(state: State, affected: &Affected, replicas: Option<&ReplicaManager
     let names: Examples = all.clone().map(name).collect();
     let (partitions, names) = (names.count(), names.text());
     match state {
-        State::Offline => warn!(
-            partitions,
-            seconds, names, "partitions are offline: they have no leader"
-        ),
+        State::Offline => {
+            let offline = all.map(|(topic, index)| &topic.partitions[&index]);
+            let candidates = offline.flat_map(|it| [&it.isr, &it.elr, &it.last_known_elr]);
+            let candidates = BTreeSet::from_iter(candidates.flatten().copied());
+            let needed_brokers = NodeId::list(&Vec::from_iter(candidates));
+            warn!(
+                partitions,
+                seconds, names, needed_brokers, "partitions are offline: they have no leader"
+            );
+        }
         State::BelowMinimum => warn!(
             partitions,
             seconds, names, "partitions are below min.insync.replicas: writes with acks=all fail"

@@ -92,7 +92,7 @@ fn the_failure_and_the_return_of_a_broker_are_explained() {
     );
     expect_line(
         controller,
-        json!({"message": OFFLINE, "partitions": 1, "names": "single-0"}),
+        json!({"message": OFFLINE, "partitions": 1, "names": "single-0", "needed_brokers": "2"}),
     );
     expect_line(
         broker,
