@@ -26,6 +26,7 @@
 //! - `share_session`: their fetches and acknowledgements
 //! - `share_history`: their deliveries and locks, checked as they arrive
 //! - `share_checks`: the options of that group, and its state at the end
+//! - `share_worker`: the only member of a share group in a story
 //! - `store`: the object store of tiered storage
 //! - `tiered_topic`: the clients and the final checks of a tiered topic
 //! - `tiered_history`: its records and log starts, checked as they arrive
@@ -61,6 +62,7 @@ mod share_checks;
 mod share_consumer;
 mod share_history;
 mod share_session;
+mod share_worker;
 mod store;
 mod stored;
 mod themes;

@@ -83,7 +83,7 @@ pub(super) async fn prepare(mut client: Client) {
     world.settle().await;
 }
 
-async fn set_option(client: &mut Client, resource: &Resource, option: (&str, &str)) {
+pub(super) async fn set_option(client: &mut Client, resource: &Resource, option: (&str, &str)) {
     let set = async |client: &mut Client| {
         admin::set_option(client, client.world.controller(), resource, option).await
     };

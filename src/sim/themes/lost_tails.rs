@@ -12,7 +12,7 @@ use crate::placed_topic::PlacedTopic;
 use crate::stored::{intact_end, stray_offsets};
 use crate::topics::TOPIC;
 use crate::world::World;
-use crate::{admin, consumer};
+use crate::{admin, consumer, share_worker};
 use barnabas_metadata::image::configs::Resource;
 use barnabas_metadata::image::topics::Partition;
 use barnabas_os::sim;
@@ -27,11 +27,11 @@ pub(super) async fn run(client: Client) {
     let brokers = sim::shuffled(world.cluster.brokers());
     // The later stories need a controller that outlasts the brokers.
     let story = sim::below(if world.cluster.voters().len() == 1 {
-        9
+        10
     } else {
         4
     });
-    let replicas = if story == 8 { &brokers[..1] } else { &brokers };
+    let replicas = if story == 9 { &brokers[..1] } else { &brokers };
     let mut it = Story {
         topic: PlacedTopic::create(&world, TOPIC, replicas, &[]).await,
         brokers: sim::shuffled(replicas.to_vec()),
@@ -47,6 +47,7 @@ pub(super) async fn run(client: Client) {
         5 => it.restore_snapshot().await,
         6 => it.restore_copy_of_earlier_process().await,
         7 => it.set_tail_aside().await,
+        8 => it.replace_finished_records().await,
         _ => it.recover_only_replica().await,
     }
     start_all(&world).await;
@@ -179,6 +180,26 @@ impl Story {
                 "node {id} has erased records"
             );
         }
+    }
+
+    async fn replace_finished_records(&mut self) {
+        self.set_syncs(true, "1").await;
+        self.set_syncs(false, "1000").await;
+        share_worker::join(&mut self.topic.client).await;
+        self.write().await;
+        self.topic.client.retry(share_worker::accept_next).await;
+        cut_power(&self.world, &self.brokers);
+        start_together(&self.world, &self.brokers);
+        self.world.settle().await;
+        let (kept, finished) = (self.offset(LATEST).await, self.end);
+        while self.end <= finished {
+            self.write().await;
+        }
+        let next = self.topic.client.retry(share_worker::accept_next).await;
+        assert!(
+            next <= kept,
+            "a share group goes on at {next}, not at {kept}"
+        );
     }
 
     async fn recover_only_replica(&mut self) {
