@@ -152,6 +152,19 @@ fn beside_a_broker_of_kafka_the_last_leader_is_elected() {
 }
 
 #[test]
+fn an_election_does_not_wait_for_a_starting_broker_of_kafka() {
+    let mut cluster = after_crash(new_cluster());
+    let [one, two, three] = [1, 2, 3].map(|id| cluster.registers(id));
+    let running = [(one, Some(SHORT)), (two, Some(LONG))];
+    cluster.runs(1, &running);
+    let mut of_kafka = cluster.heartbeat(three);
+    of_kafka.want_fence = true;
+    cluster.send(of_kafka).unwrap();
+    cluster.runs(1, &running);
+    assert_eq!(cluster.outcome(), (1, 1));
+}
+
+#[test]
 fn without_the_eligible_replica_only_an_operator_elects() {
     let mut cluster = after_crash(new_cluster());
     let [two, three] = [2, 3].map(|id| cluster.registers(id));
