@@ -27,11 +27,11 @@ pub(super) async fn run(client: Client) {
     let brokers = sim::shuffled(world.cluster.brokers());
     // The later stories need a controller that outlasts the brokers.
     let story = sim::below(if world.cluster.voters().len() == 1 {
-        10
+        11
     } else {
         4
     });
-    let replicas = if story == 9 { &brokers[..1] } else { &brokers };
+    let replicas = if story == 10 { &brokers[..1] } else { &brokers };
     let mut it = Story {
         topic: PlacedTopic::create(&world, TOPIC, replicas, &[]).await,
         brokers: sim::shuffled(replicas.to_vec()),
@@ -48,6 +48,7 @@ pub(super) async fn run(client: Client) {
         6 => it.restore_copy_of_earlier_process().await,
         7 => it.set_tail_aside().await,
         8 => it.replace_finished_records().await,
+        9 => it.prefer_higher_epoch().await,
         _ => it.recover_only_replica().await,
     }
     start_all(&world).await;
@@ -180,6 +181,26 @@ impl Story {
                 "node {id} has erased records"
             );
         }
+    }
+
+    async fn prefer_higher_epoch(&mut self) {
+        let [leader, longer, newer] = [0, 1, 2].map(|it| self.brokers[it]);
+        self.leave_first_behind().await;
+        start_together(&self.world, &[leader]);
+        self.elect_uncleanly(1).await;
+        start_together(&self.world, &[newer]);
+        let has_joined = || self.partition().isr.len() == 2;
+        self.world.until("a second replica", has_joined).await;
+        self.topic.write(1, 1).await;
+        for id in [newer, leader] {
+            self.world.cluster.node(id).kill();
+            let has_left = || self.partition().isr.iter().all(|it| it.0 != id);
+            self.world.until("a smaller ISR", has_left).await;
+        }
+        self.brokers.rotate_left(1);
+        start_together(&self.world, &[longer, newer]);
+        self.elect_uncleanly(2).await;
+        assert_eq!(self.partition().leader.0, newer, "an older epoch has won");
     }
 
     async fn replace_finished_records(&mut self) {
