@@ -177,6 +177,29 @@ fn a_forgotten_transaction_is_aborted_but_a_known_one_goes_on() {
 }
 
 #[test]
+fn the_producer_of_a_forgotten_transaction_is_fenced_before_its_abort() {
+    skip_unless_barnabas!();
+    const PRODUCER_FENCED: i16 = 90;
+    for (version, api_version) in [(V1, 4), (V2, 5)] {
+        let (mut broker, ref mut client) = start("600000");
+        let mut producer = TransactionalProducer::init_with_timeout(client, "p", version, 500);
+        commit(&mut producer, client, "old");
+        producer.send(client, "t", 0, "forgotten");
+        broker.set_option(CHECK_INTERVAL, "100");
+        let client = &mut lose_tail(&mut broker, STATE, 4);
+        wait_until("a marker is written", || client.end_offset("t", 0) == 4);
+        let response = client.call(api_version, &producer.end_request(true));
+        assert_eq!(response.error_code, PRODUCER_FENCED, "{version:?}");
+        commit(
+            &mut TransactionalProducer::init(client, "p", version),
+            client,
+            "new",
+        );
+        assert_eq!(read_committed(client, "t", 0).values, ["old", "new"]);
+    }
+}
+
+#[test]
 fn only_a_commit_from_before_the_loss_is_lowered() {
     skip_unless_barnabas!();
     let (mut broker, ref mut client) = start("600000");

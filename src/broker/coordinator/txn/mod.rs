@@ -21,7 +21,7 @@ mod transitions;
 #[cfg(test)]
 mod txn_test;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -210,24 +210,40 @@ impl TxnMachine {
         Some(transaction)
     }
 
-    fn find_known(&self, now: Now, FindKnown(open): &FindKnown) -> Vec<i32> {
-        let unconfirmed = self.unconfirmed.iter().filter_map(|(id, until)| {
-            let stored = &self.ids.get(id)?.stored;
-            let can_commit = stored.state == TxnState::Ongoing
-                || (stored.client_version < EPOCH_BUMP_VERSION && now.instant < *until);
-            can_commit.then_some((stored.producer_id.0, stored.producer_epoch))
-        });
-        let unconfirmed = BTreeMap::from_iter(unconfirmed);
-        let all = self.ids.values().map(|it| &it.stored);
-        let unfinished =
-            all.filter(|it| matches!(it.state, TxnState::Ongoing | TxnState::Prepare { .. }));
-        let unfinished = BTreeMap::from_iter(unfinished.map(|it| (it.producer_id.0, it)));
-        let known = (0..).zip(&**open).filter(|(_, open)| {
-            let partition = TopicPartition::new(open.topic.clone(), open.partition);
-            (unfinished.get(&open.producer_id)).is_some_and(|it| it.contains(&partition))
-                || unconfirmed.get(&open.producer_id) == Some(&open.epoch)
-        });
-        known.map(|(position, _)| position).collect()
+    /// Leaders abort the other transactions, so a producer that could still continue one is fenced.
+    fn find_known(&mut self, step: &mut Step, FindKnown(open): &FindKnown) -> Vec<i32> {
+        let asked = BTreeSet::from_iter(open.iter().map(|it| it.producer_id));
+        let owners = self.ids.iter().map(|it| (it.1.stored.producer_id.0, it));
+        let owners = BTreeMap::from_iter(owners.filter(|it| asked.contains(&it.0)));
+        let (mut known, mut fenced) = (Vec::new(), BTreeMap::new());
+        for (position, open) in (0..).zip(&**open) {
+            let Some(&(id, metadata)) = owners.get(&open.producer_id) else {
+                continue;
+            };
+            let (stored, until) = (&metadata.stored, self.unconfirmed.get(id));
+            let is_current = open.epoch == stored.producer_epoch;
+            if matches!(stored.state, TxnState::Ongoing | TxnState::Prepare { .. }) {
+                let partition = TopicPartition::new(open.topic.clone(), open.partition);
+                let is_next = stored.producer_epoch.checked_add(1) == Some(open.epoch);
+                let may_be_lost = until.is_some() && (is_current || is_next);
+                known.extend((may_be_lost || stored.contains(&partition)).then_some(position));
+            } else if let Some(until) = until.filter(|_| is_current) {
+                // With version 1, a commit would pass for a repetition of the last one.
+                if stored.client_version < EPOCH_BUMP_VERSION && step.now.instant < *until {
+                    known.push(position);
+                } else {
+                    fenced.insert(id.clone(), metadata.without_producer());
+                }
+            }
+        }
+        for (id, next) in fenced {
+            warn!(
+                transactional_id = &*id,
+                "fencing a producer whose transaction was lost in an unclean election"
+            );
+            self.write(step, &id, next);
+        }
+        known
     }
 
     fn raise_epoch(&mut self, step: &mut Step, request: &RaiseEpoch) -> Result<(), ErrorCode> {
@@ -397,7 +413,7 @@ impl Machine for TxnMachine {
                 step.outcome.immediate_responses.push((request_id, answer));
                 return step.outcome;
             }
-            Event::FindKnown(it) => Answer::FindKnown(self.find_known(now, &it)),
+            Event::FindKnown(it) => Answer::FindKnown(self.find_known(&mut step, &it)),
             Event::IsUnconfirmed(IsUnconfirmed(id)) => {
                 let answer = Answer::IsUnconfirmed(self.unconfirmed.contains_key(&id));
                 step.outcome.immediate_responses.push((request_id, answer));
@@ -444,8 +460,13 @@ impl Machine for TxnMachine {
             return;
         };
         let id = &record.transactional_id;
-        let state = record.value.as_ref().map(|it| it.state);
-        if !matches!(state, Some(TxnState::Ongoing | TxnState::Complete { .. })) {
+        let is_confirmed = record.value.as_ref().is_none_or(|it| match it.state {
+            TxnState::Empty => true,
+            // The epoch after a timeout may be that of a producer whose last decision was lost.
+            TxnState::Prepare { commit } => commit || it.client_version < EPOCH_BUMP_VERSION,
+            TxnState::Ongoing | TxnState::Complete { .. } => false,
+        });
+        if is_confirmed {
             self.unconfirmed.remove(id);
         }
         match record.value.clone() {

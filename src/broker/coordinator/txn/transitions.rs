@@ -208,6 +208,19 @@ impl TxnMetadata {
         }
     }
 
+    /// Fences the producer of an id that has no transaction.
+    pub(super) fn without_producer(&self) -> Self {
+        let stored = Transaction {
+            producer_epoch: self.stored.producer_epoch.saturating_add(LOST_EPOCHS_MAX),
+            last_epoch: NO_EPOCH,
+            state: TxnState::Empty,
+            topics: None,
+            started_ms: -1,
+            ..self.stored
+        };
+        Self { stored }
+    }
+
     /// Completes the prepared transaction, if there is one.
     pub(super) fn completed(&self) -> Option<Self> {
         let TxnState::Prepare { commit } = self.stored.state else {
