@@ -12,11 +12,14 @@ use crate::txn::requests::{
     RaiseEpoch,
 };
 use crate::txn_coordinator::TxnCoordinator;
+use barnabas_base::logging::warn;
 use barnabas_base::{ProducerId, TopicPartition};
 use barnabas_metadata::names::TRANSACTION_STATE_TOPIC;
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::newer::txn_markers::{Findings, Inquiry};
+
+const LOGGER: &str = "barnabas::coordinator::lost_state::producers";
 
 /// How long a producer waits for the brokers and partitions that return from the same outage.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -88,6 +91,10 @@ impl TxnCoordinator {
         let may_be_interrupted = is_unconfirmed && used_after_ms <= stored.timeout_ms.into();
         let found = self.search_logs(producer.id, may_be_interrupted).await;
         if may_be_interrupted && !found.is_complete {
+            warn!(
+                transactional_id = &*id,
+                "a transaction that may have lost partitions in an unclean election cannot end while any partition is offline"
+            );
             return Err(ErrorCode::CoordinatorLoadInProgress);
         }
         let partitions = found
@@ -148,9 +155,7 @@ impl TxnCoordinator {
             let mut all = Findings {
                 is_complete: image.topics.iter().all(|topic| {
                     let mut partitions = topic.partitions.values();
-                    partitions.all(|it| {
-                        it.has_leader() || it.replicas.iter().all(|id| image.is_alive(*id))
-                    })
+                    partitions.all(|it| it.has_leader() || image.offline_replicas(it).is_empty())
                 }),
                 ..Findings::default()
             };
