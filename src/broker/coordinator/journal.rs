@@ -10,6 +10,7 @@ use super::entry::{Header, JournalEntry, Producer, StoredRecord};
 use super::failover::FailoverRoom;
 use barnabas_base::LeaderEpoch;
 use barnabas_base::logging::error;
+use barnabas_log::marker_search::CLOCK_DIFFERENCE_MAX_MS;
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::records::batch::HEADER_LEN;
@@ -282,9 +283,6 @@ fn build_batch<R: StoredRecord>(
     }
     (finish(batch), count)
 }
-
-/// How far the time of a marker may be from the clock of its leader.
-const CLOCK_DIFFERENCE_MAX_MS: u64 = 60_000;
 
 /// The batch that ends a transaction in one partition.
 pub fn marker_batch(

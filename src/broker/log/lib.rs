@@ -69,7 +69,7 @@ pub mod layout;
 pub mod leader_epochs;
 pub mod log;
 pub mod mark;
-mod marker_search;
+pub mod marker_search;
 mod pipelined_batches;
 mod prepare;
 pub mod producers;

@@ -4,15 +4,22 @@ use super::fault::Fault;
 use super::read::LogReader;
 use super::segment::scan::HEADERS_CHUNK_BYTES;
 
+/// How far the clock of a leader may be from that of a coordinator.
+pub const CLOCK_DIFFERENCE_MAX_MS: u64 = 60_000;
+
 impl LogReader {
     /// Whether a producer id and epoch have a marker with this base timestamp. Blocks on disk I/O.
     pub fn has_marker(&self, producer: (i64, i16), timestamp: i64) -> Result<bool, Fault> {
+        // With `LogAppendTime`, the indexes have the time of the leader.
+        let earliest = timestamp
+            .saturating_sub_unsigned(CLOCK_DIFFERENCE_MAX_MS)
+            .max(0);
         self.with_current_segments(|segments| {
             for segment in segments {
-                if segment.max_timestamp()?.timestamp < timestamp {
+                if segment.max_timestamp()?.timestamp < earliest {
                     continue;
                 }
-                let from = segment.time_index.lookup(timestamp)?.offset;
+                let from = segment.time_index.lookup(earliest)?.offset;
                 let Some(first) = segment.locate_batch(from)? else {
                     continue;
                 };
