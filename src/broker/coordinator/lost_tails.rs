@@ -31,8 +31,9 @@ use barnabas_replica::manager::ReplicaManager;
 const LOGGER: &str = "barnabas::coordinator::lost_tails";
 
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// For this long after an election or a start, a client must ask again if no leader responds.
-const PATIENCE_MS: u64 = 60_000;
+/// For this long after an election or a start, a client must ask again if no leader responds. Java gives
+/// up after a minute.
+const PATIENCE_MS: u64 = 45_000;
 
 /// An epoch of a partition.
 type EpochKey = (TopicId, i32, LeaderEpoch);
@@ -70,7 +71,11 @@ impl LostTails {
     pub async fn lower(&self, group: &str, topics: &mut [FetchedTopic]) -> Result<(), ErrorCode> {
         if clock::now() - self.started < Duration::from_millis(PATIENCE_MS) {
             let image = (self.leaders.image)();
-            if topics.iter().any(|it| awaits_unclean_election(&image, it)) {
+            let has_crashed = self.replicas.has_crashed();
+            if topics
+                .iter()
+                .any(|it| awaits_unclean_election(&image, it, has_crashed))
+            {
                 return Err(ErrorCode::CoordinatorLoadInProgress);
             }
         }
@@ -213,13 +218,15 @@ impl LostTails {
 }
 
 /// Whether a commit is for a partition whose next leader may lack records. A consumer asks only once.
-fn awaits_unclean_election(image: &MetadataImage, topic: &FetchedTopic) -> bool {
+fn awaits_unclean_election(image: &MetadataImage, topic: &FetchedTopic, has_crashed: bool) -> bool {
     let committed = topic
         .partitions
         .iter()
         .filter(|it| matches!(&it.1, Ok(it) if it.offset > 0));
     let mut partitions = committed.filter_map(|it| image.partition(&topic.name, it.0));
-    partitions.any(|it| it.isr.is_empty() && it.elr.is_empty())
+    // A replica that has crashed with this node stays eligible until it returns.
+    partitions
+        .any(|it| !it.has_leader() && (has_crashed || (it.isr.is_empty() && it.elr.is_empty())))
 }
 
 fn find(image: &MetadataImage, (topic, index, _): EpochKey) -> Option<(&Topic, &Partition)> {
