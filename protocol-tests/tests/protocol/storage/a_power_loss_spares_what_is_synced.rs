@@ -53,6 +53,37 @@ fn two_of_three_nodes_return_with_all_records_commits_and_deletions() {
 }
 
 #[test]
+fn two_nodes_serve_a_tiered_topic_that_has_the_option_itself() {
+    let store = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", store.path().display());
+    let own = [
+        TWO_IN_SYNC,
+        ("remote.log.storage.url", &url),
+        ("remote.log.manager.task.interval.ms", "50"),
+    ];
+    on_disks(3, &[QUICK_FAILOVER, &own].concat(), |cluster, disks| {
+        let options = [
+            ("flush.messages", "1"),
+            ("remote.storage.enable", "true"),
+            ("local.retention.ms", "1"),
+        ];
+        cluster.create_topic_on("t", &[&[3, 1, 2]], &options);
+        cluster.write("t", &["remote"]);
+        cluster.wait_until("the record has left the disk", || {
+            cluster
+                .connect(cluster.leader("t", 0))
+                .local_start_offset("t")
+                == 1
+        });
+        disks.cut_power(cluster, &[1, 2, 3]);
+        cluster.start_nodes(&[1, 2]);
+        cluster.wait_for_isr("t", &[1, 2]);
+        cluster.write("t", &["new"]);
+        assert_eq!(read_with_kcat(cluster.node(1), "t", "%s "), b"remote new ");
+    });
+}
+
+#[test]
 fn a_follower_that_has_kept_more_than_the_last_leader_is_elected() {
     on_disks(3, &[TWO_IN_SYNC], |cluster, disks| {
         cluster.create_topic_on("t", &[&[1, 2, 3]], &[]);

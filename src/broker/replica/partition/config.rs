@@ -131,6 +131,8 @@ pub(crate) fn synced_topics(options: &EffectiveOptions, image: &MetadataImage) -
     let mut topics = BTreeMap::from_iter(topics_with_own_flush(image));
     if has_synced_user_topic(image) {
         topics.insert(TRANSACTION_STATE_TOPIC, true);
+        // This one always syncs, and the leader of a tiered topic needs it after a crash.
+        topics.insert(REMOTE_LOG_METADATA_TOPIC, true);
     }
     let exceptions = topics.into_iter().filter(|(_, syncs)| *syncs != by_default);
     SyncedTopics {
