@@ -19,7 +19,7 @@ use super::data_dir::{self, DataDir, DataLocation};
 use super::node::{DevNode, NodeState, NotRunning};
 use super::options::CLIENT_LISTENER;
 use super::ports::Ports;
-use super::store;
+use super::store::{Store, StoreFault};
 use barnabas_admin::declared::file::{self, LocalNode};
 use barnabas_api::faults::RequestControls;
 use barnabas_api::new_request_controls;
@@ -31,6 +31,7 @@ use barnabas_config::listeners::HttpAddress;
 use barnabas_controller::requests::BrokerExited;
 use barnabas_log::record_ages;
 use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 use barnabas_os::tasks::Tasks;
 use barnabas_os::{clock, clock_jumps};
 use barnabas_server::node::DevParts;
@@ -53,9 +54,9 @@ pub enum Fault {
     #[error("the cluster is unchanged, because its resources have mistakes: {}", .0.join("; "))]
     Resources(Vec<String>),
     #[error("the cluster is unchanged, because {0}")]
-    SharedStore(&'static str),
-    #[error("the nodes are empty, but their remote store is not, so repeat the reset: {0}")]
-    Store(String),
+    StoreCheck(StoreFault),
+    #[error("the nodes are empty, but the reset must be repeated, because {0}")]
+    Store(StoreFault),
     #[error(transparent)]
     NotRunning(#[from] NotRunning),
     #[error("the change was not complete after {} s", CHANGE_TIMEOUT.as_secs())]
@@ -88,7 +89,7 @@ pub struct Cluster {
     /// Locked during a change.
     turn: tokio::sync::Mutex<()>,
     changes: Tasks,
-    store: tokio::sync::Mutex<Option<store::Store>>,
+    store: tokio::sync::Mutex<Option<Store>>,
 }
 
 impl Cluster {
@@ -106,7 +107,7 @@ impl Cluster {
             config.cluster_id_variable = Some(data.cluster_id());
         }
         let broker = configs.values().find(|it| it.roles.broker);
-        let store = broker.and_then(|it| store::Store::of(it, &data));
+        let store = broker.and_then(|it| Store::of(it, &data));
         let addresses = HostAndPorts {
             host: advertised_host.or_else(|| ports.specific_host().map(str::to_owned)),
             ports: ports.of_clients(),
@@ -238,7 +239,7 @@ impl Cluster {
         self.check_resources()?;
         self.claim_store().await;
         if let Some(store) = &*self.store.lock().await {
-            store.check().await.map_err(Fault::SharedStore)?;
+            store.check().await.map_err(Fault::StoreCheck)?;
         }
         info!("resetting the cluster");
         self.crash_all().await;
@@ -317,13 +318,21 @@ impl Cluster {
 
     async fn claim_store(&self) {
         if let Some(store) = &mut *self.store.lock().await {
+            let metadata = self.controller().and_then(|it| it.metadata()).ok();
+            store.is_used |= metadata.is_none_or(|it| {
+                it.borrow()
+                    .image
+                    .topics
+                    .topic_id(REMOTE_LOG_METADATA_TOPIC)
+                    .is_some()
+            });
             for config in self.configs.values().filter(|it| it.roles.broker) {
                 store.add_broker(config).await;
             }
         }
     }
 
-    async fn release_store(&self) -> Result<(), String> {
+    async fn release_store(&self) -> Result<(), StoreFault> {
         match &mut *self.store.lock().await {
             Some(store) => store.release().await,
             None => Ok(()),

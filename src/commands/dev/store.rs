@@ -23,6 +23,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const SHARED: &str = "a copy of this data, or its original, may need the remote store. If none does, run \
     `barnabas tiered take-over`; otherwise set remote.log.storage.read.only=true, or use another store";
 
+/// Why the next cluster could not use a store.
+#[derive(Debug, thiserror::Error)]
+pub enum StoreFault {
+    #[error("{SHARED}")]
+    Shared,
+    #[error("the remote store cannot be emptied: {0}")]
+    Failed(String),
+}
+
 /// A store to which the cluster may write.
 pub(super) struct Store {
     location: StoreLocation,
@@ -33,6 +42,8 @@ pub(super) struct Store {
     /// The places of the brokers that this process has run since the store was last released. They
     /// show which marks are from this data, and not from a copy of it or from its original.
     places: Vec<Place>,
+    /// Whether the cluster may have had a tiered topic in that time.
+    pub(super) is_used: bool,
 }
 
 impl Store {
@@ -43,6 +54,7 @@ impl Store {
             cluster_id: data.cluster_id(),
             has_random_id: data.has_random_id(),
             places: Vec::new(),
+            is_used: false,
         })
     }
 
@@ -54,27 +66,40 @@ impl Store {
         }
     }
 
-    /// Fails if [`Self::release`] would be refused. A store that does not respond passes.
-    pub(super) async fn check(&self) -> Result<(), &'static str> {
+    /// Fails if [`Self::release`] would, before any data is given up.
+    pub(super) async fn check(&self) -> Result<(), StoreFault> {
         let deadline = clock::now() + ROUND_MAX;
-        while let Ok(Ok(Some((_, owner)))) = clock::timeout(TIME_MAX, Box::pin(self.open())).await {
+        while let Some((_, owner)) = self.ask(self.open()).await? {
             match self.is_own(&owner) {
                 Err(_) if owner.places == Places::default() && clock::now() < deadline => {
                     clock::sleep(POLL_INTERVAL).await;
                 }
-                result => return result.map(drop),
+                result => return result.map(drop).map_err(|_| StoreFault::Shared),
             }
         }
         Ok(())
     }
 
     /// Lets the next cluster use the store. All nodes must have ended. It can be repeated after a failure.
-    pub(super) async fn release(&mut self) -> Result<(), String> {
-        let late = |_| Err(format!("it has taken more than {} s", TIME_MAX.as_secs()));
-        let released = clock::timeout(TIME_MAX, Box::pin(self.release_if_own())).await;
-        released.unwrap_or_else(late)?;
-        self.places.clear();
+    pub(super) async fn release(&mut self) -> Result<(), StoreFault> {
+        self.ask(self.release_if_own()).await?;
+        (self.places, self.is_used) = (Vec::new(), false);
         Ok(())
+    }
+
+    /// A cluster without tiered topics does not depend on its store.
+    async fn ask<T: Default>(
+        &self,
+        requests: impl Future<Output = Result<T, String>>,
+    ) -> Result<T, StoreFault> {
+        let late = |_| Err(format!("it has taken more than {} s", TIME_MAX.as_secs()));
+        match clock::timeout(TIME_MAX, Box::pin(requests))
+            .await
+            .unwrap_or_else(late)
+        {
+            Err(why) if self.is_used => Err(StoreFault::Failed(why)),
+            result => Ok(result.unwrap_or_default()),
+        }
     }
 
     async fn release_if_own(&self) -> Result<(), String> {

@@ -165,7 +165,7 @@ fn the_objects_of_a_given_cluster_id_stay() {
 }
 
 #[test]
-fn a_reset_that_leaves_objects_fails_and_can_be_repeated() {
+fn a_reset_changes_nothing_while_the_store_fails() {
     skip_unless_barnabas!();
     let place = Place::new();
     let dev = place.start(&[]);
@@ -177,9 +177,20 @@ fn a_reset_that_leaves_objects_fails_and_can_be_repeated() {
     dev.call("POST", "/reset", "{}")
         .expect_error(500, "storage_error");
     fs::write(&owner, intact).unwrap();
+    dev.post("/nodes/1/start", "{}");
+    assert_eq!(dev.connect(1).end_offset("t", 0), 3);
     dev.post("/reset", "{}");
     assert_eq!(segment_objects_below(&place.store()).len(), 0);
     write_remote_records(&dev);
+}
+
+#[test]
+fn a_cluster_without_tiered_topics_is_reset_while_the_store_fails() {
+    skip_unless_barnabas!();
+    let place = Place::new();
+    let dev = DevCluster::start_with(1, &["--override", &place.store_option()]);
+    fs::write(place.store().join("barnabas/owner"), "{").unwrap();
+    dev.post("/reset", "{}");
 }
 
 #[test]

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use crate::node::NotRunning;
 use crate::pending::Pending;
+use crate::store::StoreFault;
 use crate::{cluster, data_dir};
 use barnabas_base::logging::warn;
 use barnabas_os::log_limit::LogLimit;
@@ -71,9 +72,9 @@ impl From<cluster::Fault> for ApiError {
             Fault::NotRunning(fault) => return fault.into(),
             Fault::Data(data_dir::Fault::Foreign(_)) => (StatusCode::CONFLICT, "foreign_data"),
             Fault::Resources(_) => (StatusCode::CONFLICT, "invalid_resources"),
-            Fault::SharedStore(_) => (StatusCode::CONFLICT, "shared_store"),
+            Fault::StoreCheck(StoreFault::Shared) => (StatusCode::CONFLICT, "shared_store"),
             Fault::TimedOut => (StatusCode::CONFLICT, "timeout"),
-            Fault::Data(_) | Fault::Store(_) => {
+            Fault::Data(_) | Fault::StoreCheck(_) | Fault::Store(_) => {
                 (StatusCode::INTERNAL_SERVER_ERROR, "storage_error")
             }
             Fault::Start { .. } => (StatusCode::INTERNAL_SERVER_ERROR, "start_failed"),
