@@ -141,6 +141,10 @@ impl Log {
         }
         if fate == OldSegment::Stays {
             self.complete_epoch_file()?;
+            // A replica that stays eligible after a power loss must have no gap (see `gaps`).
+            if config.syncs_every_record() && self.flush.recovery_point() < self.log_end_offset() {
+                self.begin_flush()?.sync()?;
+            }
         }
         let new = Segment::open(
             &self.cache,

@@ -141,6 +141,9 @@ impl ReplicaManager {
         partition.end_tiering();
         let role = LeaderAndIsr::from_registration(registration, topic_config.isr_limits);
         debug!(partition = %partition.name, leader = role.leader.0, epoch = role.leader_epoch.0, "applying leader and ISR");
+        if registration.elr.contains(&self.node) && partition.reader().unverified_gap().is_some() {
+            partition.with_log(|log| log.accept_gap());
+        }
         let is_held = partition.hold_if_incomplete(registration, self.has_crashed());
         if let Err(fault) = partition.set_leader_and_isr(role, &image.brokers) {
             self.background.report_fault(&partition.name, &fault);
