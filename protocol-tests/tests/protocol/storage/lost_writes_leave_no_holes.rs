@@ -89,6 +89,41 @@ fn the_only_remaining_replica_keeps_its_segments_behind_a_gap() {
 }
 
 #[test]
+fn a_gap_of_compaction_costs_no_records_if_the_leader_stays_away() {
+    skip_unless_barnabas!();
+    let mut cluster = Cluster::start_three_brokers(&[
+        ("log.flush.offset.checkpoint.interval.ms", "600000"),
+        ("broker.session.timeout.ms", "5000"),
+        ("log.cleaner.backoff.ms", "50"),
+    ]);
+    let options = [
+        ("min.insync.replicas", "2"),
+        ("unclean.leader.election.enable", "true"),
+        ("cleanup.policy", "compact"),
+        ("min.cleanable.dirty.ratio", "0"),
+        ("segment.bytes", "1048576"),
+    ];
+    cluster.create_topic_on("t", &[&[1, 2]], &options);
+    for key in ["a", "b", "b", "c", "d"] {
+        let batch = encode_batch(&[Record {
+            key: Some(key.into()),
+            ..record(0, &VALUE)
+        }]);
+        assert_eq!(cluster.connect(1).try_produce_batch("t", batch).0, 0);
+    }
+    let dir = cluster.node(2).log_dir();
+    cluster.wait_until("the first segment has one record", || {
+        fs::metadata(dir.join(format!("t-0/{:020}.log", 0))).is_ok_and(|it| it.len() < 500_000)
+    });
+    cluster.freeze(1);
+    cluster.kill(2);
+    fs::write(dir.join("recovery-point-offset-checkpoint"), "0\n0\n").unwrap();
+    cluster.restart(2);
+    cluster.wait_for_isr("t", &[2]);
+    assert_eq!(cluster.replica(2, "t").unwrap().log_end_offset, 5);
+}
+
+#[test]
 fn records_after_a_failed_sync_and_a_restart_survive_a_reboot() {
     skip_unless_barnabas!();
     let mut broker = Broker::prepare(&[]);
