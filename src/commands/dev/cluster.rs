@@ -253,7 +253,8 @@ impl Cluster {
         if started.is_err() {
             self.crash_all().await;
         }
-        started.and(released.map_err(Fault::Store))
+        started?;
+        released.map_err(Fault::Store)
     }
 
     /// Starts or thaws a broker, and waits until the running replicas of its partitions are in sync.
