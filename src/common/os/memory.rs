@@ -1,5 +1,6 @@
 //! The memory that this process may use, and how much of it is in use.
 
+use std::cell::Cell;
 use std::path::Path;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicIsize, AtomicU64, AtomicUsize, Ordering};
@@ -92,6 +93,22 @@ pub fn release() -> usize {
         allocator::release_free_pages();
     }
     measure()
+}
+
+/// Returns the free pages of this thread to the system, unless it has done so lately.
+///
+/// The allocator does that only after very many allocations of a thread. The threads for blocking jobs
+/// take turns, so none of them ends or gets that far, and each would keep what its largest job has needed.
+pub(crate) fn trim_thread() {
+    const INTERVAL_NANOS: u64 = 30_000_000_000;
+    thread_local! {
+        static DUE: Cell<u64> = Cell::new(clock::stopwatch_nanos() + INTERVAL_NANOS);
+    }
+    let now = clock::stopwatch_nanos();
+    if now >= DUE.get() {
+        DUE.set(now + INTERVAL_NANOS);
+        allocator::release_free_pages();
+    }
 }
 
 /// Updates [`used`] and returns it.

@@ -13,6 +13,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio_util::task::TaskTracker;
 
+use super::memory;
 use super::node_threads::{self, NodeThreads};
 #[cfg(any(test, feature = "sim"))]
 use super::sim;
@@ -192,12 +193,16 @@ pub fn spawn_blocking<T: Send + 'static>(
     if sim::is_active() {
         return sim::process::spawn_blocking(work);
     }
+    // The threads of background tasks allocate little, too.
+    memory::trim_thread();
     // The runtime of this thread may have been replaced, and be about to end.
     let worker = Worker::current().map(|it| it.runtime_for_job());
     let (runtime, queued) = worker.unzip();
     runtime.unwrap_or_else(Handle::current).spawn_blocking(|| {
         drop(queued);
-        work()
+        let output = work();
+        memory::trim_thread();
+        output
     })
 }
 
