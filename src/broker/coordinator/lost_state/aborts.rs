@@ -27,7 +27,11 @@ impl MarkerWriter {
         else {
             return Ok(false);
         };
-        Box::pin(self.abort(partition, open)).await.map(|()| true)
+        let only_this =
+            TransactionVerification::EndsTransactionAt(open.txn_start_offset.unwrap_or(-1));
+        Box::pin(self.abort(partition, open, only_this))
+            .await
+            .map(|()| true)
     }
 
     /// Ensures that a marker ends no other transaction than its own. Returns false if the partition
@@ -49,11 +53,12 @@ impl MarkerWriter {
         }
     }
 
-    /// Aborts this transaction of a producer, unless it has ended meanwhile.
+    /// Aborts this transaction of a producer, if the condition still holds.
     pub(super) async fn abort(
         &self,
         partition: &Arc<Partition>,
         open: ActiveProducer,
+        condition: TransactionVerification,
     ) -> Result<(), ErrorCode> {
         let (id, epoch) = (ProducerId(open.producer_id), open.epoch);
         let marker = Marker {
@@ -65,8 +70,7 @@ impl MarkerWriter {
             may_be_repeated: false,
         };
         let start_offset = open.txn_start_offset.unwrap_or(-1);
-        let only_this = TransactionVerification::EndsTransactionAt(start_offset);
-        match self.append(partition, marker, only_this).await {
+        match self.append(partition, marker, condition).await {
             Ok(()) => warn!(
                 partition = %partition.name, producer_id = id.0, start_offset,
                 "aborted a transaction that its coordinator would never end"

@@ -14,8 +14,8 @@ use barnabas_base::LeaderEpoch;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::names::TRANSACTION_STATE_TOPIC;
 use barnabas_protocol::newer::txn_markers::{Findings, Inquiry, OpenTransaction};
-use barnabas_replica::ActiveProducer;
 use barnabas_replica::partition::Partition;
+use barnabas_replica::{ActiveProducer, TransactionVerification};
 
 const TRANSACTIONS_PER_INQUIRY: usize = 500;
 
@@ -24,6 +24,7 @@ struct Suspect {
     partition: Arc<Partition>,
     epoch: LeaderEpoch,
     producer: ActiveProducer,
+    log_end: i64,
 }
 
 impl TxnCoordinator {
@@ -43,7 +44,8 @@ impl TxnCoordinator {
                 {
                     continue;
                 }
-                ends.insert(partition.key(), log.log_end_offset());
+                let log_end = log.log_end_offset();
+                ends.insert(partition.key(), log_end);
                 // Most transactions of the present leader end before the next check.
                 let epoch = role.leader_epoch;
                 let inherited = log.end_offset_of_epoch(LeaderEpoch(epoch.0 - 1)).end_offset;
@@ -53,6 +55,7 @@ impl TxnCoordinator {
                     partition: partition.clone(),
                     epoch,
                     producer,
+                    log_end,
                 }));
             }
             for suspects in suspects.chunks(TRANSACTIONS_PER_INQUIRY) {
@@ -81,7 +84,9 @@ impl TxnCoordinator {
         let mut aborts = Vec::new();
         for (position, it) in (0..).zip(suspects) {
             if !known.contains(&position) && it.partition.check_leader(it.epoch.0).is_ok() {
-                aborts.push(self.markers().abort(&it.partition, it.producer));
+                // With version 1, records since the inquiry may be of the producer's next transaction.
+                let unchanged = TransactionVerification::EndsTransactionBelow(it.log_end);
+                aborts.push(self.markers().abort(&it.partition, it.producer, unchanged));
             }
         }
         // The next check repeats those that fail.

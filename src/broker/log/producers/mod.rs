@@ -84,6 +84,10 @@ impl Producer {
             .map_or(NO_SEQUENCE, |batch| batch.last_sequence)
     }
 
+    fn has_transaction_below(&self, end: i64) -> bool {
+        self.txn_first_offset.is_some() && self.batches.last().is_none_or(|it| it.last_offset < end)
+    }
+
     fn set_epoch(&mut self, epoch: i16) {
         if self.check_epoch != epoch {
             self.check_epoch = epoch;
@@ -146,6 +150,8 @@ pub enum TransactionVerification {
     EndsEarlierEpoch,
     /// The batch is a marker for the open transaction with this first offset, and for no other.
     EndsTransactionAt(i64),
+    /// The batch is a marker for an open transaction whose records are all below this offset.
+    EndsTransactionBelow(i64),
 }
 
 /// A transactional batch that is about to be appended.
@@ -516,7 +522,8 @@ impl Producers {
         let proven = match proof {
             TransactionVerification::NotRequired
             | TransactionVerification::EndsEarlierEpoch
-            | TransactionVerification::EndsTransactionAt(_) => true,
+            | TransactionVerification::EndsTransactionAt(_)
+            | TransactionVerification::EndsTransactionBelow(_) => true,
             TransactionVerification::Required(guard) => {
                 !header.is_transactional()
                     || self.has_open_transaction(id, epoch)
@@ -548,6 +555,11 @@ impl Producers {
             return Err(ProducerFault::StaleEpoch);
         }
         let known = self.by_id.get(&header.producer_id);
+        if let TransactionVerification::EndsTransactionBelow(end) = proof
+            && !known.is_some_and(|it| it.has_transaction_below(end))
+        {
+            return Err(ProducerFault::StaleEpoch);
+        }
         ProducerCheck { header, known }.epoch()?;
         let fenced = known.is_some_and(|one| one.coordinator_epoch > marker.coordinator_epoch);
         if fenced {

@@ -301,3 +301,20 @@ fn the_batches_of_a_former_leader_are_recognized_until_their_sequences_could_rec
     producers.apply_batch(&at(1, 20, 2 * FORMER_BATCHES_OFFSETS));
     assert!(!is_known(&producers, 9));
 }
+
+#[test]
+fn the_abort_of_an_orphan_spares_records_that_were_written_after_its_inquiry() {
+    let may_abort = |producers: &Producers, end| {
+        let condition = TransactionVerification::EndsTransactionBelow(end);
+        producers
+            .check_marker(&batch(0, -1, 1, 9), marker(false), condition)
+            .is_ok()
+    };
+    let mut producers = Producers::default();
+    producers.append(transactional(batch(0, 0, 2, 0))).unwrap();
+    assert!(may_abort(&producers, 2));
+    producers.append(transactional(batch(0, 2, 1, 2))).unwrap();
+    assert!(!may_abort(&producers, 2));
+    end(&mut producers, batch(0, 0, 1, 3), true);
+    assert!(!may_abort(&producers, 4));
+}
