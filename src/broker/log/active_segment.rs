@@ -13,6 +13,8 @@ pub(super) struct ActiveSegmentState {
     pub(super) jitter_ms: i64,
     /// Whether anything was appended since the last check for idle files.
     pub(super) had_appends: bool,
+    /// Whether the log synced every record at the last append. Reading its options takes a lock.
+    pub(super) syncs_before_roll: bool,
     /// The base offset of a new segment that could not be started completely. Some of its files may
     /// exist, and a restart would end the active segment at this offset. So the roll must be
     /// completed or undone before the next append.
@@ -32,6 +34,7 @@ impl ActiveSegmentState {
             created_ms: now_ms,
             jitter_ms: jitter.min(config.segment_ms),
             had_appends: true,
+            syncs_before_roll: config.syncs_every_record(),
             unfinished_roll_offset: None,
         }
     }

@@ -89,7 +89,7 @@ impl Log {
             && (self.config().flush_messages != i64::MAX || self.config().syncs_transactions);
         self.epoch_file.is_outdated
             || is_flush_near
-            || (self.has_unstored_epochs() && self.is_roll_near(now_ms()))
+            || (self.has_unstored_epochs() && self.is_roll_near(now_ms(), i64::MAX))
     }
 
     pub(super) fn store_epochs_if_due(&mut self, now_ms: i64) -> Result<(), Fault> {
@@ -99,12 +99,12 @@ impl Log {
         }
     }
 
-    fn is_roll_near(&mut self, now_ms: i64) -> bool {
+    pub(super) fn is_roll_near(&mut self, now_ms: i64, lead_max_ms: i64) -> bool {
         let (config, segment) = (self.config(), Arc::clone(self.active_segment()));
         let room = config.segment_bytes.saturating_sub(segment.size());
         let entries = segment.offset_index.free_entries();
         // The timestamps of producers may be ahead of the clock.
-        let ahead_ms = now_ms.saturating_add(config.segment_ms / 2);
+        let ahead_ms = now_ms.saturating_add(lead_max_ms.min(config.segment_ms / 2));
         room <= NEARLY_FULL_BYTES.min(config.segment_bytes / 2)
             || entries.min(segment.time_index.free_entries()) <= NEARLY_FULL_ENTRIES
             || self

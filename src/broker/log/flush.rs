@@ -4,6 +4,7 @@
 //! Only a successful flush raises the recovery point, and never above a truncation that happened
 //! meanwhile. A flush can also create a resume point for a later recovery.
 
+use std::io;
 use std::sync::Arc;
 
 use super::fault::{Fault, WithPath, ignore_missing};
@@ -33,8 +34,24 @@ impl Log {
             .begin(active, self.log_end_offset(), &self.dir, &self.cache)
     }
 
+    pub(super) fn has_unsynced_records(&self) -> bool {
+        self.flush.recovery_point() < self.log_end_offset()
+    }
+
+    /// Syncs the records and the name of the active segment. That does not raise the recovery point,
+    /// because a running flush may have received the error of these records.
+    pub(super) fn sync_active_segment(&mut self) -> Result<(), Fault> {
+        let synced = self.begin_flush()?.without_closed_segments().sync();
+        synced.inspect_err(|it| {
+            self.flush.has_lost_writes |= !it.is_transient() && !it.is_not_found()
+        })
+    }
+
     /// Finishes a successful flush: raises the recovery point.
     pub fn finish_flush(&mut self, flush: &Flush) -> Result<(), Fault> {
+        if self.flush.has_lost_writes {
+            return Err(io::Error::other("an earlier sync has failed")).with_path(&self.dir);
+        }
         self.complete_epoch_file()?;
         if self.is_flush_valid(flush) {
             Invariant::RecoveryPointInLog

@@ -54,6 +54,8 @@ pub(super) struct FlushState {
     /// The position in the active segment up to which it is durable.
     durable_position: LogPosition,
     pub(super) resume_points: ResumePoints,
+    /// Whether a sync outside of a flush has failed. The kernel reports that to only one caller.
+    pub(super) has_lost_writes: bool,
 }
 
 #[derive(Debug)]
@@ -102,6 +104,12 @@ impl Flush {
             Some(dir) => disk.sync_dir(dir).with_path(dir),
             None => Ok(()),
         }
+    }
+
+    pub(super) fn without_closed_segments(mut self) -> Self {
+        self.closed_segments.clear();
+        self.snapshots.clear();
+        self
     }
 
     /// Also syncs the indexes of the active segment, so that a recovery can start at the log end.

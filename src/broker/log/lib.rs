@@ -98,5 +98,7 @@ mod epoch_file_test;
 mod log_test;
 #[cfg(test)]
 mod remote_part_test;
+#[cfg(test)]
+mod roll_test;
 #[cfg(any(test, feature = "sim"))]
 pub mod testkit;

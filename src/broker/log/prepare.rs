@@ -48,8 +48,13 @@ impl Log {
 
     /// Whether an append in the latest leader epoch needs no sync, even if it starts a segment. The
     /// clock is seldom read.
-    pub fn appends_without_sync(&mut self, now_ms: impl FnOnce() -> i64) -> bool {
-        self.is_dir_durable() && !self.is_epoch_file_due(now_ms)
+    pub fn appends_without_sync(&mut self, now_ms: impl Fn() -> i64) -> bool {
+        /// An append follows this check at once, but the clock of its producer may be ahead.
+        const LEAD_MS: i64 = 1000;
+        let syncs_in_roll = self.active_state.syncs_before_roll
+            && self.has_unsynced_records()
+            && self.is_roll_near(now_ms(), LEAD_MS);
+        !syncs_in_roll && self.is_dir_durable() && !self.is_epoch_file_due(now_ms)
     }
 
     pub(super) fn is_dir_durable(&self) -> bool {

@@ -33,6 +33,7 @@ impl Log {
         config: &LogConfig,
         now_ms: i64,
     ) -> Result<bool, Fault> {
+        self.active_state.syncs_before_roll = config.syncs_every_record();
         let segment = Arc::clone(self.active_segment());
         let size = segment.size();
         let incoming = bytes_before + header.size() as u64;
@@ -142,8 +143,8 @@ impl Log {
         if fate == OldSegment::Stays {
             self.complete_epoch_file()?;
             // A replica that stays eligible after a power loss must have no gap (see `gaps`).
-            if config.syncs_every_record() && self.flush.recovery_point() < self.log_end_offset() {
-                self.begin_flush()?.sync()?;
+            if config.syncs_every_record() && self.has_unsynced_records() {
+                self.sync_active_segment()?;
             }
         }
         let new = Segment::open(

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 
 use super::config::duration_from_ms;
 use super::leadership::Leadership;
-use super::partition::{Durability, Partition};
+use super::partition::Partition;
 use crate::background_work::RETRY_DELAY;
 use crate::fault::PartitionFault;
 use barnabas_log::config::LogConfig;
@@ -23,15 +23,6 @@ use barnabas_os::tasks::Tasks;
 
 /// Maximum number of flushed bytes that a recovery has to scan again, by their batch headers.
 const UNCHECKPOINTED_BYTES_MAX: u64 = 4 << 20;
-
-impl Durability {
-    /// Lets no later flush succeed if this may be the fault of a sync.
-    pub(super) fn record_fault(&self, fault: &Fault) {
-        if !fault.is_transient() && !fault.is_corruption() {
-            self.has_failed.store(true, Ordering::Release);
-        }
-    }
-}
 
 impl Partition {
     /// Schedules the flush that `flush.messages` or `flush.ms` requires after an append.
@@ -224,7 +215,9 @@ impl Partition {
                 Ok(())
             }
             Err(fault) => {
-                self.durability.record_fault(&fault);
+                if !fault.is_transient() && !fault.is_corruption() {
+                    self.durability.has_failed.store(true, Ordering::Release);
+                }
                 Err(fault)
             }
         });

@@ -569,10 +569,6 @@ impl Partition {
 
     /// Reports a failed write and returns the fault for the caller.
     pub(crate) fn write_failed(&self, fault: Fault) -> PartitionFault {
-        // Such a log also syncs in an append, before it begins a segment.
-        if self.reader.config().syncs_every_record() && !fault.is_not_found() {
-            self.durability.record_fault(&fault);
-        }
         self.report_fault(&fault);
         if fault.is_disk_full() {
             let (node, state) = (self.local_node, self.leader_and_isr());

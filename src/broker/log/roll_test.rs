@@ -1,0 +1,78 @@
+//! What a new segment means for a power loss.
+
+use super::config::LogConfig;
+use super::log::Log;
+use super::testkit::*;
+use barnabas_os::random::TestRng;
+use barnabas_os::sim_disk::{self, Failure};
+use barnabas_os::testkit::TempDir;
+
+/// A log that syncs every record. Its segment is nearly full, and not synced yet.
+fn syncing_log(dir: &TempDir) -> Log {
+    let config = LogConfig {
+        flush_messages: 1,
+        segment_bytes: 2000,
+        segment_ms: i64::MAX,
+        segment_index_bytes: 1200,
+        ..LogConfig::default()
+    };
+    let mut log = open_crashed(dir.path(), config);
+    append(&mut log, &batch(1, 10));
+    assert!(log.appends_without_sync(|| NOW));
+    append(&mut log, &batch(1, 1500));
+    log
+}
+
+#[test]
+fn no_power_loss_leaves_a_gap_in_a_log_that_syncs() {
+    let dir = TempDir::new();
+    let mut log = syncing_log(&dir);
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    for _ in 0..5 {
+        assert!(append(&mut log, &batch(1, 1500)).rolled);
+    }
+    let operations = sim_disk::stop_recording();
+    for seed in 0..20 {
+        let (mut random, after) = (TestRng(seed), TempDir::new());
+        let crashed = operations.crash_before(operations.len(), &mut |it| random.next_below(it));
+        crashed.restore(dir.path(), after.path()).unwrap();
+        let log = open_crashed(after.path(), log.config()).reader();
+        assert_eq!(log.unverified_gap(), None, "seed {seed}");
+        assert!(log.log_end_offset() >= 6, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_roll_does_not_sync_earlier_segments_again() {
+    let dir = TempDir::new();
+    let mut log = syncing_log(&dir);
+    let operations = [(); 5].map(|()| {
+        sim_disk::start_recording();
+        append(&mut log, &batch(1, 1500));
+        sim_disk::stop_recording().len()
+    });
+    assert_eq!(operations[4], operations[2]);
+}
+
+#[test]
+fn an_append_that_may_sync_for_a_roll_says_so() {
+    let dir = TempDir::new();
+    let mut log = syncing_log(&dir);
+    assert!(!log.appends_without_sync(|| NOW));
+    log.flush_now().unwrap();
+    assert!(log.appends_without_sync(|| NOW));
+}
+
+#[test]
+fn a_running_flush_fails_if_a_roll_has_received_its_error() {
+    let dir = TempDir::new();
+    let mut log = syncing_log(&dir);
+    let flush = log.begin_flush().unwrap();
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    sim_disk::fail_after(0, Failure::Broken);
+    log.roll(2, NOW).unwrap_err();
+    sim_disk::stop_recording();
+    flush.sync().unwrap();
+    log.finish_flush(&flush).unwrap_err();
+    assert_eq!(log.recovery_point(), 0);
+}
