@@ -1,12 +1,14 @@
 //! Unverified gaps: offsets above the recovery point that are missing between two segments.
 //!
-//! Either compaction has removed them, or a power loss has cut the first segment between two batches.
-//! Recovery cannot tell which, so it keeps all segments, and the next role of the replica decides. A
-//! follower truncates its log at the gap, because it never fetches what is missing before its log end.
-//! A leader accepts the gap, because the later segments may be the only copy of their records. So
-//! does an eligible replica, which has synced each segment before it began the next.
+//! A power loss has then cut the first segment between two batches, so an election counts the log only up
+//! to the gap. Compaction leaves such a gap only if its checkpoint is lost, or under Kafka or an earlier release.
 //!
-//! Until then the recovery point and compaction stay below the gap, so that the next start finds it.
+//! Recovery keeps all segments, and the next role of the replica decides. A follower truncates its log
+//! at the gap, because it never fetches what is missing before its log end. A leader accepts the gap,
+//! because the later segments may be the only copy of their records. So does an eligible replica, which
+//! has synced each segment before it began the next.
+//!
+//! Until then the recovery point, compaction and retention stay below the gap, so that the next start finds it.
 
 use super::fault::Fault;
 use super::log::Log;

@@ -448,7 +448,7 @@ impl Log {
         self.active_state.had_appends = true;
         let rolled = self.should_roll(header, 0, &config, now_ms)?;
         if rolled {
-            self.roll(header.base_offset, now_ms)?;
+            self.roll(self.base_offset_for(header), now_ms)?;
         }
         let segment = Arc::clone(self.active_segment());
         let completed =

@@ -511,7 +511,7 @@ fn after_a_clean_shutdown_nothing_is_recovered() {
         append(&mut log, &batch(2, 100));
     }
     log.close().unwrap();
-    log.remove_obsolete_resume_points(161).unwrap();
+    log.finish_checkpoint(161).unwrap();
     let closed = files_of(dir.path());
     drop(log);
     open_crashed(dir.path(), small_segments()).close().unwrap();

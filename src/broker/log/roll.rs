@@ -121,6 +121,17 @@ impl Log {
         Ok(is_aged)
     }
 
+    /// Where a segment for this batch begins. Offsets that the leader has compacted away belong inside
+    /// it, since a gap between two segments looks like a power loss (see `gaps`).
+    pub(super) fn base_offset_for(&self, header: &BatchHeader) -> i64 {
+        let end = self.log_end_offset();
+        if header.last_offset() - end > i64::from(i32::MAX) || self.active_segment().size() == 0 {
+            header.base_offset
+        } else {
+            end
+        }
+    }
+
     pub fn roll(&mut self, base_offset: i64, now_ms: i64) -> Result<(), Fault> {
         self.roll_with(base_offset, now_ms, OldSegment::Stays)
     }

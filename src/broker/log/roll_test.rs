@@ -76,3 +76,21 @@ fn a_running_flush_fails_if_a_roll_has_received_its_error() {
     log.finish_flush(&flush).unwrap_err();
     assert_eq!(log.recovery_point(), 0);
 }
+
+#[test]
+fn a_copy_of_a_compacted_log_has_no_gap_between_its_segments() {
+    let dirs = [TempDir::new(), TempDir::new()];
+    let [mut leader, mut follower] = dirs
+        .each_ref()
+        .map(|it| open_crashed(it.path(), small_segments()));
+    for _ in 0..5 {
+        append(&mut leader, &batch(1, 1500));
+    }
+    for batch in read_batches(&leader.reader()).into_values().step_by(2) {
+        follower.append_as_follower(&batch.into(), NOW).unwrap();
+    }
+    drop(follower);
+    let log = open_crashed(dirs[1].path(), small_segments()).reader();
+    assert_eq!(log.unverified_gap(), None);
+    assert_eq!(Vec::from_iter(read_batches(&log).into_keys()), [0, 2, 4]);
+}

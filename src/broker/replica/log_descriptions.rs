@@ -19,8 +19,9 @@ impl ReplicaManager {
         };
         if let Some(partition) = self.partition(topic, index).filter(|it| !it.is_offline()) {
             let log = partition.reader();
-            // Without compaction, only a power loss leaves a gap.
-            let gap = log.unverified_gap().filter(|_| !log.config().compact);
+            // If a log syncs every record, only compaction leaves a gap in it.
+            let is_whole = log.config().compact && log.config().syncs_every_record();
+            let gap = log.unverified_gap().filter(|_| !is_whole);
             let (start, end) = (
                 log.log_start_offset(),
                 gap.unwrap_or_else(|| log.log_end_offset()),

@@ -1,6 +1,7 @@
 //! Writes that never reach the disk, although later ones do. Apache Kafka does not look for such holes.
 
 use std::fs;
+use std::path::PathBuf;
 
 use kafka_protocol::records::Record;
 use protocol_tests::cluster::{Cluster, QUICK_FAILOVER};
@@ -88,10 +89,9 @@ fn the_only_remaining_replica_keeps_its_segments_behind_a_gap() {
     assert_eq!(readable_offsets(cluster.connect(1)), [0, 2, 3]);
 }
 
-#[test]
-fn a_gap_of_compaction_costs_no_records_if_the_leader_stays_away() {
-    skip_unless_barnabas!();
-    let mut cluster = Cluster::start_three_brokers(&[
+/// Broker 1 leads a compacted partition with records of these keys.
+fn cluster_with_keys(keys: [&'static str; 5], lag_ms: &str) -> Cluster {
+    let cluster = Cluster::start_three_brokers(&[
         ("log.flush.offset.checkpoint.interval.ms", "600000"),
         ("broker.session.timeout.ms", "5000"),
         ("log.cleaner.backoff.ms", "50"),
@@ -101,20 +101,85 @@ fn a_gap_of_compaction_costs_no_records_if_the_leader_stays_away() {
         ("unclean.leader.election.enable", "true"),
         ("cleanup.policy", "compact"),
         ("min.cleanable.dirty.ratio", "0"),
+        ("min.compaction.lag.ms", lag_ms),
         ("segment.bytes", "1048576"),
     ];
     cluster.create_topic_on("t", &[&[1, 2]], &options);
-    for key in ["a", "b", "b", "c", "d"] {
+    for key in keys {
         let batch = encode_batch(&[Record {
             key: Some(key.into()),
             ..record(0, &VALUE)
         }]);
         assert_eq!(cluster.connect(1).try_produce_batch("t", batch).0, 0);
     }
-    let dir = cluster.node(2).log_dir();
-    cluster.wait_until("the first segment has one record", || {
-        fs::metadata(dir.join(format!("t-0/{:020}.log", 0))).is_ok_and(|it| it.len() < 500_000)
+    cluster
+}
+
+fn cluster_after_a_compaction() -> Cluster {
+    let cluster = cluster_with_keys(["a", "b", "b", "c", "d"], "0");
+    for id in [1, 2] {
+        cluster.wait_until("the first segment has one record", || {
+            fs::metadata(segment(&cluster, id, 0)).is_ok_and(|it| it.len() < 500_000)
+        });
+    }
+    cluster
+}
+
+fn segment(cluster: &Cluster, id: i32, base: i64) -> PathBuf {
+    cluster
+        .node(id)
+        .log_dir()
+        .join(format!("t-0/{base:020}.log"))
+}
+
+/// Crashes both replicas, and cuts one segment of a broker in half. Returns what the next leader serves.
+fn offsets_after_loss(mut cluster: Cluster, id: i32, base: i64) -> Vec<i64> {
+    cluster.freeze(1);
+    cluster.kill(2);
+    cluster.kill(1);
+    let bytes = fs::read(segment(&cluster, id, base)).unwrap();
+    fs::write(segment(&cluster, id, base), &bytes[..bytes.len() / 2]).unwrap();
+    let checkpoint = cluster
+        .node(id)
+        .log_dir()
+        .join("recovery-point-offset-checkpoint");
+    fs::write(checkpoint, format!("0\n1\nt 0 {base}\n")).unwrap();
+    cluster.wait_for_partitions("t", |states| states[0].leader == -1);
+    cluster.restart(1);
+    cluster.restart(2);
+    cluster.wait_until_in_sync("t");
+    let leader = cluster.leader("t", 0);
+    cluster.wait_until("all is committed", || {
+        cluster
+            .replica(leader, "t")
+            .is_some_and(|it| it.high_watermark == it.log_end_offset)
     });
+    readable_offsets(cluster.connect(leader))
+}
+
+#[test]
+fn a_compacted_log_with_a_hole_loses_the_election() {
+    skip_unless_barnabas!();
+    for id in [1, 2] {
+        let cluster = cluster_with_keys(["a", "b", "c", "d", "e"], "600000");
+        assert_eq!(offsets_after_loss(cluster, id, 0), [0, 1, 2, 3, 4]);
+    }
+}
+
+#[test]
+fn a_gap_of_compaction_does_not_count_in_an_election() {
+    skip_unless_barnabas!();
+    assert_eq!(
+        offsets_after_loss(cluster_after_a_compaction(), 2, 4),
+        [0, 2, 3, 4]
+    );
+}
+
+#[test]
+fn a_gap_of_compaction_costs_no_records_if_the_leader_stays_away() {
+    skip_unless_barnabas!();
+    let mut cluster = cluster_after_a_compaction();
+    let dir = cluster.node(2).log_dir();
     cluster.freeze(1);
     cluster.kill(2);
     fs::write(dir.join("recovery-point-offset-checkpoint"), "0\n0\n").unwrap();

@@ -215,7 +215,7 @@ fn write_points(dir: &Arc<LogDir>, logs: &[(TopicPartition, LogHandle)]) -> Resu
     let points: Vec<_> = logs.iter().map(point).collect();
     dir.write_checkpoint(RECOVERY_POINTS, &points, |kept| kept.recovery_point)?;
     for ((_, handle), (_, point)) in logs.iter().zip(&points) {
-        handle.log.lock().remove_obsolete_resume_points(*point)?;
+        handle.log.lock().finish_checkpoint(*point)?;
     }
     Ok(())
 }

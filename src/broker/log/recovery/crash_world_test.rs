@@ -390,7 +390,7 @@ impl CrashSimulation {
         self.expected.durable = self.expected.durable.min(point);
         let stored = self.add_deleted(truncated)
             && self.write_checkpoint(RECOVERY_POINTS, point)
-            && self.log.lock().remove_obsolete_resume_points(point).is_ok();
+            && self.log.lock().finish_checkpoint(point).is_ok();
         // Nothing may be appended before.
         self.is_unusable = !stored;
         stored
@@ -425,7 +425,7 @@ impl CrashSimulation {
         let mut log = self.log.lock();
         let (point, start) = (log.recovery_point(), log.log_start_offset());
         self.write_checkpoint(RECOVERY_POINTS, point)
-            && log.remove_obsolete_resume_points(point).is_ok()
+            && log.finish_checkpoint(point).is_ok()
             && self.write_checkpoint(LOG_STARTS, start)
     }
 

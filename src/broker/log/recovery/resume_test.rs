@@ -224,18 +224,18 @@ fn only_the_newest_resume_point_of_the_active_segment_is_kept() {
         store_resume_point(&mut log);
         assert!(!log.is_resume_point_due(1));
         let at = log.recovery_point();
-        log.remove_obsolete_resume_points(at).unwrap();
+        log.finish_checkpoint(at).unwrap();
         assert_eq!(snapshots(dir.path()), [format!("{at:020}.snapshot")]);
     }
     append_history(&mut log, 9);
     let end = log.log_end_offset();
     log.roll(end, NOW).unwrap();
     append(&mut log, &batch(1, 10));
-    log.remove_obsolete_resume_points(end).unwrap();
+    log.finish_checkpoint(end).unwrap();
     let count = snapshots(dir.path()).len();
     assert_eq!(count, 2, "until the new segment is durable");
     log.flush_now().unwrap();
-    log.remove_obsolete_resume_points(end + 1).unwrap();
+    log.finish_checkpoint(end + 1).unwrap();
     assert_eq!(snapshots(dir.path()), [format!("{end:020}.snapshot")]);
     // A clean shutdown also leaves a resume point.
     log.close().unwrap();
@@ -246,7 +246,7 @@ fn only_the_newest_resume_point_of_the_active_segment_is_kept() {
     let (mut log, read) = open_killed(dir.path(), end);
     assert_eq!(read, batch(1, 10).len() as u64);
     store_resume_point(&mut log);
-    log.remove_obsolete_resume_points(end + 1).unwrap();
+    log.finish_checkpoint(end + 1).unwrap();
     let last = format!("{:020}.snapshot", end + 1);
     assert_eq!(snapshots(dir.path()).pop(), Some(last));
     assert_eq!(snapshots(dir.path()).len(), 2);
@@ -263,7 +263,7 @@ fn truncation_removes_the_resume_points_above_it() {
     late.sync().unwrap();
     store_resume_point(&mut log);
     let end = log.recovery_point();
-    log.remove_obsolete_resume_points(end).unwrap();
+    log.finish_checkpoint(end).unwrap();
     assert_eq!(snapshots(dir.path()).len(), 1);
     log.truncate_to(middle, NOW).unwrap().remove().unwrap();
     assert_eq!(snapshots(dir.path()), [""; 0]);

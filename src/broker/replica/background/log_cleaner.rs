@@ -312,6 +312,13 @@ impl ReplicaManager {
         let is_interrupted = || partition.compaction.generation() != candidate.generation;
         let started = clock::now();
         debug!(partition = %partition.name, ?part, "a log is being compacted");
+        // A start takes a gap above the checkpoint for a power loss.
+        if !partition.with_log(|log| log.is_checkpointed_to(part.first_uncleanable))
+            && partition.flush_now().is_ok()
+        {
+            // A full disk needs the compaction all the more, and the next checkpoint reports other faults.
+            let _ = self.dirs.checkpoint_log_dir(&partition.dir());
+        }
         let mut progress = CleaningProgress::new(started);
         let cleaned = cleaner::clean_log(CleaningJob {
             log: &partition.log,

@@ -27,6 +27,10 @@ impl Partition {
                 return None;
             }
             let (now_ms, ages) = (clock::wall_ms(), RecordAges::of(&self.name, self.reader()));
+            // The log counts as ending at its gap, so its start must stay below that.
+            if self.reader().unverified_gap().is_some() {
+                return Some(now_ms);
+            }
             let verified = match self.reader().verify_segment_ages(now_ms, &ages) {
                 // If the segment was deleted or is corrupt, the largest timestamp in its index
                 // counts.
