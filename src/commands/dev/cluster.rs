@@ -321,11 +321,9 @@ impl Cluster {
         if let Some(store) = &mut *self.store.lock().await {
             let metadata = self.controller().and_then(|it| it.metadata()).ok();
             store.is_used |= metadata.is_none_or(|it| {
-                it.borrow()
-                    .image
-                    .topics
-                    .topic_id(REMOTE_LOG_METADATA_TOPIC)
-                    .is_some()
+                let image = &it.borrow().image;
+                let mut names = image.topics.iter().map(|it| &*it.name);
+                names.any(|it| it == REMOTE_LOG_METADATA_TOPIC || image.is_tiered(it))
             });
             for config in self.configs.values().filter(|it| it.roles.broker) {
                 store.add_broker(config).await;

@@ -1,6 +1,8 @@
 //! Deletes the remote segments of a cluster whose data is given up, which no node would do later.
 
 use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -8,6 +10,7 @@ use serde_json::Value;
 use super::data_dir::DataDir;
 use barnabas_config::BrokerConfig;
 use barnabas_config::remote_store::StoreLocation;
+use barnabas_os::disk::{Disk, File, OpenMode};
 use barnabas_os::{clock, tasks};
 use barnabas_tiered_storage::fault::Fault;
 use barnabas_tiered_storage::objects::{MANIFEST, MANIFEST_BYTES_MAX, Objects};
@@ -22,6 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 const SHARED: &str = "a copy of this data, or its original, may need the remote store. If none does, run \
     `barnabas tiered take-over`; otherwise set remote.log.storage.read.only=true, or use another store";
+const MOVED: &str = "its directory was moved or unmounted; put it back, or delete it";
 
 /// Why the next cluster could not use a store.
 #[derive(Debug, thiserror::Error)]
@@ -42,6 +46,9 @@ pub(super) struct Store {
     /// The places of the brokers that this process has run since the store was last released. They
     /// show which marks are from this data, and not from a copy of it or from its original.
     places: Vec<Place>,
+    /// The directory with the owner of a local store. It tells a moved store, which may return with
+    /// marks that lock the next cluster out, from one that a test has emptied.
+    owner_dir: Option<Arc<File>>,
     /// Whether the cluster may have had a tiered topic in that time.
     pub(super) is_used: bool,
 }
@@ -54,6 +61,7 @@ impl Store {
             cluster_id: data.cluster_id(),
             has_random_id: data.has_random_id(),
             places: Vec::new(),
+            owner_dir: None,
             is_used: false,
         })
     }
@@ -63,6 +71,15 @@ impl Store {
         if let Some(directory) = config.metadata_dir() {
             let find = move || Place::find(directory.as_ref(), "").ok();
             (self.places).extend(tasks::spawn_blocking(find).await.ok().flatten());
+        }
+        if let (StoreLocation::Directory(root), None) = (&self.location, &self.owner_dir) {
+            let owner = Path::new(root).join(OWNER_KEY);
+            let open = move || {
+                Disk.open(owner.parent()?, OpenMode::Read)
+                    .ok()
+                    .map(Arc::new)
+            };
+            self.owner_dir = tasks::spawn_blocking(open).await.ok().flatten();
         }
     }
 
@@ -83,7 +100,7 @@ impl Store {
     /// Lets the next cluster use the store. All nodes must have ended. It can be repeated after a failure.
     pub(super) async fn release(&mut self) -> Result<(), StoreFault> {
         self.ask(self.release_if_own()).await?;
-        (self.places, self.is_used) = (Vec::new(), false);
+        (self.places, self.owner_dir, self.is_used) = (Vec::new(), None, false);
         Ok(())
     }
 
@@ -124,7 +141,14 @@ impl Store {
     /// Returns `None` unless the store has an owner with the id of this cluster.
     async fn open(&self) -> Result<Option<(Objects, Owner)>, String> {
         let (location, config) = (self.location.clone(), self.config.clone());
-        let opened = tasks::spawn_blocking(move || store::open(&location, &config)).await;
+        let owner_dir = self.owner_dir.clone();
+        let open = move || {
+            if owner_dir.is_some_and(|it| is_moved(&it, &location)) {
+                return Err(MOVED.to_owned());
+            }
+            store::open(&location, &config)
+        };
+        let opened = tasks::spawn_blocking(open).await;
         let objects = Objects(opened.map_err(|_| "opening it has crashed")??);
         let owner = Owner::read(&objects).await.map_err(|it| it.to_string())?;
         Ok(owner
@@ -132,11 +156,12 @@ impl Store {
             .map(|it| (objects, it)))
     }
 
-    /// Returns false for a store that a cluster with a given id has never written to.
+    /// Returns false for a store that a cluster with a given id has never written to, if the next one can do without a take-over.
     fn is_own(&self, owner: &Owner) -> Result<bool, &'static str> {
         let is_named = self.places.iter().any(|it| owner.places.has_files_of(*it));
         let is_free = owner.usage == Usage::Unused && owner.places == Places::default();
-        if !is_named && !self.has_random_id {
+        let is_locked_out = self.is_used && owner.usage != Usage::Unused;
+        if !is_named && !self.has_random_id && !is_locked_out {
             Ok(false)
         } else if owner.places.other.is_none() && (is_named || is_free) {
             Ok(true)
@@ -144,6 +169,14 @@ impl Store {
             Err(SHARED)
         }
     }
+}
+
+fn is_moved(owner_dir: &File, location: &StoreLocation) -> bool {
+    let StoreLocation::Directory(root) = location else {
+        return false;
+    };
+    let owner = Path::new(root).join(OWNER_KEY);
+    !Disk.exists(&owner) && owner.file_name().is_some_and(|it| owner_dir.has_entry(it))
 }
 
 async fn delete_objects(objects: &Objects, cluster_id: &str) -> Result<(), String> {

@@ -423,6 +423,11 @@ impl Disk {
 }
 
 impl File {
+    /// Whether this directory has an entry, wherever it was moved since it was opened.
+    pub fn has_entry(&self, name: &std::ffi::OsStr) -> bool {
+        nix::sys::stat::fstatat(self, name, nix::fcntl::AtFlags::empty()).is_ok()
+    }
+
     /// Reads until `buffer` is full or the file ends; returns the number of bytes read.
     pub fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         if !may_block() {

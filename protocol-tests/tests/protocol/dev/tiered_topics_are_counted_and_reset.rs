@@ -61,6 +61,20 @@ impl Place {
         place
     }
 
+    fn take_over(&self, dev: &DevCluster) {
+        let (option, address) = (self.store_option(), format!("127.0.0.1:{}", dev.port(1)));
+        let arguments = [
+            "take-over",
+            "--execute",
+            "--override",
+            &option,
+            "--bootstrap-server",
+            &address,
+        ];
+        let output = run_built_in_tool("tiered", &arguments, b"");
+        assert!(output.stdout.contains("This cluster owns"), "{output:?}");
+    }
+
     fn command(&self) -> Command {
         let mut command = DevCluster::command(1);
         command.args(["--override", &self.store_option()]);
@@ -185,6 +199,46 @@ fn a_reset_changes_nothing_while_the_store_fails() {
 }
 
 #[test]
+fn a_moved_store_prevents_a_reset_and_a_deleted_one_does_not() {
+    skip_unless_barnabas!();
+    let place = Place::new();
+    let (dev, away) = (place.start(&[]), place.0.path().join("away"));
+    write_remote_records(&dev);
+    dev.post("/nodes/1/stop", "{}");
+    fs::rename(place.store(), &away).unwrap();
+    dev.call("POST", "/reset", "{}")
+        .expect_error(500, "storage_error");
+    fs::rename(&away, place.store()).unwrap();
+    dev.post("/reset", "{}");
+    write_remote_records(&dev);
+
+    dev.post("/nodes/1/stop", "{}");
+    fs::remove_dir_all(place.store()).unwrap();
+    dev.post("/reset", "{}");
+    write_remote_records(&dev);
+}
+
+#[test]
+fn a_cluster_with_a_given_id_is_not_reset_while_it_is_behind_its_store() {
+    skip_unless_barnabas!();
+    let (place, id) = (Place::new(), [("CLUSTER_ID", "q1Sh-9_ISia_zwGINzRvyQ")]);
+    let mut with_data = place.command();
+    with_data
+        .envs(id)
+        .arg("--data-dir")
+        .arg(place.0.path().join("data"));
+    let first = DevCluster::start_command(&mut with_data);
+    write_remote_records(&first);
+    assert!(first.end_with(Signal::SIGTERM).success());
+
+    let dev = place.start(&id);
+    expect_refused_reset(&dev);
+    place.take_over(&dev);
+    dev.post("/reset", "{}");
+    write_remote_records(&dev);
+}
+
+#[test]
 fn a_cluster_without_tiered_topics_is_reset_while_the_store_fails() {
     skip_unless_barnabas!();
     let place = Place::new();
@@ -202,17 +256,7 @@ fn copied_data_is_reset_only_after_a_take_over() {
     write_remote_records(&copy);
     expect_refused_reset(&copy);
     assert_eq!(segment_objects_below(&place.store()).len(), 6);
-    let (option, address) = (place.store_option(), format!("127.0.0.1:{}", copy.port(1)));
-    let arguments = [
-        "take-over",
-        "--execute",
-        "--override",
-        &option,
-        "--bootstrap-server",
-        &address,
-    ];
-    let output = run_built_in_tool("tiered", &arguments, b"");
-    assert!(output.stdout.contains("This cluster owns"), "{output:?}");
+    place.take_over(&copy);
     copy.post("/reset", "{}");
     assert_eq!(segment_objects_below(&place.store()).len(), 0);
     write_remote_records(&copy);
