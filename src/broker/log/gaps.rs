@@ -1,7 +1,7 @@
 //! Unverified gaps: offsets above the recovery point that are missing between two segments.
 //!
 //! A power loss has then cut the first segment between two batches, so an election counts the log only up
-//! to the gap. Compaction leaves such a gap only if its checkpoint is lost, or under Kafka or an earlier release.
+//! to the gap. Those of compaction lie below the recovery point or the checkpoint of the cleaner.
 //!
 //! Recovery keeps all segments, and the next role of the replica decides. A follower truncates its log
 //! at the gap, because it never fetches what is missing before its log end. A leader accepts the gap,

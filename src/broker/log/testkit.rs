@@ -82,6 +82,7 @@ pub(crate) fn opening(dir: &Path, config: LogConfig) -> LogOpenOptions {
         config: Arc::new(config),
         had_clean_shutdown: false,
         recovery_point: 0,
+        cleaned_offset: 0,
         log_start_offset: 0,
         now_ms: NOW,
     }

@@ -19,12 +19,9 @@ impl ReplicaManager {
         };
         if let Some(partition) = self.partition(topic, index).filter(|it| !it.is_offline()) {
             let log = partition.reader();
-            // If a log syncs every record, only compaction leaves a gap in it.
-            let is_whole = log.config().compact && log.config().syncs_every_record();
-            let gap = log.unverified_gap().filter(|_| !is_whole);
             let (start, end) = (
                 log.log_start_offset(),
-                gap.unwrap_or_else(|| log.log_end_offset()),
+                log.unverified_gap().unwrap_or_else(|| log.log_end_offset()),
             );
             let mut epochs = log.epochs().entries();
             epochs.retain(|(_, offset)| *offset < end);

@@ -10,6 +10,8 @@ use protocol_tests::topics::create_topic;
 use protocol_tests::wire::{Connection, encode_batch, produce, record};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
+const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
+const CLEANER_OFFSETS: &str = "cleaner-offset-checkpoint";
 /// Two such values fill a segment of 1 MiB.
 static VALUE: [u8; 400_000] = [b'v'; 400_000];
 
@@ -118,8 +120,9 @@ fn cluster_with_keys(keys: [&'static str; 5], lag_ms: &str) -> Cluster {
 fn cluster_after_a_compaction() -> Cluster {
     let cluster = cluster_with_keys(["a", "b", "b", "c", "d"], "0");
     for id in [1, 2] {
-        cluster.wait_until("the first segment has one record", || {
-            fs::metadata(segment(&cluster, id, 0)).is_ok_and(|it| it.len() < 500_000)
+        let checkpoint = cluster.node(id).log_dir().join(CLEANER_OFFSETS);
+        cluster.wait_until("the closed segments are compacted", || {
+            fs::read_to_string(&checkpoint).is_ok_and(|it| it.contains("t 0 4"))
         });
     }
     cluster
@@ -139,10 +142,7 @@ fn offsets_after_loss(mut cluster: Cluster, id: i32, base: i64) -> Vec<i64> {
     cluster.kill(1);
     let bytes = fs::read(segment(&cluster, id, base)).unwrap();
     fs::write(segment(&cluster, id, base), &bytes[..bytes.len() / 2]).unwrap();
-    let checkpoint = cluster
-        .node(id)
-        .log_dir()
-        .join("recovery-point-offset-checkpoint");
+    let checkpoint = cluster.node(id).log_dir().join(RECOVERY_POINTS);
     fs::write(checkpoint, format!("0\n1\nt 0 {base}\n")).unwrap();
     cluster.wait_for_partitions("t", |states| states[0].leader == -1);
     cluster.restart(1);
@@ -169,10 +169,11 @@ fn a_compacted_log_with_a_hole_loses_the_election() {
 #[test]
 fn a_gap_of_compaction_does_not_count_in_an_election() {
     skip_unless_barnabas!();
-    assert_eq!(
-        offsets_after_loss(cluster_after_a_compaction(), 2, 4),
-        [0, 2, 3, 4]
-    );
+    for lost in [RECOVERY_POINTS, CLEANER_OFFSETS] {
+        let cluster = cluster_after_a_compaction();
+        fs::remove_file(cluster.node(1).log_dir().join(lost)).unwrap();
+        assert_eq!(offsets_after_loss(cluster, 2, 4), [0, 2, 3, 4], "{lost}");
+    }
 }
 
 #[test]
@@ -182,7 +183,9 @@ fn a_gap_of_compaction_costs_no_records_if_the_leader_stays_away() {
     let dir = cluster.node(2).log_dir();
     cluster.freeze(1);
     cluster.kill(2);
-    fs::write(dir.join("recovery-point-offset-checkpoint"), "0\n0\n").unwrap();
+    for checkpoint in [RECOVERY_POINTS, CLEANER_OFFSETS] {
+        fs::write(dir.join(checkpoint), "0\n0\n").unwrap();
+    }
     cluster.restart(2);
     cluster.wait_for_isr("t", &[2]);
     assert_eq!(cluster.replica(2, "t").unwrap().log_end_offset, 5);

@@ -439,6 +439,7 @@ impl LogDir {
                 true => i64::MAX,
                 false => offsets.map_or(0, |offsets| offsets.recovery_point),
             },
+            cleaned_offset: self.cleaned_to(name).filter(|_| is_sure).unwrap_or(0),
             log_start_offset: offsets.map_or(0, |offsets| offsets.log_start),
             now_ms,
         };
@@ -469,6 +470,7 @@ impl LogDir {
             config: Arc::clone(new.config),
             had_clean_shutdown: true,
             recovery_point: 0,
+            cleaned_offset: 0,
             log_start_offset: 0,
             now_ms: new.now_ms,
         }

@@ -545,7 +545,9 @@ fn recover_segments(
                 keep = at + 1;
                 break;
             }
-            unverified_gap.get_or_insert(recovery.next_offset);
+            if recovery.next_offset >= options.cleaned_offset {
+                unverified_gap.get_or_insert(recovery.next_offset);
+            }
         }
     }
     let (producers, completed, log_end) =

@@ -17,6 +17,8 @@ pub(crate) struct LogOpenOptions {
     pub(crate) had_clean_shutdown: bool,
     /// The checkpointed recovery point. If it is unknown: 0 after a crash, otherwise `i64::MAX`.
     pub(crate) recovery_point: i64,
+    /// The offset below which compaction explains gaps. A full disk may have cost the recovery point.
+    pub(crate) cleaned_offset: i64,
     /// The checkpointed log start offset; 0 if it is unknown.
     pub(crate) log_start_offset: i64,
     pub(crate) now_ms: i64,

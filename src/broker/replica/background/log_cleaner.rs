@@ -23,6 +23,7 @@ use barnabas_log::clean::cleanable::CleanableRange;
 use barnabas_log::clean::cleaner::{
     self, CleanerBuffers, CleaningError, CleaningJob, CleaningSignal, CompactionStats,
 };
+use barnabas_log::dirs::Checkpoints;
 use barnabas_log::dirs::log_dir::LogDir;
 use barnabas_log::fault::Fault;
 use barnabas_log::record_ages::RecordAges;
@@ -316,8 +317,11 @@ impl ReplicaManager {
         if !partition.with_log(|log| log.is_checkpointed_to(part.first_uncleanable))
             && partition.flush_now().is_ok()
         {
-            // A full disk needs the compaction all the more, and the next checkpoint reports other faults.
-            let _ = self.dirs.checkpoint_log_dir(&partition.dir());
+            let points = Checkpoints {
+                recovery_points: true,
+                ..Checkpoints::default()
+            };
+            self.write_checkpoints(&partition.dir(), points);
         }
         let mut progress = CleaningProgress::new(started);
         let cleaned = cleaner::clean_log(CleaningJob {
