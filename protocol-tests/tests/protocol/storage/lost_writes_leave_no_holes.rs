@@ -95,6 +95,7 @@ fn the_only_remaining_replica_keeps_its_segments_behind_a_gap() {
 fn cluster_with_keys(keys: [&'static str; 5], lag_ms: &str) -> Cluster {
     let cluster = Cluster::start_three_brokers(&[
         ("log.flush.offset.checkpoint.interval.ms", "600000"),
+        ("replica.high.watermark.checkpoint.interval.ms", "600000"),
         ("broker.session.timeout.ms", "5000"),
         ("log.cleaner.backoff.ms", "50"),
     ]);
@@ -174,6 +175,18 @@ fn a_gap_of_compaction_does_not_count_in_an_election() {
         fs::remove_file(cluster.node(1).log_dir().join(lost)).unwrap();
         assert_eq!(offsets_after_loss(cluster, 2, 4), [0, 2, 3, 4], "{lost}");
     }
+}
+
+#[test]
+fn the_records_that_have_replaced_others_stay_visible_after_a_crash() {
+    skip_unless_barnabas!();
+    let mut cluster = cluster_after_a_compaction();
+    cluster.freeze(1);
+    cluster.kill(2);
+    cluster.restart(2);
+    cluster.wait_for_isr("t", &[2]);
+    // With one replica in sync, the high watermark stays that of the checkpoint.
+    assert!(cluster.replica(2, "t").unwrap().high_watermark >= 4);
 }
 
 #[test]

@@ -313,15 +313,17 @@ impl ReplicaManager {
         let is_interrupted = || partition.compaction.generation() != candidate.generation;
         let started = clock::now();
         debug!(partition = %partition.name, ?part, "a log is being compacted");
-        // A start takes a gap above the checkpoint for a power loss.
+        // After a crash, a gap above the recovery point passes for a power loss, and consumers would
+        // find no value of a key below an older high watermark.
         if !partition.with_log(|log| log.is_checkpointed_to(part.first_uncleanable))
             && partition.flush_now().is_ok()
         {
-            let points = Checkpoints {
+            let files = Checkpoints {
+                high_watermarks: true,
                 recovery_points: true,
-                ..Checkpoints::default()
+                log_start_offsets: false,
             };
-            self.write_checkpoints(&partition.dir(), points);
+            self.write_checkpoints(&partition.dir(), files);
         }
         let mut progress = CleaningProgress::new(started);
         let cleaned = cleaner::clean_log(CleaningJob {
