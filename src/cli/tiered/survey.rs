@@ -93,7 +93,7 @@ impl Survey {
         let location = config.remote_store().ok_or_else(|| {
             format!(
                 "these options have no store: pass the file of a broker with {URL_OPTION} as --config, \
-                 and do not set remote.log.storage.system.enable to false"
+                 or --override {URL_OPTION}=URL, and do not set remote.log.storage.system.enable to false"
             )
         })?;
         let objects = Objects(store::open_existing(&location, &config)?);
