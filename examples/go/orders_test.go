@@ -51,8 +51,9 @@ func TestRecordsAreKeptForAWeek(t *testing.T) {
 
 func TestMain(m *testing.M) {
 	cluster := exec.Command("barnabas", "dev", "--nodes", "3", "--port", "0", "--http", "127.0.0.1:0",
-		"--resources", "../resources.yaml")
+		"--resources", "../resources.yaml", "--exit-with-stdin")
 	cluster.Stderr = os.Stderr
+	input, _ := cluster.StdinPipe()
 	output, _ := cluster.StdoutPipe()
 	if err := cluster.Start(); err != nil {
 		log.Fatal(err)
@@ -62,7 +63,7 @@ func TestMain(m *testing.M) {
 		log.Fatal(err)
 	}
 	m.Run()
-	cluster.Process.Signal(os.Interrupt)
+	input.Close()
 	cluster.Wait()
 }
 

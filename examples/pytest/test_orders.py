@@ -39,7 +39,8 @@ def test_records_are_kept_for_a_week(kafka):
 def addresses():
     resources = Path(__file__).parent.parent / "resources.yaml"
     command = ["barnabas", "dev", "--nodes", "3", "--port", "0", "--http", "127.0.0.1:0", "--resources", resources]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+    command.append("--exit-with-stdin")
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         # The process prints two lines when the cluster is ready.
         yield dict(process.stdout.readline().strip().split("=", 1) for _ in range(2))
         process.terminate()

@@ -1,12 +1,13 @@
-//! `barnabas dev`: runs a cluster for tests until a signal arrives.
+//! `barnabas dev`: runs a cluster for tests until a signal arrives, or its parent ends.
 //!
 //! Standard output gets only the addresses, once the cluster is ready. The log goes to standard error.
 
-use std::io::Write;
+use std::io::{self, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
+use tokio::sync::oneshot;
 
 use super::settings::{self, StartArgs};
 use super::signals::StopSignals;
@@ -17,6 +18,7 @@ use barnabas_dev::{
     parse_host,
 };
 use barnabas_os::disk::Disk;
+use barnabas_os::tasks::spawn_thread;
 
 const LOGGER: &str = "barnabas::cli::dev";
 
@@ -59,6 +61,9 @@ pub(super) struct DevArgs {
     /// A file that has the addresses while the cluster is ready, and is empty otherwise.
     #[arg(long, value_name = "FILE")]
     address_file: Vec<PathBuf>,
+    /// Exit when standard input ends. With a pipe there, a killed test leaves no cluster behind.
+    #[arg(long)]
+    exit_with_stdin: bool,
     #[command(flatten)]
     options: StartArgs,
 }
@@ -82,11 +87,22 @@ pub(super) async fn run(mut args: DevArgs) -> Result<(), String> {
     let result = tokio::select! {
         biased;
         () = signals.received() => Ok(()),
+        ended = end_of_stdin(), if args.exit_with_stdin => ended,
         failed = serve(&args, control, registry, &cluster) => failed,
     };
     let emptied = write_address_file(&args, "");
     cluster.close().await;
     result.and(emptied)
+}
+
+async fn end_of_stdin() -> Result<(), String> {
+    let (sender, ended) = oneshot::channel();
+    // After a signal, the runtime would wait for this read if it were a blocking job.
+    let read = move || drop(sender.send(io::copy(&mut io::stdin(), &mut io::sink())));
+    spawn_thread("stdin", read).map_err(|why| format!("cannot read standard input: {why}"))?;
+    // A terminal or a socket can also end with an error.
+    let _ = ended.await;
+    Ok(())
 }
 
 /// The file is written in place, since it may be a device or a mount.
@@ -143,6 +159,6 @@ async fn serve(
     }
     write_address_file(args, &addresses)?;
     // Writing fails if the reader has closed the pipe.
-    let _ = std::io::stdout().write_all(addresses.as_bytes());
+    let _ = io::stdout().write_all(addresses.as_bytes());
     std::future::pending().await
 }

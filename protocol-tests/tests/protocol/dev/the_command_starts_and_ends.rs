@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use nix::sys::signal::Signal;
 use protocol_tests::broker::{binary, without_kafka_variables};
@@ -38,6 +38,42 @@ fn temporary_data_ends_with_the_process() {
         assert!(dev.end_with(signal).success());
         assert_eq!((entries(), fs::read(file.path()).unwrap().len()), (0, 0));
     }
+}
+
+#[test]
+fn the_cluster_cleans_up_when_the_pipes_of_its_parent_close() {
+    skip_unless_barnabas!();
+    for waits_for_start in [true, false] {
+        let temporary = tempfile::tempdir().unwrap();
+        let entries = || temporary.path().read_dir().unwrap().count();
+        let mut command = DevCluster::command(3);
+        command
+            .arg("--exit-with-stdin")
+            .env("TMPDIR", temporary.path());
+        command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
+        let mut child = command.spawn().unwrap();
+        let mut output = BufReader::new(child.stdout.take().unwrap()).lines();
+        if waits_for_start {
+            assert!(output.next().unwrap().unwrap().starts_with("BOOTSTRAP"));
+            assert_eq!(entries(), 1);
+        }
+        drop((output, child.stderr.take(), child.stdin.take()));
+        wait_until("the process ends", || child.try_wait().unwrap().is_some());
+        assert!(child.wait().unwrap().success());
+        assert_eq!(entries(), 0);
+    }
+}
+
+#[test]
+fn a_cluster_that_watches_its_input_ignores_text_and_obeys_signals() {
+    skip_unless_barnabas!();
+    let mut dev = DevCluster::start_with(1, &["--exit-with-stdin"]);
+    dev.process.write_line("text");
+    dev.post("/reset", "{}");
+    assert!(dev.end_with(Signal::SIGTERM).success());
 }
 
 #[test]
