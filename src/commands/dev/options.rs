@@ -22,6 +22,21 @@ pub(super) const CLIENT_LISTENER: &str = "CLIENT";
 const FIRST_BROKER: NodeId = NodeId(1);
 const SEPARATE_CONTROLLER: NodeId = NodeId(0);
 
+/// The intervals that delay the rebalance of a consumer group: each option, that of its minimum, and
+/// their default here.
+const SHORT_INTERVALS: [(&str, &str, u32); 2] = [
+    (
+        "group.consumer.heartbeat.interval.ms",
+        "group.consumer.min.heartbeat.interval.ms",
+        200,
+    ),
+    (
+        "group.consumer.assignment.interval.ms",
+        "group.consumer.min.assignment.interval.ms",
+        0,
+    ),
+];
+
 /// The options that the user cannot set, with what takes their place.
 const FIXED_OPTIONS: [(&[&str], &str); 6] = [
     (
@@ -99,6 +114,12 @@ impl NodeOptions<'_> {
             fixed.push(("super.users", users.trim_start_matches(';').to_owned()));
         }
         let defaults = defaults(self.ports.brokers.len()).map(setting);
+        for (interval, min, ms) in SHORT_INTERVALS {
+            // A minimum of the user may exceed the interval, which would prevent the start.
+            if last_value(settings, min).is_empty() {
+                settings.splice(..0, [interval, min].map(|it| setting((it, ms.to_string()))));
+            }
+        }
         settings.splice(..0, defaults);
         settings.extend(fixed.into_iter().map(setting));
         Ok(())

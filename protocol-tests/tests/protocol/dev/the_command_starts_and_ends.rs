@@ -5,6 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
+use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, GroupId, TopicName};
 use nix::sys::signal::Signal;
 use protocol_tests::broker::{binary, without_kafka_variables};
 use protocol_tests::dev::DevCluster;
@@ -253,4 +254,27 @@ fn clients_can_be_made_to_log_in() {
     let journal = dev.get("/requests").to_string();
     let has_login = journal.contains("Sasl") || journal.contains("secret");
     assert!(journal.contains("ApiVersions") && !has_login, "{journal}");
+}
+
+#[test]
+fn heartbeats_are_frequent_unless_an_option_says_otherwise() {
+    skip_unless_barnabas!();
+    for (option, interval_ms) in [
+        ("group.consumer.min.assignment.interval.ms=500", 200),
+        ("group.consumer.heartbeat.interval.ms=6000", 6000),
+        ("group.consumer.min.heartbeat.interval.ms=1000", 5000),
+    ] {
+        let dev = DevCluster::start_with(1, &["--override", option]);
+        dev.create_topic_on("t", &[1]);
+        dev.commit("g", "t", 0);
+        let join = ConsumerGroupHeartbeatRequest::default()
+            .with_group_id(GroupId("g".into()))
+            .with_rebalance_timeout_ms(60_000)
+            .with_subscribed_topic_names(Some(vec![TopicName("t".into())]))
+            .with_topic_partitions(Some(Vec::new()));
+        assert_eq!(
+            dev.connect(1).call(0, &join).heartbeat_interval_ms,
+            interval_ms
+        );
+    }
 }

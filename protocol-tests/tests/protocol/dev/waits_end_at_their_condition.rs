@@ -143,15 +143,7 @@ fn consumed_does_not_chase_later_records() {
 #[test]
 fn groups_of_both_protocols_become_stable_consume_and_leave() {
     skip_unless_barnabas!();
-    let dev = DevCluster::start_with(
-        1,
-        &[
-            "--override",
-            "group.consumer.min.heartbeat.interval.ms=100",
-            "--override",
-            "group.consumer.heartbeat.interval.ms=100",
-        ],
-    );
+    let dev = DevCluster::start(1);
     let mut client = dev.connect(1);
     client.create_topic("t", 2);
     client.produce("t", -1, &[b"a", b"b"]);
