@@ -22,6 +22,7 @@ use super::transaction_history::Commit;
 use super::world::World;
 use barnabas_base::logging::debug;
 use barnabas_client::Callable;
+use barnabas_metadata::names::TRANSACTION_STATE_TOPIC;
 use barnabas_os::{clock, sim};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::records::build::BatchBuilder;
@@ -196,8 +197,13 @@ impl Producer {
             })
             .await;
         let response = response.expect("a new producer is never fenced");
+        // After such an election, a coordinator that cannot ask all logs gives out a new id.
+        let image = self.coordinators.world.image();
+        let state = image.partition(TRANSACTION_STATE_TOPIC, 0);
+        let may_replace_id = state.is_some_and(|it| !it.unclean_elections.is_empty());
         assert!(
             self.epoch < 0
+                || (response.producer_id != self.id && may_replace_id)
                 || self.losses == Losses::Possible
                 || (response.producer_id == self.id && response.producer_epoch > self.epoch),
             "the epoch went back from {} to {response:?}",
