@@ -8,7 +8,8 @@ use kafka_protocol::messages::{
 };
 
 use super::client::Admin;
-use super::outcome::{check, refused};
+use super::outcome::{check, refused, separate};
+use super::retry::is_outage;
 use super::transport::Transport;
 use barnabas_base::Uuid;
 use barnabas_client::names::{string, topic_name};
@@ -84,8 +85,15 @@ impl<T: Transport> Admin<T> {
             .with_voter_id(id)
             .with_voter_directory_id(directory.into())
             .with_listeners(listeners.collect());
+        let was_voter = self.is_voter(id, directory).await?;
         let called = self.call(Target::Controller, &request, |it| it.error_code);
         let response = called.await?;
+        if response.error_code == ErrorCode::DuplicateVoter.code()
+            && was_voter == Some(false)
+            && self.is_voter(id, directory).await? == Some(true)
+        {
+            return Ok(());
+        }
         check(response.error_code, response.error_message.as_deref())
     }
 
@@ -94,9 +102,32 @@ impl<T: Transport> Admin<T> {
             .with_cluster_id(None)
             .with_voter_id(id)
             .with_voter_directory_id(directory.into());
+        let was_voter = self.is_voter(id, directory).await?;
         let called = self.call(Target::Controller, &request, |it| it.error_code);
         let response = called.await?;
+        if response.error_code == ErrorCode::VoterNotFound.code()
+            && was_voter == Some(true)
+            && self.is_voter(id, directory).await? == Some(false)
+        {
+            return Ok(());
+        }
         check(response.error_code, response.error_message.as_deref())
+    }
+
+    /// An election during a change makes a broker or this client repeat the request, which is then refused.
+    /// Only the voters before and after it show its success. Returns `None` if they cannot be described.
+    async fn is_voter(&mut self, id: i32, directory: Uuid) -> Result<Option<bool>, ClientError> {
+        match separate(self.describe_quorum().await)? {
+            Ok(quorum) => Ok(Some(
+                quorum
+                    .voters
+                    .iter()
+                    .any(|it| (it.id, it.directory) == (id, directory)),
+            )),
+            // The change would only wait as long again.
+            Err(refusal) if is_outage(refusal.code) => Err(refused(refusal)),
+            Err(_) => Ok(None),
+        }
     }
 }
 
@@ -124,5 +155,44 @@ fn replica(state: &ReplicaState, nodes: &[Node]) -> Replica {
         last_fetch_ms: Some(state.last_fetch_timestamp).filter(|it| *it != -1),
         last_caught_up_ms: Some(state.last_caught_up_timestamp).filter(|it| *it != -1),
         endpoints: endpoints.collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::{
+        AddRaftVoterResponse, RemoveRaftVoterResponse, describe_quorum_response,
+    };
+
+    use super::*;
+    use crate::testkit::Script;
+
+    /// A quorum of the voters from 0 to `last`.
+    fn quorum(last: i32) -> DescribeQuorumResponse {
+        let voters = (0..=last).map(|id| ReplicaState::default().with_replica_id(id.into()));
+        let log = PartitionData::default().with_current_voters(voters.collect());
+        let topic = describe_quorum_response::TopicData::default().with_partitions(vec![log]);
+        DescribeQuorumResponse::default().with_topics(vec![topic])
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refused_repetition_succeeds_only_if_the_change_has_happened() {
+        let duplicate =
+            AddRaftVoterResponse::default().with_error_code(ErrorCode::DuplicateVoter.code());
+        let missing =
+            RemoveRaftVoterResponse::default().with_error_code(ErrorCode::VoterNotFound.code());
+        for (before, after) in [(0, 0), (0, 1), (1, 0), (1, 1)] {
+            let script = || Script::default().respond(&quorum(before));
+            let mut admin = Admin::new(script().respond(&duplicate).respond(&quorum(after)));
+            assert_eq!(
+                admin.add_voter(1, Uuid([0; 16]), &[]).await.is_ok(),
+                before < after
+            );
+            let mut admin = Admin::new(script().respond(&missing).respond(&quorum(after)));
+            assert_eq!(
+                admin.remove_voter(1, Uuid([0; 16])).await.is_ok(),
+                before > after
+            );
+        }
     }
 }
