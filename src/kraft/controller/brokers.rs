@@ -39,7 +39,15 @@ impl ControllerState {
         request: RegisterBroker,
     ) -> ControllerResult<BrokerEpoch> {
         let id = request.broker_id;
-        self.check_registration(now, &request)?;
+        self.check_registration(now, &request).inspect_err(|it| {
+            if it.code == ErrorCode::DuplicateBrokerRegistration {
+                self.described_logs
+                    .brokers
+                    .entry(id)
+                    .or_default()
+                    .refused_at = Some(now.instant);
+            }
+        })?;
         let features = self.validated_features(&request)?;
         let existing = self.image.brokers.registration(id).cloned();
         let same = existing.filter(|broker| broker.incarnation_id == request.incarnation_id);

@@ -24,6 +24,8 @@ pub(super) struct DescribedLogs {
 pub(super) struct BrokerLogs {
     /// `None` if it has registered with an earlier controller.
     pub(super) registered_at: Option<Instant>,
+    /// When its successor last had to wait for the end of its session.
+    pub(super) refused_at: Option<Instant>,
     /// Whether its heartbeats are those of Apache Kafka or of an earlier release.
     pub(super) cannot_describe: bool,
     pub(super) has_crashed: bool,

@@ -153,7 +153,16 @@ impl ControllerState {
         let missing = Vec::from_iter(partition.replicas.iter().filter(|id| !has_answered(id)));
         let has_majority = 2 * missing.len() < partition.replicas.len();
         let left = self.settings.comparison_timeout.saturating_sub(waited);
-        if missing.iter().any(|id| self.sessions.has_session(**id)) {
+        // A returned broker has no session between the end of its old one and its next attempt to register.
+        let is_starting = |id: &NodeId| {
+            let refused_at = self
+                .described_logs
+                .brokers
+                .get(id)
+                .and_then(|it| it.refused_at);
+            self.sessions.has_session(*id) || refused_at.is_some_and(|at| now < at + GRACE)
+        };
+        if missing.iter().any(|id| is_starting(id)) {
             // A slow start must not delay a partition that has an eligible replica and enough others.
             if has_majority && partition.elr.contains(&candidate.leader) {
                 return left.min(GRACE.saturating_sub(waited));

@@ -143,6 +143,27 @@ fn a_broker_that_opens_its_logs_is_awaited_until_the_timeout() {
 }
 
 #[test]
+fn a_broker_that_has_waited_for_the_end_of_its_old_session_is_awaited() {
+    for tries_again in [true, false] {
+        let mut cluster = after_crash(new_cluster());
+        cluster.story.sleeps(secs(8));
+        let mut early = cluster.registration(1, -1);
+        early.held_lock = None;
+        assert_eq!(
+            cluster.send(early).unwrap_err().code,
+            ErrorCode::DuplicateBrokerRegistration
+        );
+        cluster.story.sleeps(secs(2));
+        let mut running = Vec::from([2, 3].map(|id| (cluster.registers(id), Some(SHORT))));
+        cluster.runs(1, &running);
+        assert_eq!(cluster.outcome(), (-1, 0));
+        running.extend(tries_again.then(|| (cluster.registers(1), Some(LONG))));
+        cluster.runs(1, &running);
+        assert_eq!(cluster.outcome(), (if tries_again { 1 } else { 3 }, 1));
+    }
+}
+
+#[test]
 fn beside_a_broker_of_kafka_the_last_leader_is_elected() {
     let mut cluster = after_crash(new_cluster());
     let [one, two] = [1, 2].map(|id| cluster.registers(id));
