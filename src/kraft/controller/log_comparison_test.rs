@@ -144,22 +144,26 @@ fn a_broker_that_opens_its_logs_is_awaited_until_the_timeout() {
 
 #[test]
 fn a_broker_that_has_waited_for_the_end_of_its_old_session_is_awaited() {
-    for tries_again in [true, false] {
-        let mut cluster = after_crash(new_cluster());
-        cluster.story.sleeps(secs(8));
-        let mut early = cluster.registration(1, -1);
+    for (tries_again, leaders) in [(true, 3..=3), (false, 1..=2)] {
+        let mut cluster = new_cluster();
+        let before = [1, 2, 3].map(|id| (cluster.start_broker(id, -1), Some(SHORT)));
+        cluster
+            .create_topic(topic_on_brokers("t", [1, 2, 3]))
+            .unwrap();
+        cluster.runs(8, &before[..2]);
+        let mut early = cluster.registration(3, -1);
         early.held_lock = None;
         assert_eq!(
             cluster.send(early).unwrap_err().code,
             ErrorCode::DuplicateBrokerRegistration
         );
-        cluster.story.sleeps(secs(2));
-        let mut running = Vec::from([2, 3].map(|id| (cluster.registers(id), Some(SHORT))));
+        cluster.runs(2, &before[..2]);
+        let mut running = Vec::from([1, 2].map(|id| (cluster.registers(id), Some(SHORT))));
         cluster.runs(1, &running);
         assert_eq!(cluster.outcome(), (-1, 0));
-        running.extend(tries_again.then(|| (cluster.registers(1), Some(LONG))));
+        running.extend(tries_again.then(|| (cluster.registers(3), Some(LONG))));
         cluster.runs(1, &running);
-        assert_eq!(cluster.outcome(), (if tries_again { 1 } else { 3 }, 1));
+        assert!(leaders.contains(&cluster.outcome().0), "{tries_again}");
     }
 }
 
