@@ -1,5 +1,7 @@
 //! Describes and changes the quotas of users, clients and IP addresses.
 
+use std::collections::BTreeMap;
+
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
 use kafka_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
@@ -24,7 +26,8 @@ pub enum Match<'a> {
 #[derive(Clone, Debug)]
 pub struct Quotas {
     pub entity: QuotaEntity,
-    pub values: Vec<(String, f64)>,
+    /// Sorted by name, since brokers differ in their order.
+    pub values: BTreeMap<String, f64>,
 }
 
 /// Sets limits of an entity, and removes those without a value.

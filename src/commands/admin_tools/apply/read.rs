@@ -29,8 +29,7 @@ pub(super) async fn read_state(
     if !resources.quotas.is_empty() {
         let quotas = answer(admin.describe_quotas(&[]).await)?;
         for it in quotas.map_err(unreadable("the quotas"))? {
-            let values = it.values.into_iter().collect();
-            state.quotas.insert(it.entity, values);
+            state.quotas.insert(it.entity, it.values);
         }
     }
     Ok(state)

@@ -113,10 +113,10 @@ pub(super) async fn alter(
         return credentials::alter(admin, entities.require_names()?, changes).await;
     }
     let existing = quotas(admin, entities).await?;
-    let existing = existing.first().map(|entry| &entry.values[..]);
     let has_quota = |key: &String| {
-        let mut existing = existing.unwrap_or_default().iter();
-        existing.any(|(name, _)| name == key)
+        existing
+            .first()
+            .is_some_and(|it| it.values.contains_key(key))
     };
     let unknown = changes.removed.iter().filter(|key| !has_quota(key));
     let unknown: Vec<&str> = unknown.map(String::as_str).collect();
