@@ -49,6 +49,11 @@ pub fn stopwatch_nanos() -> u64 {
     }
 }
 
+/// The CPU time that the current thread has used. This takes a system call.
+pub(super) fn thread_cpu_time() -> Duration {
+    clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).map_or(Duration::ZERO, Duration::from)
+}
+
 /// Sleeps until `deadline` by the clock of the tokio runtime.
 pub async fn sleep_until(deadline: Instant) {
     Timer::at(deadline).await;

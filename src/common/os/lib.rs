@@ -43,4 +43,5 @@ pub mod testkit;
 mod threads;
 pub mod two_queues;
 pub mod wake_ups;
+mod worker_load;
 pub mod workers;

@@ -100,7 +100,8 @@ impl Tasks {
         if sim::is_active() {
             return drop(sim::process::spawn(self.tracker.track_future(task)));
         }
-        let worker = Worker::current().or_else(|| Some(self.workers.upgrade()?.next_worker()));
+        let worker =
+            Worker::owner_of_current_task().or_else(|| Some(self.workers.upgrade()?.next_worker()));
         match worker.filter(|_| runtime.is_none()) {
             Some(worker) => worker.spawn(Box::pin(self.tracker.track_future(task))),
             None => drop(
@@ -196,7 +197,7 @@ pub fn spawn_blocking<T: Send + 'static>(
     // The threads of background tasks allocate little, too.
     memory::trim_thread();
     // The runtime of this thread may have been replaced, and be about to end.
-    let worker = Worker::current().map(|it| it.runtime_for_job());
+    let worker = Worker::owner_of_current_task().map(|it| it.runtime_for_job());
     let (runtime, queued) = worker.unzip();
     runtime.unwrap_or_else(Handle::current).spawn_blocking(|| {
         drop(queued);

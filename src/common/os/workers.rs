@@ -6,8 +6,11 @@
 //! Such a write can hang. The worker then gets a new thread and runtime, which take over all other
 //! tasks. Sockets and timers register there when they are polled next. The former thread hands over
 //! the last task when the write returns, and ends.
+//!
+//! Each task belongs to one worker, but under a light load the first worker runs them all (see
+//! `worker_load`). A task moves when it is woken next, so idle connections cost nothing.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -27,6 +30,7 @@ use super::sim;
 use super::stop_signal::StopSignal;
 use super::threads::{new_runtime, spawn_thread};
 use super::wake_ups::{self, WakeUps};
+use super::worker_load::{REPORT_INTERVAL, ThreadTimes, WorkerLoad};
 use super::{clock, node_threads, per_worker};
 use barnabas_base::FastMap;
 use barnabas_base::logging::debug;
@@ -40,6 +44,11 @@ const BLOCKED_AFTER: Duration = Duration::from_millis(200);
 
 thread_local! {
     static CURRENT: RefCell<Weak<Worker>> = const { RefCell::new(Weak::new()) };
+    /// The index of the worker to which the running task belongs.
+    static CURRENT_OWNER: Cell<usize> = const { Cell::new(0) };
+    /// When this thread reports its load next, in nanoseconds of the monotonic clock.
+    static NEXT_REPORT: Cell<u64> = const { Cell::new(0) };
+    static REPORTED: Cell<Option<ThreadTimes>> = const { Cell::new(None) };
 }
 
 /// The workers of a node. Their threads end when it is dropped.
@@ -60,6 +69,7 @@ pub struct WorkerSlot {
 pub(super) struct Worker {
     name: &'static str,
     index: usize,
+    pool: Weak<WorkerPool>,
     slots_in_use: AtomicUsize,
     state: Mutex<WorkerState>,
 }
@@ -78,6 +88,8 @@ struct WorkerState {
 #[repr(align(128))]
 struct WorkerThread {
     id: RuntimeId,
+    worker: usize,
+    load: Arc<WorkerLoad>,
     runtime: Handle,
     /// Counts the starts and the ends of polls, and so is odd during one.
     polls: AtomicU64,
@@ -90,6 +102,8 @@ struct WorkerThread {
 /// A future that no runtime owns, so that another one can continue it.
 struct Task {
     worker: Weak<Worker>,
+    /// The index of the worker that runs it under a heavy load.
+    owner: usize,
     /// Is not locked during a poll, which may block.
     state: Mutex<TaskState>,
 }
@@ -107,24 +121,29 @@ impl WorkerPool {
             Some(_) => per_worker::worker_count().min(SHARED_PROCESS_WORKERS_MAX),
             None => per_worker::worker_count(),
         };
-        let mut pool = Self {
-            workers: Vec::with_capacity(count),
-            next_worker: AtomicUsize::new(0),
-        };
         #[cfg(any(test, feature = "sim"))]
         if sim::is_active() {
-            pool.workers
-                .push(Worker::new(name, 0, WorkerThread::new(Handle::current())));
-            return Ok(Arc::new(pool));
+            return Ok(Self::new(name, [&Handle::current()]));
         }
-        for index in 0..count {
-            let runtime = new_runtime()?;
-            let thread = WorkerThread::new(runtime.handle().clone());
-            let worker = Worker::new(name, index, thread.clone());
-            worker.start_thread(thread, runtime)?;
-            pool.workers.push(worker);
+        let runtimes = (0..count).map(|_| Unstarted::new());
+        let runtimes = runtimes.collect::<io::Result<Vec<_>>>()?;
+        let pool = Self::new(name, runtimes.iter().map(Unstarted::handle));
+        for (worker, runtime) in pool.workers.iter().zip(runtimes) {
+            worker.start_thread(worker.thread(), runtime)?;
         }
-        Ok(Arc::new(pool))
+        Ok(pool)
+    }
+
+    fn new<'a>(name: &'static str, runtimes: impl IntoIterator<Item = &'a Handle>) -> Arc<Self> {
+        let load = Arc::default();
+        let runtimes = runtimes.into_iter().enumerate();
+        let threads = runtimes.map(|(index, runtime)| WorkerThread::new(index, runtime, &load));
+        Arc::new_cyclic(|pool| Self {
+            workers: threads
+                .map(|it| Worker::new(name, it, pool.clone()))
+                .collect(),
+            next_worker: AtomicUsize::new(0),
+        })
     }
 
     /// The time for which each worker has executed tasks.
@@ -182,7 +201,8 @@ impl Drop for WorkerSlot {
 }
 
 impl Worker {
-    fn new(name: &'static str, index: usize, thread: Arc<WorkerThread>) -> Arc<Self> {
+    fn new(name: &'static str, thread: Arc<WorkerThread>, pool: Weak<WorkerPool>) -> Arc<Self> {
+        let index = thread.worker;
         let state = WorkerState {
             thread,
             tasks: FastMap::default(),
@@ -192,13 +212,14 @@ impl Worker {
         Arc::new(Self {
             name,
             index,
+            pool,
             slots_in_use: AtomicUsize::new(0),
             state: state.into(),
         })
     }
 
     /// The worker that this thread belongs to, or has belonged to.
-    pub(super) fn current() -> Option<Arc<Self>> {
+    fn current() -> Option<Arc<Self>> {
         CURRENT.with_borrow(Weak::upgrade)
     }
 
@@ -208,13 +229,31 @@ impl Worker {
         (thread.runtime.clone(), thread.queued_jobs.token())
     }
 
+    /// The worker to which the running task belongs.
+    pub(super) fn owner_of_current_task() -> Option<Arc<Self>> {
+        Some(Self::current()?.sibling(CURRENT_OWNER.get()))
+    }
+
+    /// Another worker of the same pool, or this one if the pool has ended.
+    fn sibling(self: &Arc<Self>, index: usize) -> Arc<Self> {
+        let pool = (index != self.index).then(|| self.pool.upgrade()).flatten();
+        pool.map_or_else(|| self.clone(), |it| it.workers[index].clone())
+    }
+
+    /// Starts a task that belongs to this worker.
     pub(super) fn spawn(self: &Arc<Self>, future: BoxFuture<'static, ()>) {
+        let place = self.thread().place_of(self.index);
+        self.sibling(place).run(future, self.index);
+    }
+
+    fn run(self: &Arc<Self>, future: BoxFuture<'static, ()>, owner: usize) {
         let state = TaskState {
             future: Some(future),
             runtime: RuntimeId::NO_WORKER,
         };
         let task = Arc::new(Task {
             worker: Arc::downgrade(self),
+            owner,
             state: state.into(),
         });
         self.state
@@ -231,21 +270,11 @@ impl Worker {
     fn start_thread(
         self: &Arc<Self>,
         thread: Arc<WorkerThread>,
-        runtime: Runtime,
+        mut unstarted: Unstarted,
     ) -> io::Result<()> {
-        /// If the thread does not start, a task drops the runtime and must not wait for its end.
-        struct Unstarted(Option<Runtime>);
-        impl Drop for Unstarted {
-            fn drop(&mut self) {
-                self.0
-                    .take()
-                    .into_iter()
-                    .for_each(Runtime::shutdown_background);
-            }
-        }
-        let (worker, mut unstarted) = (self.clone(), Unstarted(Some(runtime)));
+        let worker = self.clone();
         let run = move || {
-            let runtime = unstarted.0.take().expect("a thread starts once");
+            let runtime = unstarted.take();
             per_worker::become_worker(worker.index);
             thread.id.make_current();
             CURRENT.set(Arc::downgrade(&worker));
@@ -269,8 +298,8 @@ impl Worker {
         {
             return Ok(());
         }
-        let runtime = new_runtime()?;
-        let thread = WorkerThread::new(runtime.handle().clone());
+        let runtime = Unstarted::new()?;
+        let thread = WorkerThread::new(self.index, runtime.handle(), &state.thread.load);
         self.start_thread(thread.clone(), runtime)?;
         (state.busy_time_of_former_threads, state.seen_poll) = (state.busy_time(), None);
         let former = std::mem::replace(&mut state.thread, thread);
@@ -323,23 +352,75 @@ impl Worker {
     }
 }
 
+/// The runtime for a new thread. If that does not start, a task drops it and must not wait for its end.
+struct Unstarted(Option<Runtime>);
+
+impl Unstarted {
+    fn new() -> io::Result<Self> {
+        Ok(Self(Some(new_runtime()?)))
+    }
+
+    fn handle(&self) -> &Handle {
+        self.0
+            .as_ref()
+            .expect("the thread has not started")
+            .handle()
+    }
+
+    fn take(&mut self) -> Runtime {
+        self.0.take().expect("a thread starts once")
+    }
+}
+
+impl Drop for Unstarted {
+    fn drop(&mut self) {
+        if let Some(runtime) = self.0.take() {
+            runtime.shutdown_background();
+        }
+    }
+}
+
 impl WorkerState {
     fn busy_time(&self) -> Duration {
-        let metrics = self.thread.runtime.metrics();
-        self.busy_time_of_former_threads + metrics.worker_total_busy_duration(0)
+        self.busy_time_of_former_threads + self.thread.busy_time()
     }
 }
 
 impl WorkerThread {
-    fn new(runtime: Handle) -> Arc<Self> {
+    fn new(worker: usize, runtime: &Handle, load: &Arc<WorkerLoad>) -> Arc<Self> {
         Arc::new(Self {
             id: RuntimeId::unused(),
-            runtime,
+            worker,
+            load: load.clone(),
+            runtime: runtime.clone(),
             polls: AtomicU64::new(0),
             queued_jobs: TaskTracker::new(),
             stop: StopSignal::default(),
             wake_ups: Arc::default(),
         })
+    }
+
+    /// The index of the worker that should now run the tasks of `owner`.
+    #[inline]
+    fn place_of(&self, owner: usize) -> usize {
+        if self.load.is_spread() { owner } else { 0 }
+    }
+
+    fn busy_time(&self) -> Duration {
+        self.runtime.metrics().worker_total_busy_duration(0)
+    }
+
+    #[cold]
+    fn report_load(&self, now_nanos: u64) {
+        NEXT_REPORT.set(now_nanos + u64::from(REPORT_INTERVAL.subsec_nanos()));
+        let times = ThreadTimes {
+            now: Duration::from_nanos(now_nanos),
+            cpu: clock::thread_cpu_time(),
+            busy: self.busy_time(),
+        };
+        if let Some(before) = REPORTED.replace(Some(times)) {
+            self.load.report(before, times);
+        }
     }
 }
 
@@ -356,6 +437,18 @@ impl Task {
             return Poll::Ready(());
         };
         drop(state);
+        let now = clock::stopwatch_nanos();
+        if now >= NEXT_REPORT.get() {
+            thread.report_load(now);
+        }
+        let place = thread.place_of(self.owner);
+        if place != thread.worker
+            && let Some(pool) = self.worker.upgrade().and_then(|it| it.pool.upgrade())
+        {
+            pool.workers[place].run(future, self.owner);
+            return Poll::Ready(());
+        }
+        CURRENT_OWNER.set(self.owner);
         let poll = thread.polls.load(Ordering::Relaxed) | 1;
         thread.polls.store(poll, Ordering::Relaxed);
         let result = future.as_mut().poll(cx);
@@ -419,6 +512,35 @@ mod tests {
             .await
             .unwrap();
         release.send(()).unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_task_takes_its_socket_to_its_own_worker_under_load_and_back() {
+        let pool = WorkerPool::start("worker").unwrap();
+        let last = pool.workers.last().unwrap();
+        let (mut client, mut server) = connected_sockets().await;
+        last.spawn(Box::pin(async move {
+            while let Ok(millis) = server.read_u8().await {
+                let end = clock::thread_cpu_time() + Duration::from_millis(millis.into());
+                while clock::thread_cpu_time() < end {}
+                let index = Worker::current().unwrap().index;
+                server.write_u64(index as u64).await.unwrap();
+            }
+        }));
+        let mut work = async |millis| {
+            client.write_u8(millis).await.unwrap();
+            client.read_u64().await.unwrap()
+        };
+        let story = async {
+            assert_eq!(work(0).await, 0);
+            while work(100).await != last.index as u64 {}
+            while work(0).await != 0 {
+                clock::sleep(BLOCKED_AFTER).await;
+            }
+        };
+        clock::timeout(Duration::from_secs(60), story)
+            .await
+            .unwrap();
     }
 
     /// Returns the former thread.

@@ -2,7 +2,8 @@
 //! not depend on other load on the machine.
 
 use std::io;
-use std::time::Duration;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use protocol_tests::bench::measure::{count_system_calls, trace_system_calls};
 use protocol_tests::callgrind::{count_second_run, start_under_callgrind, stop_and_read_counts};
@@ -67,9 +68,14 @@ fn check_system_calls<T>(
 ) {
     let pid = broker.process().pid();
     let is_within_limit = |_: &i32| {
+        let began = Instant::now();
         let (counts, _) = count_system_calls(pid, broker.directory(), &mut work).unwrap();
         let waits = counts.get("epoll_wait").copied().unwrap_or(0);
-        let each = (counts.values().sum::<u64>() - waits) as f64 / requests as f64;
+        // A busy worker measures its load every 10 ms, however many requests it serves.
+        let workers = thread::available_parallelism().unwrap().get() as u128;
+        let due = u64::try_from(began.elapsed().as_millis() / 10 * workers).unwrap();
+        let reports = counts.get("clock_gettime").map_or(0, |it| due.min(*it));
+        let each = (counts.values().sum::<u64>() - waits - reports) as f64 / requests as f64;
         println!("{each:.2} system calls for {what}: {counts:?}");
         each <= most
     };
@@ -151,7 +157,7 @@ fn a_waiting_fetch_gets_all_partitions_of_a_produce_with_few_system_calls() {
             .for_each(|it| it.fetch_offset += 1);
         Ok::<_, io::Error>(consumer.receive()?.unwrap().len() > 4 * 500)
     };
-    // Each request is received and answered, each batch written and read, and a thread is woken.
+    // Each request is received and answered, each batch written and read, and a thread may be woken.
     check_system_calls(
         &broker,
         "a Produce and a Fetch of four partitions",
