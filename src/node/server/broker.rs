@@ -113,7 +113,7 @@ impl Broker {
         if let Some(tiered) = &tiered {
             tiered.start(&node.tasks);
         }
-        replicas.start_replication(epoch, brokers, route.channel(), &node.tasks);
+        replicas.start_replication(epoch, brokers, route.channel(), &node.tasks, &node.workers);
         share_states.start(&image);
         groups.start(&image);
         services.transactions.start(&image);

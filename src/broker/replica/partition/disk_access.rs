@@ -8,28 +8,19 @@ use super::partition::Partition;
 use crate::fault::PartitionFault;
 use barnabas_log::fault::Fault;
 use barnabas_log::log::Log;
-use barnabas_os::disk_watch::DiskWatch;
 use barnabas_os::{clock, disk};
 
 impl Partition {
     /// Runs an append on the current thread, if it need not wait for the lock of the log or a sync.
-    pub(super) fn write_inline<T>(
-        &self,
-        append: impl FnOnce(MutexGuard<'_, Log>) -> T,
-    ) -> Option<T> {
-        self.write_inline_if(DiskWatch::allows_inline_write, append)
-    }
-
     #[inline]
-    pub(crate) fn write_inline_if<T>(
+    pub(crate) fn write_inline<T>(
         &self,
-        is_allowed: impl FnOnce(&DiskWatch) -> bool,
         append: impl FnOnce(MutexGuard<'_, Log>) -> T,
     ) -> Option<T> {
         let log = self.try_lock_log()?;
         // A clone would write to a count that all partitions of the directory share.
         let dir = self.dir.read_recursive();
-        let _operation = is_allowed(&dir.watch).then(|| dir.watch.begin())?;
+        let _operation = dir.watch.allows_inline_write().then(|| dir.watch.begin())?;
         Some(append(log))
     }
 

@@ -19,6 +19,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use kafka_protocol::messages::{FetchResponse, ListOffsetsRequest, ListOffsetsResponse};
 use tokio::sync::watch;
+use tokio::task::coop::consume_budget;
 
 use super::assignment::{AssignedPartition, Difference, FetcherAssignment};
 use super::config::FetcherConfig;
@@ -55,6 +56,9 @@ const RECONNECT_AFTER_REFUSALS: Duration = Duration::from_secs(1);
 /// The number of partitions that wait for the disk at once, which is as many as a directory has
 /// threads for. With `flush.messages`, each of them syncs before the next fetch.
 const CONCURRENT_WRITES_MAX: usize = 64;
+
+/// How long the appends of one response may keep the thread, which connections share.
+const TURN: Duration = Duration::from_millis(1);
 
 type Results = BTreeMap<PartitionKey, Fetched>;
 
@@ -349,6 +353,7 @@ impl Fetcher {
             assignment.take_changes()
         };
         for (key, assigned) in changes {
+            consume_budget().await;
             self.remove_partition(key);
             match assigned {
                 Some(it) if it.0.reader().unverified_gap().is_some() => {
@@ -532,7 +537,7 @@ impl Fetcher {
 
     async fn apply_results(&mut self, results: Results) {
         let mut writes = FuturesUnordered::new();
-        let mut out_of_range = Vec::new();
+        let (mut out_of_range, mut turn_began) = (Vec::new(), clock::now());
         for (key, fetched) in results {
             let followed = &self.partitions[&key];
             let (partition, position) = (followed.partition.clone(), followed.position);
@@ -568,10 +573,12 @@ impl Fetcher {
                 && let Some((key, stored)) = writes.next().await
             {
                 self.record_result(key, stored);
+                yield_if_due(&mut turn_began).await;
             }
         }
         while let Some((key, stored)) = writes.next().await {
             self.record_result(key, stored);
+            yield_if_due(&mut turn_began).await;
         }
         for key in out_of_range {
             if Box::pin(self.move_into_range(key)).await.is_none() {
@@ -671,6 +678,13 @@ impl Fetcher {
             }
             false => debug!(%partition, leader = leader.0, %cause, "a fetch of a partition failed"),
         }
+    }
+}
+
+async fn yield_if_due(turn_began: &mut Instant) {
+    if clock::now() - *turn_began > TURN {
+        tokio::task::yield_now().await;
+        *turn_began = clock::now();
     }
 }
 

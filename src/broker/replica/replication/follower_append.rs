@@ -14,7 +14,6 @@ use barnabas_base::LeaderEpoch;
 use barnabas_log::copied_batches::FollowerAppendError;
 use barnabas_log::log::Log;
 use barnabas_os::clock;
-use barnabas_os::disk_watch::DiskWatch;
 use barnabas_protocol::follower_fetch::{FetchedRecords, FollowerPosition};
 use barnabas_protocol::records::any_batch::{AnyBatch, AnyBatches};
 
@@ -94,12 +93,10 @@ impl Partition {
         batches: Bytes,
     ) -> Result<(), FollowerFault> {
         check_epochs(&batches, &position)?;
-        // The thread of a fetcher serves only this directory.
         if batches.len() <= INLINE_BYTES
             && self.continues_epochs(&batches, &position)
-            && let Some(appended) = self.write_inline_if(DiskWatch::is_working, |log| {
-                self.append_fetched_locked(log, &position, &batches)
-            })
+            && let Some(appended) =
+                self.write_inline(|log| self.append_fetched_locked(log, &position, &batches))
         {
             return appended;
         }

@@ -19,6 +19,7 @@ use barnabas_client::{ControllerChannel, NodeConnector};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::brokers::Brokers;
 use barnabas_os::tasks::Tasks;
+use barnabas_os::workers::WorkerPool;
 
 const LOGGER: &str = "barnabas::replica::replication::tasks";
 
@@ -31,12 +32,14 @@ impl ReplicaManager {
         connector: NodeConnector,
         controller: ControllerChannel,
         tasks: &Tasks,
+        workers: &Arc<WorkerPool>,
     ) {
         let mut fetchers = Fetchers {
             config: FetcherConfig::new(self.node, broker_epoch, self.options.startup_config()),
             manager: self.clone(),
             connector,
-            tasks: tasks.clone(),
+            // A fetcher appends on its thread, and only a worker is replaced if that hangs.
+            tasks: tasks.on_workers(workers),
             running: BTreeMap::new(),
             basis: None,
         };
@@ -114,9 +117,7 @@ impl Fetchers {
             self.running.insert(id.clone(), sender);
             let (connector, manager) = (self.connector.clone(), self.manager.clone());
             let fetcher = Fetcher::new(id, receiver, self.config, connector, manager);
-            // A fetcher appends on its own thread, and a write may hang.
-            self.tasks
-                .spawn_on_own_thread("replica-fetcher", Box::pin(fetcher.run()));
+            self.tasks.spawn("replica-fetcher", fetcher.run());
         }
     }
 
@@ -219,7 +220,7 @@ mod tests {
             running: BTreeMap::new(),
             basis: None,
         };
-        // The test takes the place of the fetcher, whose thread would take the changes first.
+        // The test takes the place of the fetcher, which would take the changes first.
         let empty =
             FetcherAssignment::new(AssignedPartitions::new(), image.features.metadata_version());
         let (sender, assignment) = watch::channel(empty);
