@@ -8,7 +8,7 @@ use std::io::{self, IoSlice, Read};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 
 use twox_hash::XxHash3_64;
@@ -22,6 +22,7 @@ use barnabas_base::LockId;
 const NONBLOCKING_READ_BYTES: usize = 128 << 10;
 
 static SKIPS_SYNCS: AtomicBool = AtomicBool::new(false);
+static TRUNCATIONS: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
     /// How many bytes this thread may still read from the page cache; `None` if it may wait for the
@@ -36,6 +37,24 @@ pub fn skip_all_syncs() {
 
 pub(super) fn skips_syncs() -> bool {
     SKIPS_SYNCS.load(Ordering::Relaxed)
+}
+
+/// How often this process has set the length of a file. While the number stays the same, so do the
+/// bytes of all files that are only appended to.
+#[inline]
+pub fn truncation_count() -> u64 {
+    with_truncations(|count| count.load(Ordering::SeqCst))
+}
+
+#[inline]
+fn with_truncations(access: impl FnOnce(&AtomicU64) -> u64) -> u64 {
+    // The simulations on other threads must not change the course of this one.
+    #[cfg(any(test, feature = "sim"))]
+    if sim::is_active() {
+        thread_local!(static OF_SIMULATION: AtomicU64 = const { AtomicU64::new(0) });
+        return OF_SIMULATION.with(access);
+    }
+    access(&TRUNCATIONS)
 }
 
 /// Runs `work`, which must only read files, without waiting for the disk. A read fails with
@@ -529,7 +548,9 @@ impl File {
         sim::hooks::before_disk_change()?;
         #[cfg(any(test, feature = "sim"))]
         sim_disk::record_set_len(&self.0, len);
-        self.0.set_len(len)
+        let result = self.0.set_len(len);
+        with_truncations(|count| count.fetch_add(1, Ordering::SeqCst));
+        result
     }
 
     /// The length of the file in bytes.

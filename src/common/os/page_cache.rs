@@ -24,9 +24,9 @@ pub fn is_cached(file: &impl AsFd, position: u64, len: usize) -> bool {
     system::is_cached(file, position, len)
 }
 
-/// Whether a read that fills `buffer` is known to wait for the disk.
-pub fn is_missing(file: &impl AsFd, position: u64, buffer: &mut [u8]) -> bool {
-    !read_if_cached(file, position, buffer) && system::can_read_cached()
+/// Whether a failure of [`read_if_cached`] shows that the read would wait for the disk.
+pub fn can_read_cached() -> bool {
+    system::can_read_cached()
 }
 
 /// Whether the file is cached well beyond `end`, or does not reach that far.

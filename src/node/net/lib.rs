@@ -21,6 +21,7 @@
 //! - `transport`: sends and receives with or without TLS.
 //! - `writer`: sends responses, also from files.
 //! - `send`: the part of it that never waits.
+//! - `copied_slices`: the short file slices that a thread has just sent.
 //! - `handshake`: the TLS handshake of a new connection, and why it fails.
 //! - `tls`: encrypts and decrypts the records of a connection.
 //! - `tls_writer`: `writer` with TLS.
@@ -32,6 +33,7 @@ pub mod authenticate;
 pub mod budget;
 mod buffers;
 mod connection;
+mod copied_slices;
 pub mod failed_login;
 mod frame_memory;
 mod handshake;
