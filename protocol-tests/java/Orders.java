@@ -22,6 +22,7 @@ public class Orders {
     private static final int VALUE_BYTES = 1000;
     private static final int RANDOM_BYTES = 470;
     private static final List<Long> DELAYS = Collections.synchronizedList(new ArrayList<>());
+    private static volatile boolean hasEnded;
 
     public static void main(String[] arguments) throws InterruptedException {
         Map<String, Object> options = new HashMap<>(Map.of("bootstrap.servers", arguments[0]));
@@ -48,7 +49,7 @@ public class Orders {
             Collections.sort(DELAYS);
             System.out.println("result " + percentile(50) + " " + percentile(99) + " " + longest);
         }
-        System.exit(0);
+        hasEnded = true;
     }
 
     /** Returns the longest time until an acknowledgement. */
@@ -77,11 +78,12 @@ public class Orders {
     private static void consume(Map<String, Object> options) {
         var consumer = new KafkaConsumer<>(options, new ByteArrayDeserializer(), new ByteArrayDeserializer());
         consumer.subscribe(List.of(TOPIC));
-        while (true) {
+        while (!hasEnded) {
             for (var record : consumer.poll(Duration.ofSeconds(1))) {
                 DELAYS.add(System.nanoTime() - ByteBuffer.wrap(record.value()).getLong());
             }
         }
+        consumer.close();
     }
 
     private static long percentile(int percent) {

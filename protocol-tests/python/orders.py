@@ -30,10 +30,11 @@ def delay_of(message):
 def consume(group):
     consumer = Consumer({**OPTIONS, "group.id": f"group-{group}", "auto.offset.reset": "earliest"})
     consumer.subscribe([TOPIC])
-    while True:
+    while threading.main_thread().is_alive():
         # A request for many records would wait until it has all of them.
         messages = consumer.consume(1, 1) + consumer.consume(500, 0)
         delays.extend([delay_of(message) for message in messages])
+    consumer.close()
 
 
 def acknowledged(_error, message):
@@ -55,7 +56,7 @@ def produce(producer, rate, count):
 
 def main():
     for group in range(GROUPS):
-        threading.Thread(target=consume, args=[group], daemon=True).start()
+        threading.Thread(target=consume, args=[group]).start()
     producer = Producer({**OPTIONS, "acks": "all", "compression.type": "lz4", "batch.size": 65536, "linger.ms": 5})
     for line in sys.stdin:
         rate, seconds = map(int, line.split())

@@ -197,6 +197,10 @@ impl RunningProgram {
         self.signals.send(signal);
     }
 
+    pub fn close_input(&mut self) {
+        self.stdin = None;
+    }
+
     /// Writes a line to the standard input of the program.
     pub fn write_line(&mut self, line: &str) {
         let stdin = self.stdin.as_mut().expect("its standard input is open");

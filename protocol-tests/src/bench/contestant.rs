@@ -191,6 +191,30 @@ pub struct Programs {
 }
 
 impl Programs {
+    /// Prepares a cluster in which each node has the program and the settings of its contestant.
+    pub fn prepare_cluster(&self, nodes: &[(ContestantKind, Roles)]) -> Cluster {
+        let programs = nodes.iter().map(|(kind, roles)| {
+            let program = if kind.is_java() {
+                BrokerKind::ApacheKafka
+            } else {
+                BrokerKind::Barnabas
+            };
+            (program, *roles)
+        });
+        crate::timeouts::keep_default_timeouts();
+        let mut cluster = Cluster::prepare(&Vec::from_iter(programs), &[]);
+        for (id, (kind, _)) in cluster.ids().into_iter().zip(nodes) {
+            let node = cluster.node_mut(id);
+            for (name, value) in kind.broker_settings() {
+                node.set_option(name, value);
+            }
+            // With a heap that is touched at the start, the memory of a node would show nothing.
+            node.java_options = Some(ContestantKind::Kafka.java_options());
+            node.binary = self.build_of(*kind).map(Path::to_owned);
+        }
+        cluster
+    }
+
     /// Returns the binary of a contestant that is a build of Barnabas, if it was given.
     pub fn build_of(&self, kind: ContestantKind) -> Option<&Path> {
         match kind {
@@ -245,22 +269,8 @@ impl Contestant {
 
     /// Prepares a cluster whose nodes have the program and the settings of this contestant.
     pub fn prepare_cluster(&self, nodes: usize) -> Cluster {
-        let kind = match self.kind.is_java() {
-            true => BrokerKind::ApacheKafka,
-            false => BrokerKind::Barnabas,
-        };
-        crate::timeouts::keep_default_timeouts();
-        let mut cluster = Cluster::prepare(
-            &vec![(kind, Roles::Both); nodes],
-            self.kind.broker_settings(),
-        );
-        for id in cluster.ids() {
-            let node = cluster.node_mut(id);
-            // With a heap that is touched at the start, the memory of a node would show nothing.
-            node.java_options = Some(ContestantKind::Kafka.java_options());
-            node.binary = self.programs.build_of(self.kind).map(Path::to_owned);
-        }
-        cluster
+        self.programs
+            .prepare_cluster(&vec![(self.kind, Roles::Both); nodes])
     }
 
     /// Starts control brokers that have the topic of `orders`, and returns them with the first address.

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 
-use super::cells::{Cell, Measurement, ProcessLifetime, WarmUp};
+use super::cells::{Cell, Measurement, ProcessLifetime, WarmUp, side_by_side};
 use super::contestant::{Contestant, ContestantKind, Programs};
 use super::measure::{self, MachineNoise, NoiseMeter, RealTimePriority};
 use super::warm_up::{COMPILER_PERCENT, measure_compiler_share, repeat_until_settled};
@@ -48,6 +48,12 @@ pub struct StoredSample {
 }
 
 impl StoredSample {
+    fn fill_in(&mut self, taken: Measurement, noise: MachineNoise) {
+        let figures = taken.figures.into_iter();
+        self.figures = figures.map(|(key, it)| (key.to_owned(), it)).collect();
+        self.noise = noise;
+    }
+
     fn to_json(&self) -> Value {
         json!({
             "cell": self.cell,
@@ -118,7 +124,11 @@ pub fn run(plan: &BenchmarkPlan) -> io::Result<()> {
     };
     KafkaRelease::V4_4.select();
     // The shared processes start only once for each warm-up, since their cells come first.
-    let lives = [ProcessLifetime::Shared, ProcessLifetime::PerSample];
+    let lives = [
+        ProcessLifetime::Shared,
+        ProcessLifetime::PerSample,
+        ProcessLifetime::PerRound,
+    ];
     for (life, warm_up) in lives
         .into_iter()
         .flat_map(|life| WarmUp::ALL.map(|it| (life, it)))
@@ -152,19 +162,15 @@ impl RoundRunner<'_> {
     fn run_cell(&mut self, cell: &'static Cell) -> io::Result<()> {
         let mut order = self.plan.contestants.clone();
         for round in 1..=cell.rounds(self.plan.rounds) {
+            if cell.life == ProcessLifetime::PerRound {
+                self.run_side_by_side(cell, round)?;
+                continue;
+            }
             for kind in order.clone() {
                 if !cell.includes(kind, round) {
                     continue;
                 }
-                let mut sample = StoredSample {
-                    cell: cell.name.to_owned(),
-                    run: self.run,
-                    round,
-                    contestant: kind.name().to_owned(),
-                    figures: BTreeMap::new(),
-                    noise: MachineNoise::default(),
-                    real_time: false,
-                };
+                let mut sample = self.empty_sample(cell, round, kind);
                 match self.take_sample(cell, kind, &mut sample) {
                     Ok(()) => eprintln!("{sample}"),
                     Err(error) => {
@@ -178,6 +184,42 @@ impl RoundRunner<'_> {
             order.reverse();
         }
         Ok(())
+    }
+
+    fn run_side_by_side(&self, cell: &Cell, round: u64) -> io::Result<()> {
+        let mut kinds = self.plan.contestants.clone();
+        kinds.retain(|it| cell.includes(*it, round));
+        if kinds.is_empty() {
+            return Ok(());
+        }
+        let mut samples =
+            Vec::from_iter(kinds.iter().map(|it| self.empty_sample(cell, round, *it)));
+        let taken = catch_panic(|| {
+            let meter = NoiseMeter::start()?;
+            let all = side_by_side::measure(&kinds, round, &self.plan.programs)?;
+            let noise = meter.finish(all.iter().map(|it| it.cpu).sum())?;
+            for (sample, taken) in samples.iter_mut().zip(all) {
+                sample.fill_in(taken, noise);
+                eprintln!("{sample}");
+            }
+            Ok(())
+        });
+        if let Err(error) = taken {
+            eprintln!("{} {round} FAILED: {error}", cell.name);
+        }
+        samples.iter().try_for_each(|it| self.store_sample(it))
+    }
+
+    fn empty_sample(&self, cell: &Cell, round: u64, kind: ContestantKind) -> StoredSample {
+        StoredSample {
+            cell: cell.name.to_owned(),
+            run: self.run,
+            round,
+            contestant: kind.name().to_owned(),
+            figures: BTreeMap::new(),
+            noise: MachineNoise::default(),
+            real_time: false,
+        }
     }
 
     fn take_sample(
@@ -257,12 +299,11 @@ fn measure_sample(
     let meter = NoiseMeter::start()?;
     let taken = match cell.life {
         ProcessLifetime::Shared => run_on_shared(cell, contestant)?,
-        ProcessLifetime::PerSample => (cell.run)(contestant)?,
+        ProcessLifetime::PerSample | ProcessLifetime::PerRound => (cell.run)(contestant)?,
     };
-    sample.noise = meter.finish(taken.cpu)?;
+    let noise = meter.finish(taken.cpu)?;
     sample.real_time = priority.is_some_and(|priority| priority.granted);
-    let figures = taken.figures.into_iter();
-    sample.figures = figures.map(|(key, it)| (key.to_owned(), it)).collect();
+    sample.fill_in(taken, noise);
     Ok(())
 }
 

@@ -3,7 +3,7 @@
 //!
 //! The programs take the arguments `BOOTSTRAP GROUPS [OPTION=VALUE...]`. Each line `RATE SECONDS` of
 //! their input is a phase. When all groups have read its records, they print `result` and the fields
-//! of [`Delays`] in nanoseconds.
+//! of [`Delays`] in nanoseconds. At the end of the input, the consumers commit and leave their groups.
 
 use std::time::Duration;
 
@@ -48,6 +48,12 @@ impl Orders {
     /// Sends `rate` records a second, and waits until every group has all of them.
     pub fn run(&mut self, rate: u32, time: Duration) -> Delays {
         self.run_beside(rate, time, || {})
+    }
+
+    /// Ends the clients, so that others can continue in their groups at once.
+    pub fn finish(mut self) {
+        self.0.close_input();
+        self.0.wait_for_exit(LIMIT);
     }
 
     pub fn run_beside(&mut self, rate: u32, time: Duration, event: impl FnOnce()) -> Delays {

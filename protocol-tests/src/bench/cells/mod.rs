@@ -17,6 +17,7 @@ mod partitions;
 mod produce;
 mod replay;
 mod shares;
+pub(super) mod side_by_side;
 mod tls;
 mod transactions;
 
@@ -36,6 +37,8 @@ pub enum ProcessLifetime {
     Shared,
     /// Each sample starts its own process.
     PerSample,
+    /// Each round starts one cluster, in which every contestant has a node (`side_by_side`).
+    PerRound,
 }
 
 /// A measurement of the benchmark, which each contestant takes in turn.
@@ -203,6 +206,7 @@ fn latency_figures(latencies: &Histogram<u64>) -> Vec<(&'static str, f64)> {
 
 /// Every cell, in the order of the table.
 pub const ALL: &[Cell] = &[
+    side_by_side::ORDERS,
     orders::JAVA,
     orders::LIBRDKAFKA,
     orders::SINGLE,
