@@ -99,7 +99,7 @@ async fn check_positions(cluster: &Cluster, id: &Arc<str>, group: &Group) -> Res
                 .await?
         {
             return Err(Pending::new(format_args!(
-                "no member of the group has fetched from {}: consumers must poll during the wait, and /requests shows their errors",
+                "no member of the group has fetched from {}: consumers must poll during the wait and not be paused, and /requests shows their errors",
                 partition.name
             )));
         }

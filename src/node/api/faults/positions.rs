@@ -66,8 +66,10 @@ struct Owner {
     since: Instant,
     /// The number of connections with its client id that have begun to fetch since then.
     starts: usize,
-    /// Whether its client id has fetched or looked up an offset since then.
+    /// Whether its client id has fetched since then.
     is_active: bool,
+    /// Whether its client id has looked up an offset after the request for the committed one.
+    has_looked_up: bool,
     is_certain: bool,
     /// Whether it has yet to ask for its committed offset. One that seeks by itself never does.
     is_preparing: bool,
@@ -86,7 +88,9 @@ impl Positions {
             .is_some_and(|it| it.strong_count() == 0)
         {
             Position::Disconnected
-        } else if owner.is_certain || (owner.is_active && !owner.is_in_doubt()) {
+        } else if owner.is_certain
+            || ((owner.is_active || owner.has_looked_up) && !owner.is_in_doubt())
+        {
             Position::Known
         } else if !owner.is_active && owner.is_in_doubt() {
             Position::Unknown
@@ -158,12 +162,8 @@ impl Positions {
             return;
         };
         let mut known = readers.take_fetcher(connection);
-        let is_alone = readers.owners_with(client).count() == 1;
         for owner in readers.owners_with(client) {
-            owner.is_active |= match &known {
-                Some(fetcher) => owner.may_use(&fetcher.groups),
-                None => is_alone || !owner.is_preparing,
-            };
+            owner.has_looked_up |= !owner.is_preparing;
         }
         known.iter_mut().for_each(|it| it.has_looked_up = true);
         readers.fetching.extend(known);
@@ -239,6 +239,7 @@ impl Owner {
             since: clock::now(),
             starts: 0,
             is_active: false,
+            has_looked_up: false,
             is_certain: false,
             is_preparing,
         }
@@ -320,6 +321,13 @@ mod tests {
     async fn a_paused_consumer_needs_only_its_lookup() {
         let (positions, (_open, connection)) = (Positions::default(), connect());
         let member = assigned(&positions, "billing");
+        positions.looked_up(ORDERS, CLIENT, &connection);
+        clock::sleep(DOUBT_MAX).await;
+        assert!(
+            !positions.is_known(&member, ORDERS),
+            "its listener has asked"
+        );
+        positions.asked_for_commit(ORDERS, "billing", CLIENT);
         clock::sleep(DOUBT_MAX).await;
         for client in ["another", CLIENT] {
             positions.looked_up(ORDERS, client, &connection);
@@ -377,7 +385,7 @@ mod tests {
         assert_eq!(positions.of(&member, ORDERS), Position::Unknown);
         // A listener may ask for the end offset only to log the lag.
         positions.looked_up(ORDERS, CLIENT, &connection);
-        assert_eq!(positions.of(&member, ORDERS), Position::AtCommit);
+        assert_eq!(positions.of(&member, ORDERS), Position::Unknown);
         assert!(positions.is_starting(CLIENT));
         positions.fetched(ORDERS, CLIENT, &connection);
         assert!(!positions.is_starting(CLIENT));
