@@ -89,10 +89,15 @@ impl LostTails {
     }
 
     /// Whether a commit is that of a member which would not notice a recent loss of records.
-    pub fn may_skip(commit: &CommitOffsets) -> bool {
+    pub fn may_skip(commit: &CommitOffsets, version: i16) -> bool {
         // Clients that know member epochs check leader epochs, even if their application commits none.
-        !commit.supports_member_epochs
-            && commit.generation >= 0
+        // So do those that can name their generation in a transaction.
+        let is_old_client = if commit.producer.is_some() {
+            version < 3
+        } else {
+            !commit.supports_member_epochs && commit.generation >= 0
+        };
+        is_old_client
             && commit
                 .topics
                 .iter()
@@ -130,11 +135,15 @@ impl LostTails {
         };
         let request = EndGenerationBefore {
             group: commit.group.clone(),
-            generation: commit.generation,
+            generation: Some(commit.generation).filter(|it| *it >= 0),
             lost_ms,
         };
         if groups.send(&commit.group, request).await? {
-            return Err(ErrorCode::RebalanceInProgress);
+            // A transaction must abort. Without a generation, its repeated commit would pass.
+            return Err(match commit.producer {
+                Some(_) => ErrorCode::IllegalGeneration,
+                None => ErrorCode::RebalanceInProgress,
+            });
         }
         Ok(())
     }

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use protocol_tests::cluster::Cluster;
+use protocol_tests::process::RunningProgram;
 use protocol_tests::share::{ACCEPT, EARLIEST, Member, QUICK_GROUPS, Session, set_group_options};
 use protocol_tests::tools::{start_node_script, start_python_script};
 use protocol_tests::transactions::TransactionVersion::{V1, V2};
 use protocol_tests::transactions::{
     GROUP, TransactionalProducer, find_coordinator, read_committed, stable_offset, wait_for_state,
 };
-use protocol_tests::wait::wait_until;
+use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::wire::{Connection, commit_request};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
@@ -262,6 +263,29 @@ fn running_consumers_without_leader_epochs_read_the_new_records() {
             "{lost}"
         );
     }
+}
+
+#[test]
+fn a_transaction_of_aiokafka_cannot_commit_past_the_new_records() {
+    skip_unless_barnabas!();
+    let (mut broker, ref mut client) = start("600000");
+    client.produce("t", -1, &[b"kept"]);
+    client.produce("t", -1, &[b"lost"]);
+    let join =
+        |broker: &Broker| start_python_script("aiokafka_transactions.py", broker, &["t", "g"]);
+    let next_result = |member: &RunningProgram, from| {
+        let is_result = |line: &str| line.starts_with("committed") || line.starts_with("failed");
+        member.wait_for_line(from, is_result, LIMIT)
+    };
+    let member = join(&broker);
+    member.wait_for_line(0, |it| it == "committed lost", LIMIT);
+    wait_for_state(client, "g", "CompleteCommit");
+    let lines = member.line_count();
+    member.signal(Signal::SIGSTOP);
+    lose_tail(&mut broker, "t", 1).produce("t", -1, &[b"first", b"second"]);
+    member.signal(Signal::SIGCONT);
+    assert_eq!(next_result(&member, lines), "failed IllegalGenerationError");
+    assert_eq!(next_result(&join(&broker), 0), "committed first");
 }
 
 #[test]

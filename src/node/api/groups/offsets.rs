@@ -235,7 +235,7 @@ async fn commit_to_group(
         .await;
         admitted.unwrap_or(Err(ErrorCode::CoordinatorNotAvailable))?;
     }
-    if LostTails::may_skip(&group_request) {
+    if LostTails::may_skip(&group_request, ctx.version) {
         let checked = ctx
             .broker
             .lost_tails

@@ -54,10 +54,15 @@ impl GroupMachine {
         ctx: &mut EventContext,
         req: &EndGenerationBefore,
     ) -> bool {
-        let group = self
-            .classic(&req.group)
-            .filter(|it| it.generation == req.generation);
-        let Some(group) = group.filter(|it| it.generation_since_ms < req.lost_ms) else {
+        let group = self.classic(&req.group).filter(|it| match req.generation {
+            Some(generation) => it.generation == generation,
+            None => it.state != ClassicGroupState::Empty,
+        });
+        // Before the assignment, no member has fetched its offsets.
+        let Some(group) = group.filter(|it| {
+            it.generation_since_ms < req.lost_ms
+                || it.state == ClassicGroupState::CompletingRebalance
+        }) else {
             return false;
         };
         group.next_generation_min_ms = group.next_generation_min_ms.max(req.lost_ms);

@@ -121,7 +121,8 @@ pub(crate) struct Doubt {
 #[derive(Clone, Debug)]
 pub struct EndGenerationBefore {
     pub(crate) group: Arc<str>,
-    pub(crate) generation: i32,
+    /// `None` stands for the current one, if it has members.
+    pub(crate) generation: Option<i32>,
     pub(crate) lost_ms: i64,
 }
 
