@@ -140,13 +140,12 @@ impl ControllerState {
         if should_wait && election != Election::Unclean {
             return None;
         }
-        // The other eligible replica may have lost its disk, while an intact one is away.
+        // The other eligible replica may have lost its disk, while an intact one, or that disk, is away.
         let may_lack_records = is_alone
-            && partition.replicas.iter().any(|id| {
-                self.described_logs
-                    .of(*id, key, partition)
-                    .is_some_and(|it| it.end_offset < 0)
-            })
+            && partition
+                .replicas
+                .iter()
+                .any(|id| self.has_lost_log(*id, key, partition))
             && partition
                 .replicas
                 .iter()
@@ -155,6 +154,18 @@ impl ControllerState {
         choice.is_unclean |= should_wait || may_lack_records;
         change.compared = Some(choice);
         change.build().map(Box::new).map(Comparison::Elected)
+    }
+
+    /// The registration of a new disk shows that, even if its broker stops before it describes a log.
+    fn has_lost_log(&self, id: NodeId, key: PartitionKey, partition: &Partition) -> bool {
+        let place = self
+            .image
+            .brokers
+            .registration(id)
+            .zip(partition.directory(id));
+        let described = self.described_logs.of(id, key, partition);
+        place.is_some_and(|(broker, directory)| !broker.has_online_directory(directory))
+            || described.is_some_and(|it| it.end_offset < 0)
     }
 
     /// Whether only its proof speaks for a crashed replica.

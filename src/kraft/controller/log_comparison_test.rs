@@ -250,6 +250,19 @@ fn beside_an_empty_disk_and_an_absent_replica_the_election_is_unclean() {
 }
 
 #[test]
+fn a_new_disk_counts_as_empty_before_its_broker_has_described_it() {
+    let mut cluster = after_crash(new_cluster());
+    cluster.story.sleeps(secs(30));
+    let eligible = cluster.partition("t", 0).elr.clone();
+    let snapshot = (cluster.registers_synced(eligible[0].0, |_| {}), Some(SHORT));
+    cluster.registers_with(eligible[1].0, |it| {
+        it.directories = vec![DirectoryId(uuid(7000))]
+    });
+    cluster.runs(30, &[snapshot]);
+    assert_eq!(cluster.outcome(), (eligible[0].0, 1));
+}
+
+#[test]
 fn a_proof_holds_only_for_its_process_its_topics_and_its_disk() {
     let changes: [fn(&mut RegisterBroker); 3] = [
         |it| it.sync_proof.processes = vec![uuid(7)],
