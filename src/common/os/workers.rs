@@ -169,7 +169,14 @@ impl WorkerPool {
         self.workers[turn % self.workers.len()].clone()
     }
 
-    /// Replaces the threads that have been in the same poll since an earlier call.
+    /// Notes which poll each thread is in, so that the next check can replace it without another wait.
+    pub fn note_polls(&self) {
+        for worker in &self.workers {
+            worker.state.lock().time_in_poll();
+        }
+    }
+
+    /// Replaces the threads that have been in the same poll since an earlier check.
     pub fn replace_blocked_threads(&self) {
         for worker in &self.workers {
             if let Err(error) = worker.replace_thread_if_blocked() {
@@ -290,12 +297,8 @@ impl Worker {
     }
 
     fn replace_thread_if_blocked(self: &Arc<Self>) -> io::Result<()> {
-        let (mut state, now) = (self.state.lock(), clock::now());
-        let poll = state.thread.polls.load(Ordering::Relaxed);
-        state.seen_poll.take_if(|(seen, _)| *seen != poll);
-        if poll.is_multiple_of(2)
-            || now < state.seen_poll.get_or_insert((poll, now)).1 + BLOCKED_AFTER
-        {
+        let mut state = self.state.lock();
+        if state.time_in_poll() < BLOCKED_AFTER {
             return Ok(());
         }
         let runtime = Unstarted::new()?;
@@ -381,6 +384,16 @@ impl Drop for Unstarted {
 }
 
 impl WorkerState {
+    /// The time since a call first saw the thread in its current poll.
+    fn time_in_poll(&mut self) -> Duration {
+        let (poll, now) = (self.thread.polls.load(Ordering::Relaxed), clock::now());
+        self.seen_poll.take_if(|(seen, _)| *seen != poll);
+        if poll.is_multiple_of(2) {
+            return Duration::ZERO;
+        }
+        now - self.seen_poll.get_or_insert((poll, now)).1
+    }
+
     fn busy_time(&self) -> Duration {
         self.busy_time_of_former_threads + self.thread.busy_time()
     }

@@ -55,7 +55,9 @@ fn start_monitor(
         .max(hanging);
     let timeouts = DiskTimeouts { hanging, stuck };
     let mut on_tick = move |previous, state| {
-        if state != Working {
+        if state == Working {
+            workers.note_polls();
+        } else {
             workers.replace_blocked_threads();
         }
         log_change(&path, timeouts, previous, state);
