@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use socket2::{Domain, Protocol, Socket, Type};
 
+use super::registered_socket::RegisteredSocket;
 #[cfg(any(test, feature = "sim"))]
 use super::sim;
 pub use super::stream::TcpStream;
@@ -179,17 +180,20 @@ pub fn bind(address: SocketAddr, options: SocketOptions) -> io::Result<BoundSock
 }
 
 /// Connects to the first address of `host` that accepts the connection.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "this is the function that others must call"
-)]
 pub async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
     #[cfg(any(test, feature = "sim"))]
     if sim::is_active() {
         let stream = sim::hooks::connect(sim::net::resolve(host, port)?).await?;
         return Ok(TcpStream::Simulated(stream));
     }
-    TcpStream::from_tokio(tokio::net::TcpStream::connect((host, port)).await?)
+    let mut last_error = None;
+    for address in tokio::net::lookup_host((host, port)).await? {
+        match RegisteredSocket::connect(address).await {
+            Ok(socket) => return Ok(TcpStream::Real(socket)),
+            Err(error) => last_error = Some(error),
+        }
+    }
+    Err(last_error.unwrap_or_else(|| io::Error::other("the host has no address")))
 }
 
 /// The address for the host of a listener. An empty host stands for all interfaces.

@@ -3,13 +3,14 @@
 
 use std::future::poll_fn;
 use std::io;
+use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, RawFd};
 use std::task::{Context, Poll, ready};
 
 use bytes::BufMut;
 use futures_util::FutureExt;
 use parking_lot::Mutex;
-use socket2::Socket;
+use socket2::{Domain, Socket, Type};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
@@ -35,6 +36,25 @@ impl RegisteredSocket {
             registration: Mutex::new(None),
             socket,
         }
+    }
+
+    /// The attempt of tokio's socket would stay with a runtime that a disk has blocked.
+    pub(super) async fn connect(address: SocketAddr) -> io::Result<Self> {
+        let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+        socket.set_nonblocking(true)?;
+        socket.set_tcp_nodelay(true)?;
+        if let Err(error) = socket.connect(&address.into())
+            && error.raw_os_error() != Some(libc::EINPROGRESS)
+        {
+            return Err(error);
+        }
+        let connecting = Self::new(socket);
+        connecting
+            .send(|it| it.take_error()?.map_or(Ok(0), Err))
+            .await?;
+        // The socket may be for another runtime, and only those of workers are distinguished.
+        *connecting.registration.lock() = None;
+        Ok(connecting)
     }
 
     pub(super) fn poll_read_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
