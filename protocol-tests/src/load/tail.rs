@@ -20,9 +20,14 @@ pub struct TailLatencies {
 }
 
 pub fn run(load: &PacedLoad) -> io::Result<TailLatencies> {
+    run_from(load, 0)
+}
+
+/// The same in a partition that ends at `first_offset`.
+pub fn run_from(load: &PacedLoad, first_offset: u64) -> io::Result<TailLatencies> {
     let epoch = Instant::now();
     thread::scope(|scope| {
-        let consumer = scope.spawn(|| consume_at_end(load, epoch));
+        let consumer = scope.spawn(|| consume_at_end(load, first_offset, epoch));
         let acknowledged = paced::run_with_timestamps(load, Some(epoch))?;
         let received = consumer
             .join()
@@ -34,12 +39,16 @@ pub fn run(load: &PacedLoad) -> io::Result<TailLatencies> {
     })
 }
 
-fn consume_at_end(load: &PacedLoad, epoch: Instant) -> io::Result<Histogram<u64>> {
+fn consume_at_end(
+    load: &PacedLoad,
+    first_offset: u64,
+    epoch: Instant,
+) -> io::Result<Histogram<u64>> {
     let mut consumer = Consumer::open(load.port, load.target, POLL, 1 << 20)?;
     let mut latencies = latency_histogram();
     let mut seen = 0;
     while seen < load.requests {
-        let offset = seen * u64::from(load.batch.records);
+        let offset = first_offset + seen * u64::from(load.batch.records);
         let fetched = consumer.fetch(i64::try_from(offset).map_err(invalid)?)?;
         let records = consumer.read_records(&fetched)?;
         let now = epoch.elapsed();

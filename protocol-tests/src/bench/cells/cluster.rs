@@ -55,7 +55,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 const WARM_UP_LIMIT: Duration = Duration::from_secs(100);
 
 /// Each node leads one partition.
-const REPLICAS: &[&[i32]] = &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]];
+pub(super) const REPLICAS: &[&[i32]] = &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]];
 
 fn measure_cluster(contestant: &Contestant) -> io::Result<Measurement> {
     let mut cluster = contestant.prepare_cluster(3);
@@ -72,7 +72,7 @@ fn measure_cluster(contestant: &Contestant) -> io::Result<Measurement> {
     let (middle, large) = (Batch::new(16 << 10, 16), Batch::new(256 << 10, 256));
     warm_up(
         &cluster,
-        [
+        &[
             (&Batch::new(1 << 10, 1), 3000),
             (&middle, 300),
             (&large, 10),
@@ -109,11 +109,12 @@ fn measure_cluster(contestant: &Contestant) -> io::Result<Measurement> {
 }
 
 /// Repeats loads, each a batch and its number of requests, until the compilers have settled.
-fn warm_up(cluster: &Cluster, loads: [(&Batch, u64); 3]) -> io::Result<()> {
+pub(super) fn warm_up(cluster: &Cluster, loads: &[(&Batch, u64)]) -> io::Result<()> {
     let topic = cluster.create_topic_on("warm-up", REPLICAS, TOPIC_OPTIONS);
     repeat_until_settled(&pids(cluster), WARM_UP_LIMIT, || {
-        let run = |(batch, requests)| produce_to_each_node(cluster, topic, batch, requests);
-        loads.into_iter().try_for_each(run)
+        loads.iter().try_for_each(|(batch, requests)| {
+            produce_to_each_node(cluster, topic, batch, *requests)
+        })
     })?;
     remove_topic(cluster, "warm-up")
 }
@@ -136,7 +137,7 @@ fn remove_topic(cluster: &Cluster, name: &str) -> io::Result<()> {
 }
 
 /// Sends requests to a partition on each node, five in flight each.
-fn produce_to_each_node(
+pub(super) fn produce_to_each_node(
     cluster: &Cluster,
     topic: Uuid,
     batch: &Batch,

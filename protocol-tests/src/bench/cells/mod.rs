@@ -18,6 +18,7 @@ mod produce;
 mod replay;
 mod shares;
 pub(super) mod side_by_side;
+mod sustained;
 mod tls;
 mod transactions;
 
@@ -253,6 +254,7 @@ pub const ALL: &[Cell] = &[
     life::START,
     life::CRASH,
     cluster::CLUSTER,
+    sustained::SUSTAINED,
     partitions::CLUSTER,
     partitions::NODE,
 ];
