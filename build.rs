@@ -14,7 +14,7 @@ use std::process::Command;
 const ARCHIVED_COMMIT: &str = "$Format:%H$";
 
 /// The files that the binary is built from.
-const SOURCES: [&str; 4] = ["src", "build.rs", "Cargo.toml", "Cargo.lock"];
+const SOURCES: [&str; 5] = ["src", ".cargo", "build.rs", "Cargo.toml", "Cargo.lock"];
 
 /// The length of a commit in the version. The length that git chooses differs between clones.
 const DIGITS: usize = 12;
