@@ -3,7 +3,7 @@
 //!
 //! A fetch names no group, only a client id, which several consumers may share. So members count as
 //! positioned once as many connections with their client id have begun to read the partition. If that
-//! never happens, as for a paused consumer, any read with that client id counts after [`DOUBT_MAX`].
+//! never happens, as when one of them is paused, any fetch with that client id counts after [`DOUBT_MAX`].
 //!
 //! A member can spend any time in its rebalance listener. So beside other readers with its client id,
 //! that time runs from its OffsetFetch request, which names the group and directly precedes the lookup.
@@ -68,8 +68,8 @@ struct Owner {
     starts: usize,
     /// Whether its client id has fetched since then.
     is_active: bool,
-    /// Whether its client id has looked up an offset after the request for the committed one.
-    has_looked_up: bool,
+    /// Whether its listener may have looked up an offset to use in place of the committed one.
+    may_seek: bool,
     is_certain: bool,
     /// Whether it has yet to ask for its committed offset. One that seeks by itself never does.
     is_preparing: bool,
@@ -88,11 +88,9 @@ impl Positions {
             .is_some_and(|it| it.strong_count() == 0)
         {
             Position::Disconnected
-        } else if owner.is_certain
-            || ((owner.is_active || owner.has_looked_up) && !owner.is_in_doubt())
-        {
+        } else if owner.is_certain || (owner.is_active && !owner.is_in_doubt()) {
             Position::Known
-        } else if !owner.is_active && owner.is_in_doubt() {
+        } else if !owner.is_active && (owner.may_seek || owner.is_in_doubt()) {
             Position::Unknown
         } else {
             Position::AtCommit
@@ -163,7 +161,7 @@ impl Positions {
         };
         let mut known = readers.take_fetcher(connection);
         for owner in readers.owners_with(client) {
-            owner.has_looked_up |= !owner.is_preparing;
+            owner.may_seek |= owner.is_preparing;
         }
         known.iter_mut().for_each(|it| it.has_looked_up = true);
         readers.fetching.extend(known);
@@ -239,7 +237,7 @@ impl Owner {
             since: clock::now(),
             starts: 0,
             is_active: false,
-            has_looked_up: false,
+            may_seek: false,
             is_certain: false,
             is_preparing,
         }
@@ -318,21 +316,27 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_paused_consumer_needs_only_its_lookup() {
+    async fn a_commit_does_not_count_while_a_listener_may_seek() {
         let (positions, (_open, connection)) = (Positions::default(), connect());
         let member = assigned(&positions, "billing");
         positions.looked_up(ORDERS, CLIENT, &connection);
         clock::sleep(DOUBT_MAX).await;
-        assert!(
-            !positions.is_known(&member, ORDERS),
-            "its listener has asked"
-        );
+        assert_eq!(positions.of(&member, ORDERS), Position::Unknown);
         positions.asked_for_commit(ORDERS, "billing", CLIENT);
         clock::sleep(DOUBT_MAX).await;
-        for client in ["another", CLIENT] {
-            positions.looked_up(ORDERS, client, &connection);
-            assert_eq!(positions.is_known(&member, ORDERS), client == CLIENT);
-        }
+        assert_eq!(positions.of(&member, ORDERS), Position::AtCommit);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_listener_that_asks_for_its_lag_has_no_position() {
+        let (positions, (_open, connection)) = (Positions::default(), connect());
+        let member = assigned(&positions, "billing");
+        positions.asked_for_commit(ORDERS, "billing", CLIENT);
+        positions.looked_up(ORDERS, CLIENT, &connection);
+        clock::sleep(2 * DOUBT_MAX).await;
+        assert!(!positions.is_known(&member, ORDERS));
+        positions.fetched(ORDERS, CLIENT, &connection);
+        assert!(positions.is_known(&member, ORDERS));
     }
 
     #[tokio::test(start_paused = true)]
