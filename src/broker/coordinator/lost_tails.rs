@@ -5,7 +5,8 @@
 //! log on purpose, so it stays visible while the partition has no new records and the group no members.
 //!
 //! A consumer that has kept running fetches no offsets. If it does not check leader epochs either, its
-//! next commit is refused and its group rebalances.
+//! next commit is refused and its group rebalances. Nothing can move a consumer that is no member, so its
+//! commits are refused until it has fetched its offset again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use parking_lot::Mutex;
 
 use super::group::requests::{CommitOffsets, EndGenerationBefore, FetchedTopic};
 use super::group_coordinator::GroupCoordinator;
+use super::informed_clients::{CHECKED_FOR_MS, Client, InformedClients, Loss};
 use super::leaders::{ImageSource, LeaderConnections};
 use barnabas_base::logging::warn;
 use barnabas_base::{LeaderEpoch, NodeId, TopicId};
@@ -38,11 +40,18 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// For this long after an election or a start, a client must ask again if no leader responds. Java gives
 /// up after a minute.
 const PATIENCE_MS: u64 = 45_000;
-/// For this long after an election, commits are checked, which takes a second request to the group.
-const CHECKED_FOR_MS: i64 = 24 * 60 * 60 * 1000;
+/// The first version of OffsetFetch with leader epochs. Older consumers cannot find a loss themselves.
+const FETCHED_EPOCHS_SINCE: i16 = 5;
 
 /// An epoch of a partition.
 type EpochKey = (TopicId, i32, LeaderEpoch);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Fetch,
+    FetchWithoutEpochs,
+    CheckCommit,
+}
 
 /// Finds how much of a log has survived an unclean election.
 pub struct LostTails {
@@ -51,7 +60,10 @@ pub struct LostTails {
     leaders: LeaderConnections,
     /// The end offsets of past epochs, each with the epoch of the leader that has reported it.
     ends: Mutex<BTreeMap<EpochKey, (LeaderEpoch, i64)>>,
+    informed: Mutex<InformedClients>,
     log_limit: LogLimit,
+    /// The clients whose refusal has been logged.
+    refused: Mutex<InformedClients>,
     started: Instant,
 }
 
@@ -68,13 +80,20 @@ impl LostTails {
             replicas,
             leaders: LeaderConnections::new(pool, image, TIMEOUT),
             ends: Mutex::default(),
+            informed: Mutex::default(),
             log_limit: LogLimit::default(),
+            refused: Mutex::default(),
             started: clock::now(),
         }
     }
 
-    /// Corrects the fetched offsets of a group.
-    pub async fn lower(&self, group: &str, topics: &mut [FetchedTopic]) -> Result<(), ErrorCode> {
+    /// Corrects the fetched offsets of a group. `reader` is the client, if it may be about to read from there.
+    pub async fn lower(
+        &self,
+        group: &str,
+        reader: Option<Client<'_>>,
+        topics: &mut [FetchedTopic],
+    ) -> Result<(), ErrorCode> {
         if clock::now() - self.started < Duration::from_millis(PATIENCE_MS) {
             let image = (self.leaders.image)();
             let has_crashed = self.replicas.has_crashed();
@@ -85,18 +104,36 @@ impl LostTails {
                 return Err(ErrorCode::CoordinatorLoadInProgress);
             }
         }
-        self.lower_doubtful(group, topics).await
+        let purpose = if reader.is_some_and(|it| it.version < FETCHED_EPOCHS_SINCE) {
+            Purpose::FetchWithoutEpochs
+        } else {
+            Purpose::Fetch
+        };
+        let losses = self.lower_doubtful(group, topics, purpose).await?;
+        if let Some(reader) = reader {
+            for loss in &losses {
+                self.informed
+                    .lock()
+                    .insert(group, loss, reader, clock::wall_ms());
+            }
+        }
+        Ok(())
     }
 
-    /// Whether a commit is that of a member which would not notice a recent loss of records.
-    pub fn may_skip(commit: &CommitOffsets, version: i16) -> bool {
+    /// Whether a commit is that of a consumer which would not notice a recent loss of records.
+    pub fn may_skip(commit: &CommitOffsets, client: Client<'_>) -> bool {
         // Clients that know member epochs check leader epochs, even if their application commits none.
         // So do those that can name their generation in a transaction.
         let is_old_client = if commit.producer.is_some() {
-            version < 3
+            client.version < 3
+        } else if commit.generation >= 0 {
+            !commit.supports_member_epochs
         } else {
-            !commit.supports_member_epochs && commit.generation >= 0
+            // This spares Java's admin client and Flink, which commit without fetching first.
+            !commit.supports_member_epochs && client.software != Some("apache-kafka-java")
         };
+        // Without a membership, kafka-go sends the epoch 0 for none.
+        let epoch_min = i32::from(commit.generation < 0);
         is_old_client
             && commit
                 .topics
@@ -104,60 +141,92 @@ impl LostTails {
                 .flat_map(|it| &it.partitions)
                 .any(|it| {
                     it.timestamp_min > 0
-                        && it.leader_epoch < 0
+                        && it.leader_epoch < epoch_min
                         && clock::wall_ms().saturating_sub(it.timestamp_min) < CHECKED_FOR_MS
                 })
     }
 
-    /// Refuses a commit that would replace a lowered offset which its member has not fetched.
+    /// Refuses a commit that would replace a lowered offset which its consumer has not fetched.
     pub async fn check_commit(
         &self,
         groups: &GroupCoordinator,
         commit: &CommitOffsets,
+        client: Client<'_>,
     ) -> Result<(), ErrorCode> {
-        let stored = groups.send(&commit.group, commit.to_fetch()).await??;
-        let mut lowered = stored.clone();
-        self.lower_doubtful(&commit.group, &mut lowered).await?;
-        let [stored, lowered] =
-            [&stored, &lowered].map(|it| it.iter().flat_map(|it| &it.partitions));
-        let new = commit.topics.iter().flat_map(|it| &it.partitions);
-        let losses = stored
-            .zip(lowered)
-            .zip(new)
-            .filter_map(|((stored, lowered), new)| {
-                let (stored, lowered) = (stored.1.as_ref().ok()?, lowered.1.as_ref().ok()?);
-                // KafkaJS commits a negative offset when its position is out of range.
-                (lowered.offset < stored.offset && !(0..=lowered.offset).contains(&new.offset))
-                    .then_some(stored.doubt?.election.timestamp)
-            });
-        let Some(lost_ms) = losses.max() else {
+        let group = &*commit.group;
+        let mut stored = groups.send(group, commit.to_fetch()).await??;
+        let losses = self
+            .lower_doubtful(group, &mut stored, Purpose::CheckCommit)
+            .await?;
+        let skipped = skipped_by(commit, &losses);
+        let Some(lost_ms) = skipped.iter().map(|it| it.timestamp).max() else {
             return Ok(());
         };
-        let request = EndGenerationBefore {
-            group: commit.group.clone(),
-            generation: Some(commit.generation).filter(|it| *it >= 0),
-            lost_ms,
+        let generation = Some(commit.generation).filter(|it| *it >= 0);
+        let is_transactional = commit.producer.is_some();
+        let code = if is_transactional {
+            // A transaction must abort instead of repeating its commit.
+            ErrorCode::IllegalGeneration
+        } else if generation.is_some() {
+            ErrorCode::RebalanceInProgress
+        } else {
+            // Clients hand this error to the application, even from an automatic commit.
+            ErrorCode::OffsetOutOfRange
         };
-        if groups.send(&commit.group, request).await? {
-            // A transaction must abort. Without a generation, its repeated commit would pass.
-            return Err(match commit.producer {
-                Some(_) => ErrorCode::IllegalGeneration,
-                None => ErrorCode::RebalanceInProgress,
-            });
+        if is_transactional || generation.is_some() {
+            let request = EndGenerationBefore {
+                group: commit.group.clone(),
+                generation,
+                lost_ms,
+            };
+            if groups.send(group, request).await? {
+                return Err(code);
+            }
         }
-        Ok(())
+        let knows = |loss: &Loss| {
+            self.informed
+                .lock()
+                .contains(group, loss, client, is_transactional)
+                || loss.is_expired(clock::wall_ms())
+        };
+        match skipped
+            .into_iter()
+            .find(|it| generation.is_none() && !knows(it))
+        {
+            None => Ok(()),
+            Some(loss) => {
+                self.log_refusal_once(group, loss, client);
+                Err(code)
+            }
+        }
     }
 
+    fn log_refusal_once(&self, group: &str, loss: &Loss, client: Client<'_>) {
+        let mut refused = self.refused.lock();
+        if !refused.contains(group, loss, client, false)
+            && let Some(line) = self.log_limit.admit()
+        {
+            refused.insert(group, loss, client, clock::wall_ms());
+            warn!(
+                group, client = client.id, address = %client.address, omitted = line.omitted,
+                "commits are refused, because their consumer may have skipped the records that replace lost ones; restart it"
+            );
+        }
+    }
+
+    /// Returns the losses for which it has lowered offsets.
     async fn lower_doubtful(
         &self,
         group: &str,
         topics: &mut [FetchedTopic],
-    ) -> Result<(), ErrorCode> {
+        purpose: Purpose,
+    ) -> Result<Vec<Loss>, ErrorCode> {
+        let mut losses = Vec::new();
         let has_doubt = |topic: &FetchedTopic| {
             (topic.partitions.iter()).any(|it| matches!(&it.1, Ok(it) if it.doubt.is_some()))
         };
         if !topics.iter().any(has_doubt) {
-            return Ok(());
+            return Ok(losses);
         }
         let image = (self.leaders.image)();
         let mut doubtful = Vec::new();
@@ -195,10 +264,20 @@ impl LostTails {
                 }
                 continue;
             };
-            if end < 0 || (!doubt.has_members && log_ends.get(&present) == Some(&end)) {
+            let stays_visible = purpose == Purpose::Fetch
+                && !doubt.has_members
+                && log_ends.get(&present) == Some(&end);
+            if end < 0 || stays_visible {
                 continue;
             }
-            if let Some(line) = self.log_limit.admit() {
+            losses.push(Loss {
+                timestamp: doubt.election.timestamp,
+                partition: (past.0, past.1),
+                end,
+            });
+            if purpose != Purpose::CheckCommit
+                && let Some(line) = self.log_limit.admit()
+            {
                 warn!(
                     group, partition = %format_args!("{topic}-{}", past.1), committed = fetched.offset, end,
                     omitted = line.omitted,
@@ -207,7 +286,7 @@ impl LostTails {
             }
             (fetched.offset, fetched.leader_epoch) = (end, -1);
         }
-        Ok(())
+        Ok(losses)
     }
 
     /// The end offsets of epochs, as far as their leaders respond.
@@ -289,6 +368,24 @@ impl LostTails {
         }
         ends
     }
+}
+
+/// The losses that the offsets of a commit lie beyond.
+fn skipped_by<'a>(commit: &CommitOffsets, losses: &'a [Loss]) -> Vec<&'a Loss> {
+    let losses = BTreeMap::from_iter(losses.iter().map(|it| (it.partition, it)));
+    let offsets = commit.topics.iter().flat_map(|topic| {
+        topic
+            .partitions
+            .iter()
+            .map(|it| ((topic.id, it.partition), it.offset))
+    });
+    // KafkaJS commits a negative offset when its position is out of range.
+    let skipped = offsets.filter_map(|(partition, offset)| {
+        losses
+            .get(&partition)
+            .filter(|it| !(0..=it.end).contains(&offset))
+    });
+    skipped.copied().collect()
 }
 
 /// Whether a commit is for a partition whose next leader may lack records. A consumer asks only once.

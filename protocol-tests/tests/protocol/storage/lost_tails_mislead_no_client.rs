@@ -266,26 +266,67 @@ fn running_consumers_without_leader_epochs_read_the_new_records() {
 }
 
 #[test]
-fn a_transaction_of_aiokafka_cannot_commit_past_the_new_records() {
+fn aiokafka_cannot_commit_past_the_new_records() {
     skip_unless_barnabas!();
+    fails_until_restart("subscribe", "transaction", "IllegalGenerationError");
+    fails_until_restart("assign", "transaction", "IllegalGenerationError");
+    fails_until_restart("assign", "commit", "OffsetOutOfRangeError");
+}
+
+fn fails_until_restart(reads_by: &str, commits_by: &str, error: &str) {
     let (mut broker, ref mut client) = start("600000");
     client.produce("t", -1, &[b"kept"]);
     client.produce("t", -1, &[b"lost"]);
-    let join =
-        |broker: &Broker| start_python_script("aiokafka_transactions.py", broker, &["t", "g"]);
+    let join = |broker: &Broker| {
+        start_python_script(
+            "aiokafka_commits.py",
+            broker,
+            &["t", "g", reads_by, commits_by],
+        )
+    };
     let next_result = |member: &RunningProgram, from| {
         let is_result = |line: &str| line.starts_with("committed") || line.starts_with("failed");
         member.wait_for_line(from, is_result, LIMIT)
     };
     let member = join(&broker);
     member.wait_for_line(0, |it| it == "committed lost", LIMIT);
-    wait_for_state(client, "g", "CompleteCommit");
+    if commits_by == "transaction" {
+        wait_for_state(client, "g", "CompleteCommit");
+    }
     let lines = member.line_count();
     member.signal(Signal::SIGSTOP);
     lose_tail(&mut broker, "t", 1).produce("t", -1, &[b"first", b"second"]);
     member.signal(Signal::SIGCONT);
-    assert_eq!(next_result(&member, lines), "failed IllegalGenerationError");
+    assert_eq!(next_result(&member, lines), format!("failed {error}"));
     assert_eq!(next_result(&join(&broker), 0), "committed first");
+}
+
+#[test]
+fn aiokafka_with_assign_can_restart_before_the_producers() {
+    skip_unless_barnabas!();
+    let (mut broker, ref mut client) = start("600000");
+    client.produce("t", -1, &[b"kept"]);
+    client.produce("t", -1, &[b"lost"]);
+    let read = |broker: &Broker| {
+        start_python_script(
+            "aiokafka_commits.py",
+            broker,
+            &["t", "g", "assign", "commit"],
+        )
+    };
+    read(&broker).wait_for_line(0, |it| it == "committed lost", LIMIT);
+    let client = &mut lose_tail(&mut broker, "t", 1);
+    let consumer = read(&broker);
+    broker.process().wait_for_line(
+        0,
+        |it| it.contains("continues with the first new one"),
+        LIMIT,
+    );
+    client.produce("t", -1, &[b"first"]);
+    assert_eq!(
+        consumer.wait_for_line(0, |it| it.starts_with("committed"), LIMIT),
+        "committed first"
+    );
 }
 
 #[test]

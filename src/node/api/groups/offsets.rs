@@ -23,6 +23,7 @@ use barnabas_coordinator::entry::Producer;
 use barnabas_coordinator::group::requests::{
     CommitOffsets, CommittedPartition, CommittedTopic, DeleteOffsets,
 };
+use barnabas_coordinator::informed_clients::Client;
 use barnabas_coordinator::lost_tails::LostTails;
 use barnabas_metadata::image::topics::Topic;
 use barnabas_os::{clock, memory};
@@ -235,11 +236,11 @@ async fn commit_to_group(
         .await;
         admitted.unwrap_or(Err(ErrorCode::CoordinatorNotAvailable))?;
     }
-    if LostTails::may_skip(&group_request, ctx.version) {
-        let checked = ctx
-            .broker
-            .lost_tails
-            .check_commit(&ctx.broker.groups, &group_request);
+    if LostTails::may_skip(&group_request, client_of(ctx)) {
+        let checked =
+            ctx.broker
+                .lost_tails
+                .check_commit(&ctx.broker.groups, &group_request, client_of(ctx));
         let checked = Box::pin(clock::timeout(timeout, checked)).await;
         checked.unwrap_or(Err(ErrorCode::CoordinatorNotAvailable))?;
     }
@@ -247,6 +248,15 @@ async fn commit_to_group(
     // The offsets may still be committed later, so the client has to retry.
     let too_late = Err(ErrorCode::CoordinatorNotAvailable);
     committed.await.unwrap_or(too_late)?
+}
+
+pub(super) fn client_of(ctx: &RequestContext) -> Client<'_> {
+    Client {
+        id: ctx.client_id.as_deref().unwrap_or_default(),
+        address: ctx.session.peer.ip(),
+        software: ctx.session.software.get().map(|it| &*it.name),
+        version: ctx.version,
+    }
 }
 
 /// A commit that only replaces offsets needs no more memory, so it is never refused.
