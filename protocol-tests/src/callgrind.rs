@@ -102,12 +102,13 @@ fn parse_profile(profile: &str) -> Option<ExecutionCounts> {
     let mut instructions = None;
     for line in profile.lines() {
         if let Some(name) = line.strip_prefix("fn=") {
-            caller_allocates = name.starts_with(ALLOCATOR);
+            caller_allocates = name.starts_with(ALLOCATOR) || name.contains(CACHING_ALLOCATOR);
         } else if let Some(name) = line.strip_prefix("cfn=") {
             let function = name.strip_prefix(ALLOCATOR).unwrap_or_default();
-            callee_allocates = ["malloc", "zalloc", "realloc"]
-                .iter()
-                .any(|verb| function.starts_with(verb));
+            callee_allocates = name.contains(CACHING_ALLOCATOR)
+                || ["malloc", "zalloc", "realloc"]
+                    .iter()
+                    .any(|verb| function.starts_with(verb));
         } else if let Some(calls) = line.strip_prefix("calls=") {
             if callee_allocates && !caller_allocates {
                 allocations += calls.split(' ').next()?.parse::<u64>().ok()?;
@@ -126,6 +127,8 @@ const PROFILE: &str = "callgrind.out";
 
 /// The prefix of the names of mimalloc's functions.
 const ALLOCATOR: &str = "mi_";
+/// A part of the name of the function that calls mimalloc only if it has no freed block.
+const CACHING_ALLOCATOR: &str = "GlobalAlloc>::alloc";
 
 #[cfg(test)]
 mod tests {
@@ -140,6 +143,9 @@ fn=serve
 cfn=mi_malloc_aligned
 calls=7 0
 12 70
+cfn=<Allocator as GlobalAlloc>::alloc
+calls=3 0
+12 9
 cfn=mi_free
 calls=7 0
 12 30
@@ -148,11 +154,15 @@ fn=mi_malloc_aligned
 cfn=mi_malloc
 calls=7 0
 1 50
+fn=<Allocator as GlobalAlloc>::alloc
+cfn=mi_malloc
+calls=1 0
+1 5
 totals: 500
 ";
         let expected = ExecutionCounts {
             instructions: 500.0,
-            allocations: 7.0,
+            allocations: 10.0,
         };
         assert_eq!(parse_profile(profile), Some(expected));
         assert_eq!(parse_profile("events: Ir\n"), None);

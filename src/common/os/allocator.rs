@@ -12,6 +12,8 @@ use std::ptr::{self, NonNull};
 
 use mimalloc::MiMalloc;
 
+use super::block_cache::{self, SizeClass};
+
 /// Blocks of this size and more come from mmap(2). mimalloc would keep them for a second after they
 /// are freed, which a small node cannot afford. The usual response to a follower, 10 MiB, is smaller.
 const LARGE_BLOCK_BYTES: usize = 12 << 20;
@@ -41,8 +43,30 @@ fn count_allocation(bytes: usize) {
     ALLOCATED_BYTES.set(ALLOCATED_BYTES.get().wrapping_add(bytes));
 }
 
+/// Runs the work of a thread that reuses its freed blocks first.
+pub(crate) fn with_block_cache(work: impl FnOnce()) {
+    struct Close;
+    impl Drop for Close {
+        fn drop(&mut self) {
+            block_cache::set_open(false);
+            free_cached_blocks();
+        }
+    }
+    block_cache::set_open(true);
+    let _close = Close;
+    work();
+}
+
+fn free_cached_blocks() {
+    while let Some(block) = block_cache::take_any() {
+        // SAFETY: mimalloc returned this block, and the cache was its only owner.
+        unsafe { libmimalloc_sys::mi_free(block.cast()) };
+    }
+}
+
 /// Returns free pages to the system. By itself, mimalloc does so only while the process goes on allocating.
 pub(crate) fn release_free_pages() {
+    free_cached_blocks();
     // SAFETY: the function has no preconditions, and leaves all live blocks alone.
     unsafe { libmimalloc_sys::mi_collect(true) };
 }
@@ -53,11 +77,19 @@ fn is_large_block(layout: Layout) -> bool {
 }
 
 // SAFETY: mimalloc and mmap(2) both fulfil the contract of `GlobalAlloc`. The layout, which the
-// caller must repeat, decides which of them owns a block.
+// caller must repeat, decides which of them owns a block. A block with a size class always has all
+// bytes of that class, so the cache can return it for any other layout of the class.
 unsafe impl GlobalAlloc for Allocator {
+    // The tests count allocations by the calls of this function.
+    #[inline(never)]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         #[cfg(any(test, feature = "sim"))]
         count_allocation(layout.size());
+        if let Some(class) = SizeClass::of(layout) {
+            // SAFETY: mimalloc aligns every block to a word, and a class asks for no more.
+            let allocate = || unsafe { libmimalloc_sys::mi_malloc(class.bytes) }.cast();
+            return class.take().unwrap_or_else(allocate);
+        }
         if is_large_block(layout) {
             return map_pages(layout.size());
         }
@@ -73,6 +105,10 @@ unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         #[cfg(any(test, feature = "sim"))]
         count_allocation(layout.size());
+        if let Some(class) = SizeClass::of(layout) {
+            // SAFETY: mimalloc aligns every block to a word, and a class asks for no more.
+            return unsafe { libmimalloc_sys::mi_zalloc(class.bytes) }.cast();
+        }
         if is_large_block(layout) {
             // The kernel fills new pages with zeros.
             return map_pages(layout.size());
@@ -82,6 +118,9 @@ unsafe impl GlobalAlloc for Allocator {
     }
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        if SizeClass::of(layout).is_some_and(|it| it.keep(block)) {
+            return;
+        }
         if is_large_block(layout) {
             // SAFETY: `map_pages` returned this block for the same size.
             unsafe { unmap_pages(block, layout.size()) };
@@ -97,6 +136,7 @@ unsafe impl GlobalAlloc for Allocator {
         // SAFETY: the caller guarantees that the new size is valid with this alignment.
         let new = unsafe { Layout::from_size_align_unchecked(new_size, layout.align()) };
         if !is_large_block(layout) && !is_large_block(new) {
+            let new_size = SizeClass::of(new).map_or(new_size, |it| it.bytes);
             // SAFETY: the caller upholds the contract of `realloc`; mimalloc owns both blocks.
             return unsafe { MiMalloc.realloc(block, layout, new_size) };
         }
@@ -149,6 +189,39 @@ mod tests {
         let last = spare.len() - 1;
         spare[last].write(9);
         assert_eq!((block[0], block.capacity()), (7, size));
+    }
+
+    #[test]
+    fn a_thread_reuses_its_last_block_and_keeps_none_afterwards() {
+        with_block_cache(|| {
+            let address_for = |size| {
+                let block = Vec::<u8>::with_capacity(size);
+                block.as_ptr().addr()
+            };
+            assert_eq!(address_for(1025), address_for(1280));
+        });
+        drop(vec![1_u8; 100]);
+        assert_eq!(block_cache::take_any(), None);
+    }
+
+    #[test]
+    fn reused_blocks_do_not_overlap() {
+        with_block_cache(|| {
+            let mut blocks = vec![Vec::new(); 61];
+            for (step, mark) in (0..20_000_usize).zip((0..61_u8).cycle()) {
+                let (block, len) = (
+                    &mut blocks[usize::from(mark)],
+                    (step * 7919 % 9000) >> (step % 8),
+                );
+                assert_eq!(*block, vec![mark; block.len()]);
+                if step % 3 == 0 {
+                    *block = vec![mark; len];
+                } else {
+                    block.resize(len, mark);
+                    block.shrink_to_fit();
+                }
+            }
+        });
     }
 
     #[test]

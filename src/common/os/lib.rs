@@ -4,6 +4,7 @@
 
 pub mod allocation;
 pub mod allocator;
+mod block_cache;
 pub mod clock;
 pub mod clock_jumps;
 pub mod container;

@@ -31,7 +31,7 @@ use super::stop_signal::StopSignal;
 use super::threads::{new_runtime, spawn_thread};
 use super::wake_ups::{self, WakeUps};
 use super::worker_load::{REPORT_INTERVAL, ThreadTimes, WorkerLoad};
-use super::{clock, node_threads, per_worker};
+use super::{allocator, clock, node_threads, per_worker};
 use barnabas_base::FastMap;
 use barnabas_base::logging::debug;
 
@@ -293,7 +293,7 @@ impl Worker {
                 runtime.block_on(node_threads::run_until_crash(thread.queued_jobs.wait()));
             }
         };
-        spawn_thread(self.name, run).map(drop)
+        spawn_thread(self.name, || allocator::with_block_cache(run)).map(drop)
     }
 
     fn replace_thread_if_blocked(self: &Arc<Self>) -> io::Result<()> {
