@@ -3,26 +3,34 @@
 use super::contestant::ContestantKind;
 use super::report::{CellReport, rounded};
 
-/// The cell, the key of its figure, and the title of each row. On two cores, Apache Kafka does not keep
-/// up with `orders-librdkafka`.
+/// The cell, the key of its figure, and the title of each row. On two cores, Apache Kafka settles only
+/// in `side-by-side`.
 const ROWS: [(&str, &str, &str); 11] = [
-    ("orders", "cores", "CPU at 2,000 records a second, Java"),
-    ("orders", "p50", "from send to poll, median"),
-    ("orders", "p99", "from send to poll, 99th percentile"),
     (
-        "orders",
-        "busy_cores",
+        "side-by-side",
+        "java",
+        "CPU at 2,000 records a second, Java",
+    ),
+    (
+        "side-by-side",
+        "busy_java",
         "CPU at 20,000 records a second, Java",
     ),
     (
-        "orders",
-        "resident_mib",
-        "resident memory of a node after that",
+        "side-by-side",
+        "librdkafka",
+        "CPU at 2,000 records a second, librdkafka",
     ),
     (
-        "orders",
+        "side-by-side",
+        "busy_librdkafka",
+        "CPU at 20,000 records a second, librdkafka",
+    ),
+    ("side-by-side", "resident_mib", "resident memory after that"),
+    (
+        "side-by-side",
         "anonymous_mib",
-        "anonymous memory of a node after that",
+        "anonymous memory after that",
     ),
     (
         "killed-process",
@@ -53,8 +61,8 @@ const ROWS: [(&str, &str, &str); 11] = [
 
 /// The keys of the rows that README shows: one each for CPU, memory, failover and start.
 const HEADLINES: [(&str, &str); 4] = [
-    ("orders", "busy_cores"),
-    ("orders", "resident_mib"),
+    ("side-by-side", "busy_java"),
+    ("side-by-side", "resident_mib"),
     ("killed-process", "java_ms"),
     ("start", "ms"),
 ];
@@ -140,13 +148,13 @@ mod tests {
         let samples = [
             sample("start", "barnabas", "ms", 38.0),
             sample("start", "kafka-tuned", "ms", 10_700.0),
-            sample("orders", "barnabas", "cores", 0.3),
+            sample("side-by-side", "barnabas", "java", 0.3),
         ];
         let (found, missing) = rows(&CellReport::for_all_cells(&samples));
         assert!(table(&found).ends_with(
             "|---|\n| first start of one node, until a record is read | 38.0 ms | 10.7 s |\n"
         ));
-        assert_eq!(missing[..2], ["orders", "killed-process"]);
+        assert_eq!(missing[..2], ["side-by-side", "killed-process"]);
         let mut noisy = samples;
         noisy[0].noise.steal = 0.5;
         assert!(rows(&CellReport::for_all_cells(&noisy)).0.is_empty());

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::measure::{compiler_cpu_time, cpu_time};
 
 /// The compiler has settled when its threads take less than this percentage of the CPU time.
-const SETTLED_PERCENT: f64 = 5.0;
+pub const SETTLED_PERCENT: f64 = 5.0;
 
 /// The key under which a sample stores the percentage that the compiler took.
 pub const COMPILER_PERCENT: &str = "compiler_percent";

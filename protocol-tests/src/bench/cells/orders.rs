@@ -271,9 +271,7 @@ fn measure(contestant: &Contestant, shape: Shape) -> io::Result<Measurement> {
     if contestant.kind.is_java() {
         figures.push((COMPILER_PERCENT, compiler_percent));
     }
-    figures.push(("resident_mib", resident_bytes(pids[0])? as f64 / MIB));
-    let anonymous_kib = proc_number(&format!("/proc/{}/status", pids[0]), "RssAnon:")?;
-    figures.push(("anonymous_mib", anonymous_kib as f64 / 1024.0));
+    figures.extend(memory_figures(pids[0])?);
     Ok(Measurement {
         cpu: working_cpu_time(&pids)?,
         figures,
@@ -358,4 +356,12 @@ fn add_secure_listeners(cluster: &mut Cluster) -> (String, Vec<String>) {
         &format!("ssl.truststore.location={directory}/ca.pem"),
     ];
     (addresses.join(","), options.map(str::to_owned).into())
+}
+
+pub(super) fn memory_figures(pid: i32) -> io::Result<[(&'static str, f64); 2]> {
+    let anonymous_kib = proc_number(&format!("/proc/{pid}/status"), "RssAnon:")?;
+    Ok([
+        ("resident_mib", resident_bytes(pid)? as f64 / MIB),
+        ("anonymous_mib", anonymous_kib as f64 / 1024.0),
+    ])
 }

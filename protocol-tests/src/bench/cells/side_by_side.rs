@@ -3,13 +3,16 @@
 //! They get equal shares of the same load, and whatever disturbs the machine disturbs them alike. A
 //! single Apache Kafka also leaves two cores enough room for its compiler to settle.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fs, io};
 
+use super::orders::memory_figures;
 use super::{Cell, Figure, Goal, Measurement, ProcessLifetime};
 use crate::bench::contestant::{ContestantKind, Programs};
 use crate::bench::measure::{prefault, working_cpu_time};
-use crate::bench::warm_up::{COMPILER_PERCENT, measure_compiler_share, repeat_until_settled};
+use crate::bench::warm_up::{
+    COMPILER_PERCENT, SETTLED_PERCENT, measure_compiler_share, repeat_until_settled,
+};
 use crate::cluster::{Cluster, Roles};
 use crate::load::orders::{Library, Orders, TOPIC};
 
@@ -23,6 +26,8 @@ pub(super) const ORDERS: Cell = Cell {
         Figure::new("busy_java", "at 20,000", "cores").goal(GOAL),
         Figure::new("librdkafka", "at 2,000, librdkafka", "cores").goal(GOAL),
         Figure::new("busy_librdkafka", "at 20,000", "cores").goal(GOAL),
+        Figure::new("resident_mib", "resident memory", "MiB"),
+        Figure::new("anonymous_mib", "anonymous memory", "MiB"),
     ],
     life: ProcessLifetime::PerRound,
     uses_other_processes: true,
@@ -82,7 +87,10 @@ pub(in crate::bench) fn measure(
         let compiler = (kafka == Some(at)).then_some((COMPILER_PERCENT, compiler_percent));
         Ok(Measurement {
             cpu: working_cpu_time(&[*pid])?,
-            figures: figures.chain(compiler).collect(),
+            figures: figures
+                .chain(memory_figures(*pid)?)
+                .chain(compiler)
+                .collect(),
         })
     });
     measurements.collect()
@@ -108,6 +116,7 @@ fn run_loads(
             // Each load takes other paths through Kafka's code. The last pass is the one that counts.
             orders.run(rate, PHASE / 3);
             let (mut percent, mut used) = (0.0, Vec::new());
+            let began = Instant::now();
             repeat_until_settled(kafka.as_slice(), WARM_UP_LIMIT, || {
                 prefault(1000 * u64::from(rate) * PHASE.as_secs() * BROKERS as u64)?;
                 let before = times()?;
@@ -119,6 +128,9 @@ fn run_loads(
                     .collect();
                 Ok(())
             })?;
+            if began.elapsed() > WARM_UP_LIMIT && percent >= SETTLED_PERCENT {
+                return Err(io::Error::other("the compiler of Kafka has not settled"));
+            }
             cores.push(used);
             compiler_percent = percent.max(compiler_percent);
         }
