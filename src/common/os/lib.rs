@@ -44,5 +44,4 @@ pub mod testkit;
 mod threads;
 pub mod two_queues;
 pub mod wake_ups;
-mod worker_load;
 pub mod workers;

@@ -6,16 +6,16 @@
 //! Such a write can hang. The worker then gets a new thread and runtime, which take over all other
 //! tasks. Sockets and timers register there when they are polled next. The former thread hands over
 //! the last task when the write returns, and ends.
-//!
-//! Each task belongs to one worker, but under a light load the first worker runs them all (see
-//! `worker_load`). A task moves when it is woken next, so idle connections cost nothing.
 
-use std::cell::{Cell, RefCell};
+mod load;
+mod task;
+
+use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
-use std::task::{Context, Poll};
+use std::task::Context;
 use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
@@ -24,13 +24,14 @@ use tokio::runtime::{Handle, Runtime};
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
+use self::load::WorkerLoad;
+use self::task::{CURRENT_OWNER, Task, TaskState};
 use super::runtime_id::RuntimeId;
 #[cfg(any(test, feature = "sim"))]
 use super::sim;
 use super::stop_signal::StopSignal;
 use super::threads::{new_runtime, spawn_thread};
-use super::wake_ups::{self, WakeUps};
-use super::worker_load::{REPORT_INTERVAL, ThreadTimes, WorkerLoad};
+use super::wake_ups::WakeUps;
 use super::{allocator, clock, node_threads, per_worker};
 use barnabas_base::FastMap;
 use barnabas_base::logging::debug;
@@ -44,11 +45,6 @@ const BLOCKED_AFTER: Duration = Duration::from_millis(200);
 
 thread_local! {
     static CURRENT: RefCell<Weak<Worker>> = const { RefCell::new(Weak::new()) };
-    /// The index of the worker to which the running task belongs.
-    static CURRENT_OWNER: Cell<usize> = const { Cell::new(0) };
-    /// When this thread reports its load next, in nanoseconds of the monotonic clock.
-    static NEXT_REPORT: Cell<u64> = const { Cell::new(0) };
-    static REPORTED: Cell<Option<ThreadTimes>> = const { Cell::new(None) };
 }
 
 /// The workers of a node. Their threads end when it is dropped.
@@ -97,21 +93,6 @@ struct WorkerThread {
     queued_jobs: TaskTracker,
     stop: StopSignal,
     wake_ups: Arc<WakeUps>,
-}
-
-/// A future that no runtime owns, so that another one can continue it.
-struct Task {
-    worker: Weak<Worker>,
-    /// The index of the worker that runs it under a heavy load.
-    owner: usize,
-    /// Is not locked during a poll, which may block.
-    state: Mutex<TaskState>,
-}
-
-struct TaskState {
-    /// `None` during a poll, after the end, and after a panic.
-    future: Option<BoxFuture<'static, ()>>,
-    runtime: RuntimeId,
 }
 
 impl WorkerPool {
@@ -413,77 +394,8 @@ impl WorkerThread {
         })
     }
 
-    /// The index of the worker that should now run the tasks of `owner`.
-    #[inline]
-    fn place_of(&self, owner: usize) -> usize {
-        if self.load.is_spread() { owner } else { 0 }
-    }
-
     fn busy_time(&self) -> Duration {
         self.runtime.metrics().worker_total_busy_duration(0)
-    }
-
-    #[cold]
-    fn report_load(&self, now_nanos: u64) {
-        NEXT_REPORT.set(now_nanos + u64::from(REPORT_INTERVAL.subsec_nanos()));
-        let times = ThreadTimes {
-            now: Duration::from_nanos(now_nanos),
-            cpu: clock::thread_cpu_time(),
-            busy: self.busy_time(),
-        };
-        if let Some(before) = REPORTED.replace(Some(times)) {
-            self.load.report(before, times);
-        }
-    }
-}
-
-impl Task {
-    fn address(&self) -> usize {
-        std::ptr::from_ref(self).addr()
-    }
-
-    /// Is also ready once the task belongs to another thread.
-    fn poll_on(&self, thread: &WorkerThread, cx: &mut Context<'_>) -> Poll<()> {
-        let mut state = self.state.lock();
-        let is_here = state.runtime == thread.id;
-        let Some(mut future) = state.future.take_if(|_| is_here) else {
-            return Poll::Ready(());
-        };
-        drop(state);
-        let now = clock::stopwatch_nanos();
-        if now >= NEXT_REPORT.get() {
-            thread.report_load(now);
-        }
-        let place = thread.place_of(self.owner);
-        if place != thread.worker
-            && let Some(pool) = self.worker.upgrade().and_then(|it| it.pool.upgrade())
-        {
-            pool.workers[place].run(future, self.owner);
-            return Poll::Ready(());
-        }
-        CURRENT_OWNER.set(self.owner);
-        let poll = thread.polls.load(Ordering::Relaxed) | 1;
-        thread.polls.store(poll, Ordering::Relaxed);
-        let result = future.as_mut().poll(cx);
-        wake_ups::release();
-        match result {
-            Poll::Pending => self.state.lock().future = Some(future),
-            Poll::Ready(()) => drop(future),
-        }
-        thread.polls.store(poll + 1, Ordering::Relaxed);
-        result
-    }
-}
-
-impl Drop for Task {
-    fn drop(&mut self) {
-        if let Some(worker) = self.worker.upgrade() {
-            let tasks = &mut worker.state.lock().tasks;
-            tasks.remove(&self.address());
-            if tasks.len() < tasks.capacity() / 8 {
-                tasks.shrink_to_fit();
-            }
-        }
     }
 }
 
@@ -495,6 +407,7 @@ mod tests {
     use super::*;
     use crate::net::connected_sockets;
     use crate::tasks::spawn_blocking;
+    use crate::wake_ups;
 
     #[tokio::test]
     async fn the_held_wake_ups_of_a_blocked_task_are_sent() {

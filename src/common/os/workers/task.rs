@@ -1,0 +1,112 @@
+//! Polls a task, or moves it to the worker that should run it.
+//!
+//! Each task belongs to one worker, but under a light load the first worker runs them all (see `load`).
+//! A task moves when it is woken next, so idle connections cost nothing.
+
+use std::cell::Cell;
+use std::sync::Weak;
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+
+use super::load::{REPORT_INTERVAL, ThreadTimes};
+use super::{Worker, WorkerThread};
+use crate::runtime_id::RuntimeId;
+use crate::{clock, wake_ups};
+
+thread_local! {
+    /// The index of the worker to which the running task belongs.
+    pub(super) static CURRENT_OWNER: Cell<usize> = const { Cell::new(0) };
+    /// When this thread reports its load next, in nanoseconds of the monotonic clock.
+    static NEXT_REPORT: Cell<u64> = const { Cell::new(0) };
+    static REPORTED: Cell<Option<ThreadTimes>> = const { Cell::new(None) };
+}
+
+/// A future that no runtime owns, so that another one can continue it.
+pub(super) struct Task {
+    pub(super) worker: Weak<Worker>,
+    /// The index of the worker that runs it under a heavy load.
+    pub(super) owner: usize,
+    /// Is not locked during a poll, which may block.
+    pub(super) state: Mutex<TaskState>,
+}
+
+pub(super) struct TaskState {
+    /// `None` during a poll, after the end, and after a panic.
+    pub(super) future: Option<BoxFuture<'static, ()>>,
+    pub(super) runtime: RuntimeId,
+}
+
+impl WorkerThread {
+    /// The index of the worker that should now run the tasks of `owner`.
+    #[inline]
+    pub(super) fn place_of(&self, owner: usize) -> usize {
+        if self.load.is_spread() { owner } else { 0 }
+    }
+
+    #[cold]
+    fn report_load(&self, now_nanos: u64) {
+        NEXT_REPORT.set(now_nanos + u64::from(REPORT_INTERVAL.subsec_nanos()));
+        let times = ThreadTimes {
+            now: Duration::from_nanos(now_nanos),
+            cpu: clock::thread_cpu_time(),
+            busy: self.busy_time(),
+        };
+        if let Some(before) = REPORTED.replace(Some(times)) {
+            self.load.report(before, times);
+        }
+    }
+}
+
+impl Task {
+    pub(super) fn address(&self) -> usize {
+        std::ptr::from_ref(self).addr()
+    }
+
+    /// Is also ready once the task belongs to another thread.
+    pub(super) fn poll_on(&self, thread: &WorkerThread, cx: &mut Context<'_>) -> Poll<()> {
+        let mut state = self.state.lock();
+        let is_here = state.runtime == thread.id;
+        let Some(mut future) = state.future.take_if(|_| is_here) else {
+            return Poll::Ready(());
+        };
+        drop(state);
+        let now = clock::stopwatch_nanos();
+        if now >= NEXT_REPORT.get() {
+            thread.report_load(now);
+        }
+        let place = thread.place_of(self.owner);
+        if place != thread.worker
+            && let Some(pool) = self.worker.upgrade().and_then(|it| it.pool.upgrade())
+        {
+            pool.workers[place].run(future, self.owner);
+            return Poll::Ready(());
+        }
+        CURRENT_OWNER.set(self.owner);
+        let poll = thread.polls.load(Ordering::Relaxed) | 1;
+        thread.polls.store(poll, Ordering::Relaxed);
+        let result = future.as_mut().poll(cx);
+        wake_ups::release();
+        match result {
+            Poll::Pending => self.state.lock().future = Some(future),
+            Poll::Ready(()) => drop(future),
+        }
+        thread.polls.store(poll + 1, Ordering::Relaxed);
+        result
+    }
+}
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        if let Some(worker) = self.worker.upgrade() {
+            let tasks = &mut worker.state.lock().tasks;
+            tasks.remove(&self.address());
+            if tasks.len() < tasks.capacity() / 8 {
+                tasks.shrink_to_fit();
+            }
+        }
+    }
+}
