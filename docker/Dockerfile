@@ -18,8 +18,8 @@ COPY . .
 ARG BARNABAS_COMMIT
 # A static binary needs no files of a distribution. The explicit target keeps build scripts dynamic.
 RUN target=$(rustc -vV | sed -n 's/^host: //p') \
- && RUSTFLAGS='-C target-feature=+crt-static' \
-    cargo build --profile dist --locked --package barnabas --bin barnabas --target "$target" \
+ && cargo build --config "target.$target.rustflags=['-Ctarget-feature=+crt-static']" \
+    --profile dist --locked --package barnabas --bin barnabas --target "$target" \
  && docker/make-rootfs "target/$target/dist/barnabas" /rootfs
 
 # scripts/image reads the instructions below, each on a line of its own.

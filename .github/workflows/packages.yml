@@ -28,13 +28,13 @@ jobs:
           persist-credentials: false
       - name: Install Rust, the programs of the image, kcat and Maven
         run: |
-          rustup toolchain install "$RUST_VERSION" --profile minimal
+          rustup toolchain install "$RUST_VERSION" --profile minimal --component llvm-tools
           rustup default "$RUST_VERSION"
           sudo apt-get update
           sudo apt-get install -y --no-install-recommends busybox-static bash-static ca-certificates kcat maven
       - name: Build and try the static binary
         run: |
-          binary=$(scripts/static-binary)
+          binary=$(scripts/static-binary --profile-guided)
           scripts/smoke-test "$binary"
           echo "BINARY=$binary" >>"$GITHUB_ENV"
       # .ci/in-container installs tools for x86-64.

@@ -174,6 +174,9 @@ fn scripts_accept_their_documented_options() {
         ("package --binary /bin/true", 1, "is no binary of Barnabas"),
         ("smoke-test --help", 0, "EMULATOR"),
         ("smoke-test false", 1, "barnabas start has ended"),
+        ("static-binary --help", 0, "LLVM_PROFDATA"),
+        ("static-binary --guided", 2, "--profile-guided"),
+        ("training-load --help", 0, "TRAINING_PORT"),
         ("storage --help", 0, "scripts/storage durability"),
         ("storage compaction none", 1, "invalid digit"),
         ("storage recovery none", 1, "invalid digit"),
@@ -501,4 +504,15 @@ fn a_renewed_certificate_names_a_new_host_and_keeps_the_authority() {
     call(&script, "--renew host1 host4").expect_success();
     assert!(is_valid());
     assert_eq!(kept().map(|it| fs::read(it).unwrap()), before);
+}
+
+#[test]
+fn the_training_load_runs_to_its_end() {
+    skip_unless_barnabas!();
+    let mut command =
+        Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/training-load"));
+    command
+        .arg(binary())
+        .env("TRAINING_PORT", free_ports(9).to_string());
+    run("training-load", &mut command, b"", Duration::from_secs(600)).expect_success();
 }
