@@ -83,8 +83,8 @@ fn read_subject(entry: &Entry, read_file: ReadFile<'_>, mistakes: &mut Mistakes)
             )
         }
         None => match files.first().and_then(|it| it.rsplit('.').next()) {
-            Some("proto") => Some(Format::Protobuf),
-            Some("json") => Some(Format::Json),
+            Some(it) if it.eq_ignore_ascii_case("proto") => Some(Format::Protobuf),
+            Some(it) if it.eq_ignore_ascii_case("json") => Some(Format::Json),
             _ => None,
         },
     };
