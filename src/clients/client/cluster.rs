@@ -17,10 +17,10 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::call::{AnyCall, Call, Callable, Exchange};
 use super::connection::Connection;
-use super::error::ClientError;
+use super::error::{ClientError, RETURNED_ERROR_EVENT, SECURITY_ADVICE};
 use super::security::Security;
 use barnabas_base::Backoff;
-use barnabas_base::logging::warn;
+use barnabas_base::logging::{Level, event, warn};
 use barnabas_os::{clock, net};
 use barnabas_protocol::error::ErrorCode;
 
@@ -153,9 +153,9 @@ impl Cluster {
         endpoint_type: EndpointType,
         options: ClusterOptions,
     ) -> Result<Self, ClientError> {
-        let bootstrap = options
-            .bootstrap_addresses()
-            .inspect_err(|error| warn!("Invalid url in bootstrap.servers: {error}"))?;
+        let bootstrap = options.bootstrap_addresses().inspect_err(|error| {
+            log_failure(&format!("Invalid url in bootstrap.servers: {error}"), true)
+        })?;
         let bootstrap = resolvable_addresses(bootstrap).await?;
         Ok(Self {
             options,
@@ -343,16 +343,18 @@ impl Cluster {
         let options = self.options.clone();
         Box::pin(async move {
             let mut last_error = ClientError::UnknownBroker { node_id };
+            let is_only_server = node_id == BOOTSTRAP_ID && addresses.len() == 1;
             for (host, port) in addresses {
                 let (id, limit) = (&options.client_id, options.request_timeout);
                 match Connection::open((&host, port), &options.security, id, limit).await {
                     Ok(connection) => return Ok(connection),
                     Err(error) => {
-                        warn!(
+                        let message = format!(
                             "Connection to node {node_id} ({host}:{port}) could not be established. \
                              Node may not be available: {error}{}",
                             advice(&error, node_id)
                         );
+                        log_failure(&message, is_only_server && !error.is_retriable());
                         last_error = error;
                     }
                 }
@@ -477,12 +479,19 @@ impl Cluster {
     }
 }
 
+/// Logs why a server cannot be used. `is_final` means that no other attempt follows.
+fn log_failure(message: &str, is_final: bool) {
+    if is_final {
+        event!(name: RETURNED_ERROR_EVENT, target: LOGGER, Level::WARN, "{message}");
+    } else {
+        warn!("{message}");
+    }
+}
+
 /// What the user of a tool can pass or change after a failed connection, as a further sentence.
 fn advice(error: &ClientError, node_id: i32) -> &'static str {
-    const SECURITY: &str = ". For a listener with TLS or SASL, pass --command-config with a file that \
-        sets security.protocol (SSL, SASL_PLAINTEXT or SASL_SSL) and the options ssl.* and sasl.*";
     match (error, node_id) {
-        (ClientError::Disconnected { .. }, BOOTSTRAP_ID) => SECURITY,
+        (ClientError::Disconnected { .. }, BOOTSTRAP_ID) => SECURITY_ADVICE,
         (ClientError::NotConnected { source, .. }, _)
             if source.kind() == ErrorKind::UnexpectedEof =>
         {
@@ -502,6 +511,7 @@ fn advice(error: &ClientError, node_id: i32) -> &'static str {
 async fn resolvable_addresses(
     addresses: Vec<(String, u16)>,
 ) -> Result<Vec<(String, u16)>, ClientError> {
+    let is_only_server = addresses.len() == 1;
     let mut resolvable = Vec::new();
     let mut error = ClientError::InvalidAddress {
         address: String::new(),
@@ -510,10 +520,11 @@ async fn resolvable_addresses(
         match net::resolve(&host, port).await {
             Ok(_) => resolvable.push((host, port)),
             Err(source) => {
-                warn!(
+                let message = format!(
                     "Couldn't resolve server {host}:{port} from bootstrap.servers as DNS resolution \
                      failed for {host}"
                 );
+                log_failure(&message, is_only_server);
                 error = ClientError::UnknownHost { host, source };
             }
         }

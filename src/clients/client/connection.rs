@@ -18,7 +18,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio_rustls::TlsConnector;
 
 use super::call::{AnyCall, Call, Callable};
-use super::error::ClientError;
+use super::error::{ClientError, SecurityMismatch};
 use super::relay::RelayedStream;
 use super::security::{Renewal, Security};
 use barnabas_authentication::sasl::login::{Login, LoginError};
@@ -103,7 +103,13 @@ impl Connection {
             api_versions: ApiVersionsResponse::default(),
             renewal: None,
         };
-        connection.negotiate_versions().await?;
+        match connection.negotiate_versions().await {
+            Err(ClientError::Disconnected { address, source }) if security.tls.is_none() => {
+                let source = explain_end(source, "the listener may require TLS");
+                return Err(ClientError::Disconnected { address, source });
+            }
+            negotiated => negotiated?,
+        }
         if let Some(login) = &security.login {
             connection.log_in(login.clone()).await?;
         }
@@ -446,7 +452,7 @@ fn explain_end(error: io::Error, hint: &str) -> io::Error {
     match error.kind() == io::ErrorKind::UnexpectedEof {
         true => io::Error::new(
             error.kind(),
-            format!("the other side has closed it; {hint}"),
+            SecurityMismatch(format!("the other side has closed it; {hint}")),
         ),
         false => error,
     }
@@ -469,7 +475,7 @@ async fn read_frame(stream: &mut dyn Stream) -> io::Result<Bytes> {
     if matches!(size.to_be_bytes(), [21, 3, 1..=4, 0]) {
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
-            "the listener uses TLS",
+            SecurityMismatch("the listener uses TLS".to_owned()),
         ));
     }
     let size = usize::try_from(size)

@@ -38,7 +38,33 @@ pub enum ClientError {
     NoController,
 }
 
+/// The name of the log events that only repeat an error which the caller gets too.
+pub const RETURNED_ERROR_EVENT: &str = "returned error";
+
+pub(crate) const SECURITY_ADVICE: &str = ". For a listener with TLS or SASL, pass --command-config \
+    with a file that sets security.protocol (SSL, SASL_PLAINTEXT or SASL_SSL) and the options ssl.* \
+    and sasl.*";
+
+/// The cause of an I/O error that is typical of another security protocol on the other side.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct SecurityMismatch(pub(crate) String);
+
 impl ClientError {
+    /// The message for the user of a tool, with the option that sets the security protocol if that
+    /// is the likely cause.
+    pub fn with_advice(&self) -> String {
+        if let Self::Disconnected { source, .. } = self
+            && source
+                .get_ref()
+                .is_some_and(|it| it.is::<SecurityMismatch>())
+        {
+            format!("{self}{SECURITY_ADVICE}")
+        } else {
+            self.to_string()
+        }
+    }
+
     /// Whether the broker has no version of the API that fits the request.
     pub fn is_unsupported(&self) -> bool {
         matches!(self, Self::UnsupportedApi { .. })

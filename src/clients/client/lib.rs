@@ -34,7 +34,7 @@ pub use call::Callable;
 pub use cluster::{Cluster, ClusterOptions, EndpointType, Retries, Target};
 pub use connection::{Connection, api_versions_request};
 pub use controller::{ControllerChannel, ControllerLocation, ControllerRoute, LocalController};
-pub use error::ClientError;
+pub use error::{ClientError, RETURNED_ERROR_EVENT};
 pub use node::{HostAndPort, NodeConnector, TlsSource};
 pub use offsets::{EARLIEST, LATEST, NextOffset};
 pub use pool::ConnectionPool;
