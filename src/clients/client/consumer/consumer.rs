@@ -98,6 +98,7 @@ pub struct Consumer {
     fetch_count: usize,
     /// Whether a broker lacked a topic, so that the subscription may have changed.
     pub(crate) has_missed_topic: bool,
+    overtaken: BTreeSet<PartitionKey>,
 }
 
 struct Fetched {
@@ -111,6 +112,8 @@ struct Fetched {
 struct Position {
     /// The next offset to fetch; `None` until it is looked up with `offset_reset`.
     offset: Option<i64>,
+    /// Whether `offset` was within the log at some time, which a committed one need not be.
+    was_in_range: bool,
     /// The offset before which reading stops.
     end_offset: Option<i64>,
     /// The leader epoch of the last fetched record, by which a leader finds that it lacks that record.
@@ -138,6 +141,12 @@ impl Position {
 
     fn seek(&mut self, offset: Option<i64>) {
         (self.offset, self.fetched_epoch, self.consumed_epoch) = (offset, -1, None);
+        self.was_in_range = offset.is_some();
+    }
+
+    /// Whether records that existed before `end_offset` are not fetched yet.
+    fn has_unfetched_records(&self) -> bool {
+        self.was_in_range && self.offset < self.end_offset
     }
 
     fn is_at_end(&self) -> bool {
@@ -157,6 +166,7 @@ impl Consumer {
             backoff: BACKOFF,
             fetch_count: 0,
             has_missed_topic: false,
+            overtaken: BTreeSet::new(),
         }
     }
 
@@ -165,6 +175,7 @@ impl Consumer {
         self.received.retain(|it| it.0 != key);
         let position = Position {
             offset: next.map(|next| next.offset),
+            was_in_range: false,
             end_offset: None,
             fetched_epoch: -1,
             consumed_epoch: next.and_then(|next| next.leader_epoch),
@@ -249,6 +260,12 @@ impl Consumer {
         }
     }
 
+    /// The partitions in which a deletion has removed records that a consumer with `stops_at_end`
+    /// had yet to read.
+    pub fn overtaken(&self) -> &BTreeSet<PartitionKey> {
+        &self.overtaken
+    }
+
     /// Whether a consumer with `stops_at_end` has consumed all records of its partitions.
     pub fn is_at_end(&self) -> bool {
         !self.partitions.is_empty()
@@ -328,6 +345,9 @@ impl Consumer {
                         "The topic {name} was created anew, resetting offset of partition {}",
                         key.1
                     );
+                    if position.has_unfetched_records() {
+                        self.overtaken.insert(key);
+                    }
                     position.seek(None);
                     (position.end_offset, self.has_missed_topic) = (None, true);
                 }
@@ -586,13 +606,16 @@ impl Consumer {
             return Ok(());
         };
         match ErrorCode::check(data.error_code) {
-            Ok(()) => {}
+            Ok(()) => position.was_in_range = true,
             Err(ErrorCode::OffsetOutOfRange) => {
                 // Only the leader's response is a reason to give up the position.
                 if position.preferred_replica.take().is_none() {
                     warn!(
                         "Fetch position of {topic}-{partition} is out of range, resetting offset"
                     );
+                    if position.has_unfetched_records() {
+                        self.overtaken.insert(key);
+                    }
                     position.seek(None);
                 }
                 return Ok(());
