@@ -7,6 +7,7 @@ use crate::Broker;
 use crate::broker::{binary, without_kafka_variables};
 use crate::process::run;
 use crate::recording::Recording;
+use crate::short_names;
 use crate::stock::{StockTools, ToolCall, ToolOutput, fill_in};
 use crate::tool_comparison::built_in_tools_key;
 use crate::tools::LIMIT;
@@ -15,7 +16,7 @@ use crate::transcript::Transcript;
 /// Runs the steps with the sub-commands against a new broker, which need not run. Fails if Kafka's
 /// tools have another exit code or output for another new broker, after `normalize`.
 ///
-/// Log records and help texts are not compared.
+/// Log records and help texts are not compared. The steps then run again under the short names.
 #[track_caller]
 pub fn assert_same_output_as_kafkas_tools(
     name: &str,
@@ -34,6 +35,11 @@ pub fn assert_same_output_as_kafkas_tools(
         transcribe(&new_broker(), steps, run, &normalize)
     };
     recording.assert_same_as_tools(&ours, live);
+    if steps.iter().any(short_names::applies_to) {
+        drop(broker);
+        let short = transcribe(&new_broker(), steps, short_names::run_step, &normalize);
+        short_names::assert_differs_only_in_failures(&short, &ours);
+    }
 }
 
 /// Runs steps that change nothing with both kinds of tools against the same broker, and fails if
@@ -48,6 +54,8 @@ pub fn assert_same_output_for(
     let ours = transcribe(broker, steps, run_step, &normalize);
     let run = |broker: &Broker, step: &ToolCall| tools.run(broker, step);
     ours.assert_same_as(&transcribe(broker, steps, run, &normalize));
+    let short = transcribe(broker, steps, short_names::run_step, &normalize);
+    short_names::assert_differs_only_in_failures(&short, &ours);
 }
 
 fn transcribe(
@@ -92,7 +100,7 @@ pub fn sort_lines(text: &str) -> String {
     lines.iter().map(|line| format!("{line}\n")).collect()
 }
 
-/// Runs each step with the sub-command that is named like the script without `kafka-`.
+/// Runs each step as [`run_built_in_tool`] does.
 #[track_caller]
 pub fn run_built_in_steps(broker: &Broker, steps: &[ToolCall]) -> Vec<ToolOutput> {
     steps.iter().map(|step| run_step(broker, step)).collect()
@@ -117,14 +125,14 @@ fn run_step(broker: &Broker, step: &ToolCall) -> ToolOutput {
     run_built_in_tool(&step.tool, &arguments, step.input.as_bytes())
 }
 
-/// Runs a sub-command, given the name of Kafka's script.
+/// Runs a sub-command: `kafka-topics` as Kafka's script, and `topics` under its short name.
 #[track_caller]
 pub fn run_built_in_tool(script: &str, arguments: &[&str], input: &[u8]) -> ToolOutput {
     let name = script.strip_prefix("kafka-").unwrap_or(script);
     let mut command = Command::new(binary());
     // Only by the name of its script does a tool miss the address, as Kafka's does.
     let has_address = arguments.iter().any(|it| it.starts_with("--bootstrap-"));
-    let suffix = if has_address || name == "format" {
+    let suffix = if (has_address && name == script) || name == "format" {
         ""
     } else {
         ".sh"

@@ -55,6 +55,7 @@ pub mod replicas;
 pub mod runner;
 pub mod share;
 pub mod shop;
+pub mod short_names;
 mod skip;
 pub mod slow_disk;
 pub mod stock;

@@ -39,6 +39,10 @@ impl Transcript {
         self.entries.iter().map(|entry| entry.step.as_str())
     }
 
+    pub(crate) fn outputs(&self) -> impl Iterator<Item = &str> {
+        self.entries.iter().map(|entry| entry.output.as_str())
+    }
+
     /// Fails unless Apache Kafka's transcript has the same steps with the same outputs.
     #[track_caller]
     pub fn assert_same_as(&self, kafka: &Self) {

@@ -50,6 +50,7 @@ use barnabas_http::metrics_as_markdown;
 use barnabas_os::limits;
 use barnabas_server::node::Node;
 use barnabas_tool_support::defaults::Invocation;
+use barnabas_tool_support::outcome;
 
 /// The text of `--version` after the name of the program.
 const VERSION: &str = concat!(
@@ -132,6 +133,7 @@ pub(crate) fn run() -> ExitCode {
         };
     }
     let cli = Cli::parse_from(words);
+    outcome::set_invocation(Invocation::Command);
     // The warnings of a failed connection would disturb the screen of `top`, which shows them itself.
     if matches!(
         cli.command,

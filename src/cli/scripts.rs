@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use super::{logging, server_stop, storage};
 use barnabas_tool_support::defaults::Invocation;
+use barnabas_tool_support::outcome;
 
 use super::tools::TOOLS;
 
@@ -89,6 +90,7 @@ impl Script {
         arguments: &[String],
         invocation: Invocation,
     ) -> Result<ExitCode, String> {
+        outcome::set_invocation(invocation);
         logging::initialize_for_tools();
         match self.tool() {
             Some(tool) => Ok(tool.run(arguments, invocation)),

@@ -3,6 +3,7 @@
 //! - `line`: one line as text or JSON, with the text of clients escaped.
 //! - `summaries`: replaces a flood of lines about partitions or groups with a summary.
 //! - `output`: writes lines and summaries.
+//! - `tool_output`: writes the warnings of a command-line tool.
 //! - `collected`: returns warnings in place of writing them.
 //!
 //! The path of a line of the log:
@@ -15,6 +16,7 @@ mod collected;
 mod line;
 mod output;
 mod summaries;
+mod tool_output;
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::fmt::Display;
@@ -31,7 +33,8 @@ use tracing_subscriber::util::SubscriberInitExt;
 pub(super) use self::collected::collect_warnings;
 use self::line::{Format, Line};
 pub(crate) use self::output::Stream;
-use self::output::{NodeOutput, ToolOutput, write_line};
+use self::output::{NodeOutput, write_line};
+use self::tool_output::ToolOutput;
 use super::logger_aliases::with_aliases;
 use barnabas_base::logging::warn;
 use barnabas_os::log_levels;
@@ -104,7 +107,7 @@ pub(crate) fn initialize(stream: Stream) -> NodeLog {
 pub(crate) fn initialize_for_tools() {
     let _ = tracing_subscriber::registry()
         .with(LevelFilter::WARN)
-        .with(ToolOutput)
+        .with(ToolOutput::default())
         .try_init();
 }
 

@@ -49,9 +49,6 @@ struct Pending {
     has_thread: bool,
 }
 
-/// Writes the log of a command-line tool to standard error.
-pub(super) struct ToolOutput;
-
 impl NodeOutput {
     pub(super) fn new(
         stream: Stream,
@@ -145,12 +142,6 @@ impl<S: Subscriber> Layer<S> for NodeOutput {
         if self.admit(&line, event.metadata().name()) {
             self.write_all(&[line]);
         }
-    }
-}
-
-impl<S: Subscriber> Layer<S> for ToolOutput {
-    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
-        write_line(io::stderr(), &Line::of_event(event), Format::Text);
     }
 }
 

@@ -18,6 +18,7 @@ use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
 use barnabas_os::disk::Disk;
 use barnabas_os::random;
 use barnabas_protocol::records::control::{Voter, VoterEndpoint};
+use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::subcommands::Call;
 
 const LOGGER: &str = "barnabas::cli::storage::format";
@@ -108,19 +109,18 @@ fn founds_cluster_with_others(config: &BrokerConfig, call: &Call, voters: &[Vote
 
 fn parse_release(name: &str) -> Result<MetadataVersion, String> {
     MetadataVersion::from_name(name).ok_or_else(|| {
-        format!(
-            "java.lang.IllegalArgumentException: Version {name} is not a valid version. The minimum \
+        illegal_argument(format!(
+            "Version {name} is not a valid version. The minimum \
              version is {} and the maximum version is {}",
             MetadataVersion::OLDEST.name().unwrap_or_default(),
             MetadataVersion::NEWEST.name().unwrap_or_default()
-        )
+        ))
     })
 }
 
 fn parse_level(text: &str) -> Result<(&str, i16), String> {
-    let invalid = |why: String| {
-        format!("java.lang.RuntimeException: Can't parse feature=level string {text}: {why}")
-    };
+    let invalid =
+        |why: String| runtime_error(format!("Can't parse feature=level string {text}: {why}"));
     let (name, level) = text
         .split_once('=')
         .ok_or_else(|| invalid("equals sign not found.".to_owned()))?;
@@ -151,8 +151,7 @@ fn initial_voters(config: &BrokerConfig, call: &Call) -> Result<Vec<Voter>, Stri
     let listener = config.endpoints.controller_names.first();
     let listener = listener.map_or("CONTROLLER", String::as_str);
     if let Some(list) = listed {
-        return parse_voters(list, listener)
-            .map_err(|why| format!("java.lang.IllegalArgumentException: {why}"));
+        return parse_voters(list, listener).map_err(illegal_argument);
     }
     if is_standalone {
         return standalone_voter(config).map(|voter| vec![voter]);
@@ -174,7 +173,7 @@ fn standalone_voter(config: &BrokerConfig) -> Result<Voter, String> {
         return Err("You can only use --standalone on a controller.".to_owned());
     }
     let Some(endpoint) = config.endpoints.advertised_controllers.first() else {
-        return Err("java.lang.RuntimeException: No controller listeners found.".to_owned());
+        return Err(runtime_error("No controller listeners found."));
     };
     let host = match endpoint.host.as_str() {
         "" => "localhost",
@@ -264,12 +263,12 @@ fn feature_levels(
             ));
         }
         (None, Some(level)) if MetadataVersion(level).name().is_none() => {
-            return Err(format!(
-                "java.lang.IllegalArgumentException: No MetadataVersion with feature level {level}. \
+            return Err(illegal_argument(format!(
+                "No MetadataVersion with feature level {level}. \
                  Valid feature levels are from {} to {}.",
                 MetadataVersion::OLDEST.0,
                 MetadataVersion::NEWEST.0
-            ));
+            )));
         }
         (None, Some(level)) => MetadataVersion(level),
         (release, None) => release.unwrap_or(MetadataVersion::DEFAULT),
@@ -297,16 +296,16 @@ fn feature_levels(
         };
         let level = level_of(name).unwrap_or(default);
         if !(0..=feature.newest).contains(&level) {
-            return Err(format!(
-                "java.lang.IllegalArgumentException: No feature:{name} with feature level {level}"
-            ));
+            return Err(illegal_argument(format!(
+                "No feature:{name} with feature level {level}"
+            )));
         }
         if let Some((needed, least)) = feature.dependency(level).filter(|one| version < one.1) {
-            return Err(format!(
-                "java.lang.IllegalArgumentException: {name} could not be set to {level} because it \
+            return Err(illegal_argument(format!(
+                "{name} could not be set to {level} because it \
                  depends on {needed} level {}",
                 least.0
-            ));
+            )));
         }
         // The snapshot with the voters has the level of this feature.
         if name != KRAFT_VERSION {
@@ -352,18 +351,18 @@ fn unformatted_directories(
         let file = format!("{directory}/meta.properties");
         let (cluster, node) = (properties.cluster_id, properties.node_id);
         if let Some(cluster) = cluster.filter(|cluster| cluster != cluster_id) {
-            return Err(format!(
-                "java.lang.RuntimeException: Invalid cluster.id in: {file}. Expected {cluster_id}, \
+            return Err(runtime_error(format!(
+                "Invalid cluster.id in: {file}. Expected {cluster_id}, \
                  but read {cluster}"
-            ));
+            )));
         }
         if let Some(node) = node.filter(|node| *node != config.node_id) {
-            return Err(format!(
-                "java.lang.RuntimeException: Stored node id {node} doesn't match previous node id {} \
+            return Err(runtime_error(format!(
+                "Stored node id {node} doesn't match previous node id {} \
                  in {file}. If you moved your data, make sure your configured node id matches. If you \
                  intend to create a new node, you should remove all data in your data directories.",
                 config.node_id
-            ));
+            )));
         }
         formatted.push(directory);
     }
@@ -383,6 +382,14 @@ pub(super) fn directories(config: &BrokerConfig) -> Vec<String> {
     directories.sort_unstable();
     directories.dedup();
     directories
+}
+
+fn illegal_argument(message: impl Into<String>) -> String {
+    Exception::illegal_argument(message).to_string()
+}
+
+fn runtime_error(message: impl Into<String>) -> String {
+    Exception::new("java.lang.RuntimeException", message).to_string()
 }
 
 #[cfg(test)]

@@ -25,6 +25,7 @@ use barnabas_log::layout::MetaProperties;
 use barnabas_os::disk::Disk;
 use barnabas_os::random;
 use barnabas_tool_support::defaults::Invocation;
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::subcommands::Call;
 
 /// Runs a command and returns its exit code.
@@ -98,7 +99,11 @@ fn info(call: &Call) -> ExitCode {
     if let Some(first) = first {
         print_line(&format!("Found metadata: {{{}}}\n", describe(&first)));
     }
-    print_list("Found problem:", "Found problems:", &problems);
+    if outcome::is_plain() {
+        problems.iter().for_each(outcome::report);
+    } else {
+        print_list("Found problem:", "Found problems:", &problems);
+    }
     match problems.is_empty() {
         true => ExitCode::SUCCESS,
         false => ExitCode::FAILURE,

@@ -3,13 +3,21 @@
 use std::io::Write as _;
 use std::process::ExitCode;
 
+use barnabas_tool_support::outcome;
+use barnabas_tool_support::output::print_error;
+
 /// Prints a line on standard output, which may have no reader any more.
 pub(super) fn print_line(line: &str) {
     let _ = writeln!(std::io::stdout().lock(), "{line}");
 }
 
 pub(super) fn fail(message: &str) -> ExitCode {
-    let _ = writeln!(std::io::stderr().lock(), "{message}");
+    if outcome::is_plain() {
+        // A configuration has a line for each of its mistakes.
+        print_error(format_args!("error: {message}"));
+    } else {
+        print_error(message);
+    }
     ExitCode::FAILURE
 }
 

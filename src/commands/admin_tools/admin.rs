@@ -11,7 +11,7 @@ use barnabas_client::ClientError;
 use barnabas_protocol::error::Refusal;
 use barnabas_tool_support::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_tool_support::options::Options;
-use barnabas_tool_support::output::print_error;
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::session::{self, Bootstrap, ClientProperties};
 use barnabas_tool_support::subcommands::{Argument, Call};
 
@@ -100,7 +100,10 @@ pub(super) fn finish(result: Result<(), Exception>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            print_error(error.summary());
+            // An error after the failures of single partitions or features only counts them.
+            if !outcome::has_failed() {
+                outcome::report(error.summary());
+            }
             ExitCode::FAILURE
         }
     }

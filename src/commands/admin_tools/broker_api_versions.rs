@@ -16,7 +16,8 @@ use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::options::{Options, Syntax};
-use barnabas_tool_support::output::{print_error, print_line};
+use barnabas_tool_support::outcome;
+use barnabas_tool_support::output::print_line;
 use barnabas_tool_support::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use barnabas_tool_support::tool::Tool;
 
@@ -159,7 +160,7 @@ async fn run(options: Options) -> ExitCode {
     match list_versions(&options).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            print_error(error.message());
+            outcome::report(error.message());
             ExitCode::FAILURE
         }
     }
@@ -188,9 +189,10 @@ pub(super) async fn print_nodes(mut admin: Admin, release: Release) {
     admin.set_attempts(Attempts::Single);
     let mut described = Vec::new();
     for node in admin.nodes() {
-        match json_output::is_wanted() {
-            true => described.push(node_json(&mut admin, &node).await),
-            false => _ = print_line(describe_node(&mut admin, &node, release).await),
+        if json_output::is_wanted() {
+            described.push(node_json(&mut admin, &node).await);
+        } else {
+            print_node(&mut admin, &node, release).await;
         }
     }
     if json_output::is_wanted() {
@@ -213,7 +215,7 @@ async fn node_json(admin: &mut Admin, node: &Node) -> Value {
             })
         })),
         Err(error) => {
-            print_error(format_args!(
+            outcome::report(format_args!(
                 "The APIs of node {} are not known: {error}",
                 node.id
             ));
@@ -243,17 +245,22 @@ fn no_broker_error(error: Exception, servers: &str) -> Exception {
         .collect();
     let nodes = nodes.join(", ");
     let message = format!("Request METADATA failed on brokers [{nodes}]");
-    Exception::new("java.lang.RuntimeException", message)
+    Exception::new("java.lang.RuntimeException", message).with_plain_message(error)
 }
 
-async fn describe_node(admin: &mut Admin, node: &Node, release: Release) -> String {
+async fn print_node(admin: &mut Admin, node: &Node, release: Release) {
     let Node { id, host, port, .. } = node;
     let rack = node.rack.as_deref().unwrap_or("null");
     let apis = match admin.versions(Target::Broker(*id)).await {
         Ok(versions) => describe_apis(&versions, release),
+        Err(error) if outcome::is_plain() => {
+            return outcome::report(format_args!("The APIs of node {id} are not known: {error}"));
+        }
         Err(error) => format!("ERROR: {}", Exception::from(error)),
     };
-    format!("{host}:{port} (id: {id} rack: {rack} isFenced: false) -> {apis}")
+    print_line(format!(
+        "{host}:{port} (id: {id} rack: {rack} isFenced: false) -> {apis}"
+    ));
 }
 
 /// Describes the APIs of a broker and the newest version of each that Kafka's clients would use.

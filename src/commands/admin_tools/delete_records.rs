@@ -15,7 +15,8 @@ use barnabas_config::encoding;
 use barnabas_os::disk::Disk;
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::options::{OptionSpec, Options, Syntax};
-use barnabas_tool_support::output::{print_error, print_line};
+use barnabas_tool_support::outcome;
+use barnabas_tool_support::output::print_line;
 use barnabas_tool_support::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG};
 use barnabas_tool_support::tool::Tool;
 
@@ -57,17 +58,19 @@ async fn run(options: Options) -> ExitCode {
     };
     printed.map_or_else(
         |why| {
-            print_error(why);
+            outcome::report(why);
             ExitCode::FAILURE
         },
         |()| ExitCode::SUCCESS,
     )
 }
 
-/// As in Kafka, an error of the cluster is the result of a partition, and no failure of the tool.
+/// For Kafka's script, an error of the cluster is the result of a partition, and no failure.
 async fn execute(options: &Options, offsets: &Offsets) -> Result<(), String> {
     let connected = match admin::connect_with(options).await {
-        Err(error) if !error.is_of_request() => return Err(error.message().to_owned()),
+        Err(error) if outcome::is_plain() || !error.is_of_request() => {
+            return Err(error.message().to_owned());
+        }
         connected => connected,
     };
     print_line("Executing records delete operation");
@@ -75,12 +78,26 @@ async fn execute(options: &Options, offsets: &Offsets) -> Result<(), String> {
         Ok(mut admin) => admin.delete_records(offsets).await.map_err(Exception::from),
         Err(error) => Err(error),
     };
-    print_line("Records delete operation completed:");
+    if outcome::is_plain()
+        && let Err(error) = &results
+    {
+        return Err(error.to_string());
+    }
+    let has_deleted = results.iter().flatten().any(|(_, result)| result.is_ok());
+    if has_deleted || offsets.is_empty() || !outcome::is_plain() {
+        print_line("Records delete operation completed:");
+    }
     for partition @ (topic, index) in offsets.keys() {
         let result = results.as_ref().map_err(Exception::clone);
         let result = result.and_then(|results| results[partition].clone().map_err(exception));
         let result = match result {
             Ok(offset) => format!("low_watermark: {offset}"),
+            Err(error) if outcome::is_plain() => {
+                outcome::report(format_args!(
+                    "cannot delete records of {topic}-{index}: {error}"
+                ));
+                continue;
+            }
             Err(error) => format!("error: {error}"),
         };
         print_line(format_args!("partition: {topic}-{index}\t{result}"));
@@ -101,8 +118,11 @@ fn read_offsets(file: &str) -> Result<Offsets, String> {
 /// Unlike Kafka, this refuses text after the document, which would be ignored in silence.
 fn parse_offsets(file: &str, text: String) -> Result<Offsets, String> {
     let document = Document::parse(file, text, KEYS).map_err(|why| {
+        if outcome::is_plain() {
+            return format!("{file} is not valid JSON: {why}");
+        }
         warn!("The file of offsets cannot be parsed: {why}");
-        "The input string is not a valid JSON"
+        "The input string is not a valid JSON".to_owned()
     })?;
     offsets_in(document.root()).map_err(|error| error.message().to_owned())
 }

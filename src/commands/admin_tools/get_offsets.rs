@@ -13,6 +13,7 @@ use barnabas_admin::{Admin, Partition};
 use barnabas_client::{EARLIEST, LATEST};
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::options::{OptionSpec, Options, Syntax};
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::{print_error, print_line};
 use barnabas_tool_support::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use barnabas_tool_support::tool::Tool;
@@ -63,7 +64,9 @@ async fn run(options: Options) -> ExitCode {
     match execute(&options).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            print_error(format_args!("Error occurred: {}", error.message()));
+            outcome::report_or(&error, || {
+                print_error(format_args!("Error occurred: {}", error.message()));
+            });
             ExitCode::FAILURE
         }
     }
@@ -127,7 +130,7 @@ async fn execute(options: &Options) -> Result<(), Exception> {
                 print_line(format_args!("{topic}:{index}:{offset}"));
             }
             Some(Err(error)) => {
-                print_error(format_args!(
+                outcome::report(format_args!(
                     "Skip getting offsets for topic-partition {topic}-{index} due to error: {error}"
                 ));
                 json_output::note_failure();

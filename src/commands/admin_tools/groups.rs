@@ -9,7 +9,8 @@ use barnabas_admin::groups::GroupFilter;
 use barnabas_protocol::subscription::PROTOCOL_TYPE;
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::options::{OptionSpec, Options, Syntax};
-use barnabas_tool_support::output::{pad_cell, print_error, print_line, shown_cell};
+use barnabas_tool_support::outcome;
+use barnabas_tool_support::output::{pad_cell, print_line, shown_cell};
 use barnabas_tool_support::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use barnabas_tool_support::tool::Tool;
 
@@ -54,7 +55,7 @@ async fn run(options: Options) -> ExitCode {
     let properties = match ClientProperties::read(options.value(COMMAND_CONFIG.name)) {
         Ok(properties) => properties,
         Err(error) => {
-            print_error(error.message());
+            outcome::report(error.message());
             return ExitCode::FAILURE;
         }
     };
@@ -62,9 +63,11 @@ async fn run(options: Options) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             let message = error.message();
-            print_line(format_args!(
-                "Error while executing groups command : {message}"
-            ));
+            outcome::report_or(message, || {
+                print_line(format_args!(
+                    "Error while executing groups command : {message}"
+                ));
+            });
             ExitCode::FAILURE
         }
     }
@@ -81,7 +84,7 @@ fn check(options: &Options) -> Result<(), ExitCode> {
         .value("group-type")
         .is_some_and(|it| known_type(it).is_none())
     {
-        print_error("--group-type must be a valid group type.");
+        outcome::report("--group-type must be a valid group type.");
         return Err(ExitCode::FAILURE);
     }
     options.forbid("consumer", &["group-type", "protocol", "share", "streams"])?;

@@ -12,6 +12,7 @@ use barnabas_base::TopicPartition;
 use barnabas_base::logging::warn;
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::files::read_text;
+use barnabas_tool_support::outcome;
 
 const LOGGER: &str = "barnabas::tools::json_file";
 
@@ -40,7 +41,7 @@ pub(super) struct Json<'a> {
 pub(super) fn read(file: &str, keys: Keys) -> Result<Result<Document, String>, Exception> {
     let text = read_text(file).map_err(|cause| {
         let message = format!("Unable to read file {file}\nCaused by: {cause}");
-        Exception::new("java.io.IOException", message)
+        Exception::new("java.io.IOException", message).with_plain_message(cause)
     })?;
     let mut values = serde_json::Deserializer::from_str(&text).into_iter();
     let first = match values.next() {
@@ -110,15 +111,22 @@ fn ignored_keys(text: &str, keys: Keys) -> Vec<String> {
     ignored
 }
 
-/// The error of a tool whose message about invalid syntax names no place. The log has it.
+/// The error of a tool whose message about invalid syntax names no place.
 pub(super) fn syntax_error(why: &str, message: &str) -> Exception {
-    warn!("{why}");
-    Exception::operation_failed(message)
+    with_place(Exception::operation_failed(message), why)
+}
+
+/// Under the short name, the text with the place is the error. A script has it in its log.
+fn with_place(error: Exception, placed: &str) -> Exception {
+    if !outcome::is_plain() {
+        warn!("{placed}");
+    }
+    error.with_plain_message(placed)
 }
 
 impl<'a> Json<'a> {
-    /// Logs a remark with the place of this value.
-    fn warn(self, remark: &str) {
+    /// A remark with the place of this value.
+    fn placed(self, remark: &str) -> String {
         let Document { file, text, value } = self.document;
         let wanted = json_places::path_to(value, self.value).unwrap_or_default();
         let mut offset = 0;
@@ -128,15 +136,13 @@ impl<'a> Json<'a> {
             }
         });
         let place = json_places::describe(text, &wanted, offset);
-        warn!("{file}, {place}: {remark}");
+        format!("{file}, {place}: {remark}")
     }
 
     fn mapping_error(self, message: String) -> Exception {
-        self.warn(&message);
-        Exception::new(
-            "com.fasterxml.jackson.databind.JsonMappingException",
-            message,
-        )
+        let placed = self.placed(&message);
+        let class = "com.fasterxml.jackson.databind.JsonMappingException";
+        with_place(Exception::new(class, message), &placed)
     }
 
     fn unexpected(self, expected: &str) -> Exception {

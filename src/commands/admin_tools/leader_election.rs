@@ -9,6 +9,7 @@ use barnabas_base::TopicPartition;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::options::{OptionSpec, Options, Syntax};
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::print_line;
 use barnabas_tool_support::session::{
     BOOTSTRAP_SERVER, Bootstrap, COMMAND_CONFIG, ClientProperties,
@@ -83,8 +84,11 @@ async fn execute(options: &Options) -> Result<(), Exception> {
             } else {
                 return Err(request_error(error).wrap(RUNTIME_EXCEPTION));
             };
-            print_line(message);
-            Err(Exception::operation_failed(message))
+            if !outcome::is_plain() {
+                print_line(message);
+            }
+            Err(Exception::operation_failed(message)
+                .with_plain_message(format_args!("{message}: {error}")))
         }
     }
 }
@@ -175,9 +179,14 @@ fn report(election: &str, results: Results) -> Result<(), Exception> {
         ));
     }
     for (partition, error) in &failed {
-        print_line(format_args!(
-            "Error completing leader election ({election}) for partition: {partition}: {error}"
-        ));
+        outcome::report_or(
+            format_args!("no leader was elected for {partition}: {error}"),
+            || {
+                print_line(format_args!(
+                    "Error completing leader election ({election}) for partition: {partition}: {error}"
+                ));
+            },
+        );
     }
     match failed.len() {
         0 => Ok(()),

@@ -14,7 +14,8 @@ use barnabas_admin::log_dirs::{Log, LogDir};
 use barnabas_client::Target;
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::options::{OptionSpec, Options, Syntax};
-use barnabas_tool_support::output::{print_error, print_line};
+use barnabas_tool_support::outcome;
+use barnabas_tool_support::output::print_line;
 use barnabas_tool_support::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use barnabas_tool_support::tool::Tool;
 
@@ -84,7 +85,7 @@ async fn run(options: Options) -> ExitCode {
     match execute(&options).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            print_error(error.outer_message());
+            outcome::report(error.outer_message());
             ExitCode::FAILURE
         }
     }
@@ -128,16 +129,14 @@ async fn execute(options: &Options) -> Result<(), Exception> {
 }
 
 fn parse_id(text: &str) -> Result<i32, Exception> {
-    text.parse().map_err(|_| {
-        let message = format!("For input string: \"{text}\"");
-        Exception::new("java.lang.NumberFormatException", message)
-    })
+    text.parse().map_err(|_| Exception::number_format(text))
 }
 
 fn select_brokers(chosen: BTreeSet<i32>, all: BTreeSet<i32>) -> Result<BTreeSet<i32>, Exception> {
     if !chosen.is_subset(&all) {
+        let level = if outcome::is_plain() { "" } else { "ERROR: " };
         return Err(Exception::illegal_argument(format!(
-            "ERROR: The given brokers do not exist from --broker-list: {}. Current existent \
+            "{level}The given brokers do not exist from --broker-list: {}. Current existent \
              brokers: {}",
             with_commas(chosen.difference(&all)),
             with_commas(all.iter()),
@@ -156,6 +155,14 @@ async fn describe_broker(
     topics: &BTreeSet<&str>,
 ) -> Result<Broker, Exception> {
     let described = admin.describe_log_dirs(Target::Broker(id), None).await?;
+    for dir in &described {
+        if let Some(code) = dir.error {
+            let (path, cause) = (&dir.path, code.message());
+            outcome::report_if_plain(format_args!(
+                "{path} of broker {id} cannot be read: {cause}"
+            ));
+        }
+    }
     let mut log_dirs = Vec::from_iter(described.iter().map(|it| directory(it, topics)));
     log_dirs.sort_by(|a, b| a.log_dir.cmp(&b.log_dir));
     Ok(Broker {
@@ -166,7 +173,7 @@ async fn describe_broker(
 
 async fn broker_json(admin: &mut Admin, id: i32, topics: &BTreeSet<&str>) -> Value {
     let unknown = |what: &str, error: Exception| {
-        print_error(format_args!(
+        outcome::report(format_args!(
             "{what} of broker {id} cannot be read: {}",
             error.message()
         ));

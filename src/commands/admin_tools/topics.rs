@@ -25,6 +25,7 @@ use barnabas_protocol::error::ErrorCode;
 use barnabas_tool_support::defaults::Invocation;
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::options::{OptionSpec, Options, Syntax};
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::{print_error, print_line, print_single_line};
 use barnabas_tool_support::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG};
 use barnabas_tool_support::tool::Tool;
@@ -139,11 +140,13 @@ async fn run(options: Options) -> ExitCode {
     match execute(&options).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            print_line(format_args!(
-                "Error while executing topic command : {}",
-                error.message()
-            ));
-            error!("{error}");
+            outcome::report_or(&error, || {
+                print_line(format_args!(
+                    "Error while executing topic command : {}",
+                    error.message()
+                ));
+                error!("{error}");
+            });
             ExitCode::FAILURE
         }
     }
@@ -312,10 +315,7 @@ fn parse_assignment(text: &str) -> Result<Vec<Vec<i32>>, Exception> {
     for (index, replicas) in text.split(',').enumerate() {
         let parse = |broker: &str| {
             let id = broker.trim().parse();
-            id.map_err(|_| {
-                let message = format!("For input string: \"{}\"", broker.trim());
-                Exception::new("java.lang.NumberFormatException", message)
-            })
+            id.map_err(|_| Exception::number_format(broker.trim()))
         };
         let brokers = replicas
             .split(':')
@@ -620,7 +620,7 @@ async fn reassignments(admin: &mut Admin) -> Result<Option<Reassignments>, Excep
     match admin.list_reassignments().await.map_err(Exception::from) {
         Err(error) if ignored.iter().any(|code| error.is(*code)) => {
             if json_output::is_wanted() {
-                print_error(format_args!(
+                outcome::report(format_args!(
                     "The reassignments are not known: {}",
                     error.message()
                 ));

@@ -14,7 +14,7 @@ use barnabas_client::consumer::{Consumer, GroupMember, Subscriber};
 use barnabas_os::random;
 use barnabas_tool_support::client_options::ClientKind;
 use barnabas_tool_support::options::{OptionSpec, Options, Syntax, key_values};
-use barnabas_tool_support::output::print_error;
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use barnabas_tool_support::tool::{Running, Tool};
 
@@ -213,7 +213,7 @@ fn client_properties(options: &Options) -> Result<(ClientProperties, Option<Stri
         .get("auto.offset.reset")
         .filter(|it| from_beginning && *it != "earliest")
     {
-        print_error(format_args!(
+        outcome::report(format_args!(
             "Can't simultaneously specify --from-beginning and 'auto.offset.reset={reset}', please \
              remove one option"
         ));

@@ -12,7 +12,8 @@ use barnabas_os::{clock, random};
 use barnabas_tool_support::client_options::ClientKind;
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::options::{OptionSpec, Options, Syntax, key_values};
-use barnabas_tool_support::output::{print_error, print_line};
+use barnabas_tool_support::outcome;
+use barnabas_tool_support::output::print_line;
 use barnabas_tool_support::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use barnabas_tool_support::time::format_datetime;
 use barnabas_tool_support::tool::{Running, Tool};
@@ -102,7 +103,9 @@ fn start(options: Options) -> Running {
         if let Err(exit_code) = check(&options) {
             return exit_code;
         }
-        let ended = run(&options).await.inspect_err(|error| print_error(error));
+        let ended = run(&options)
+            .await
+            .inspect_err(|error| outcome::report(error));
         ExitCode::from(u8::from(ended.is_err()))
     })
 }
@@ -200,10 +203,16 @@ async fn run(options: &Options) -> Result<(), ReadError> {
         let polled = clock::timeout(Duration::from_millis(timeout_ms), subscriber.poll()).await;
         (progress.time, progress.rebalance_time) = (clock::now(), subscriber.rebalance_time);
         let Ok(polled) = polled else {
-            print_line(format_args!(
-                "WARNING: Exiting before consuming the expected number of records: timeout ({timeout_ms} ms) \
+            let message = format!(
+                "only {} of {count} records were read, and then none for {timeout_ms} ms (--timeout)",
+                progress.records
+            );
+            outcome::report_or(message, || {
+                print_line(format_args!(
+                    "WARNING: Exiting before consuming the expected number of records: timeout ({timeout_ms} ms) \
                  exceeded. You can use the --timeout option to increase the timeout."
-            ));
+                ));
+            });
             break;
         };
         polled.map_err(|error| exception_of(error, &group_id))?;
@@ -223,7 +232,7 @@ async fn run(options: &Options) -> Result<(), ReadError> {
             reported = progress;
         }
     }
-    if !is_detailed {
+    if !is_detailed && (progress.records > 0 || !outcome::has_failed()) {
         let end_time = format_datetime(pattern, clock::wall_ms())?;
         print_line(format_args!(
             "{start_time}, {end_time}, {}",

@@ -173,8 +173,11 @@ pub(super) fn exception_of(error: ConsumerError, group_id: &str) -> ReadError {
         }
         ConsumerError::Group(code) => Exception::from_code(code.code(), None),
         ConsumerError::Client(error) => error.into(),
+        ConsumerError::InvalidTopic(_) => Exception::from_code(
+            ErrorCode::InvalidTopicException.code(),
+            Some(&error.to_string()),
+        ),
         ConsumerError::Refused { .. }
-        | ConsumerError::InvalidTopic(_)
         | ConsumerError::MissingTopic(_)
         | ConsumerError::Invalid { .. } => return error.into(),
     };

@@ -5,9 +5,16 @@ use std::io::{self, BufRead, ErrorKind, IsTerminal};
 use tokio::sync::mpsc::{self, Receiver};
 use tokio::sync::watch;
 
+use barnabas_base::logging::warn;
 use barnabas_os::tasks;
 use barnabas_tool_support::exception::Exception;
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::print_text;
+
+const LOGGER: &str = "barnabas::tools::console_producer";
+
+/// Those of UTF-8 and UTF-16.
+const BYTE_ORDER_MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
 
 /// The number of lines that may wait while batches are being written.
 const QUEUED_LINES: usize = 10_000;
@@ -48,6 +55,7 @@ pub(super) fn read_lines(is_stopped: watch::Receiver<bool>) -> Result<Lines, Exc
     let read = move || {
         let prints_prompt = io::stdin().is_terminal() && io::stdout().is_terminal();
         let (mut input, mut is_after_cr) = (io::stdin().lock(), false);
+        let mut is_first = true;
         loop {
             if prints_prompt {
                 print_text(">");
@@ -55,6 +63,11 @@ pub(super) fn read_lines(is_stopped: watch::Receiver<bool>) -> Result<Lines, Exc
             let Some(line) = next_line(&mut input, &mut is_after_cr).transpose() else {
                 return;
             };
+            if std::mem::take(&mut is_first)
+                && let Ok(line) = &line
+            {
+                warn_of_byte_order_mark(line);
+            }
             let has_failed = line.is_err();
             if sender.blocking_send(line.map_err(failed)).is_err() || has_failed {
                 return;
@@ -63,6 +76,12 @@ pub(super) fn read_lines(is_stopped: watch::Receiver<bool>) -> Result<Lines, Exc
     };
     tasks::spawn_thread("standard input", read).map_err(failed)?;
     Ok(Lines { queue, is_stopped })
+}
+
+fn warn_of_byte_order_mark(line: &[u8]) {
+    if outcome::is_plain() && BYTE_ORDER_MARKS.iter().any(|it| line.starts_with(it)) {
+        warn!("The input begins with a byte-order mark, which becomes part of the first record");
+    }
 }
 
 /// A line is returned at its CR, since an LF may never follow.

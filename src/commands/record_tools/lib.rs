@@ -4,6 +4,7 @@
 //! - `dump_log`: the tool that prints the files of a log.
 //! - `producer_settings`, `consumer_settings`: the options of Java's clients for ours.
 //! - `input`: the lines of standard input.
+//! - `lost_records`: reports the records that a producer has given up.
 //! - `line_format`: how a line becomes a record.
 //! - `sources`: the ways in which the console consumer finds its records.
 //! - `printer`: prints the records of a consumer until it ends.
@@ -21,6 +22,7 @@ pub mod dump_log;
 mod input;
 mod latencies;
 mod line_format;
+mod lost_records;
 mod printer;
 pub mod producer;
 pub mod producer_perf;

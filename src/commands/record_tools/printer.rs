@@ -18,6 +18,7 @@ use barnabas_client::consumer::ReceivedRecord;
 use barnabas_os::{clock, tasks};
 use barnabas_tool_support::defaults::Invocation;
 use barnabas_tool_support::options::{OptionSpec, Options};
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::{print_error, print_line};
 
 const LOGGER: &str = "barnabas::tools::console_printer";
@@ -105,7 +106,6 @@ pub(super) struct Printer {
     idle_limit: Option<Duration>,
     /// The exit code after an error or a signal, which is success in Kafka's tools.
     after_error: ExitCode,
-    invocation: Invocation,
     prints_events: bool,
     count: u64,
 }
@@ -125,7 +125,6 @@ impl Printer {
                 .and_then(|it| it.try_into().ok())
                 .map(Duration::from_millis),
             after_error: ExitCode::SUCCESS,
-            invocation: options.invocation(),
             prints_events: options.has(SYSTEST_EVENTS.name),
             count: 0,
         })
@@ -140,6 +139,9 @@ impl Printer {
     /// Prints the records of a source, closes it, and returns the exit code of the tool.
     pub(super) async fn run(mut self, mut source: impl RecordSource) -> ExitCode {
         let exit_code = self.print_records(&mut source).await;
+        if exit_code != ExitCode::SUCCESS && !outcome::has_failed() {
+            outcome::report_if_plain("the consumer was stopped before the end");
+        }
         // Without a broker, the last requests would be repeated for ever.
         if clock::timeout(CLOSE_TIMEOUT, source.close()).await.is_err() {
             warn!("The coordinator has not confirmed the end, so records may be read again");
@@ -180,19 +182,34 @@ impl Printer {
                     Err(exit_code) => return exit_code,
                 },
                 Ok(Err(error)) if !is_connected => {
-                    error!("The consumer cannot start: {error}");
+                    outcome::report_or(&error, || error!("The consumer cannot start: {error}"));
                     return ExitCode::FAILURE;
                 }
                 Ok(Err(error)) => error,
+                Err(_) if outcome::is_plain() => return self.end_idle(is_connected),
                 Err(_) => "org.apache.kafka.common.errors.TimeoutException".into(),
             };
-            error!("Error processing message, terminating consumer process: {error}");
-            // A cluster that was never reached must not look like an empty topic.
-            return match is_connected || self.invocation == Invocation::Script {
-                true => self.after_error,
-                false => ExitCode::FAILURE,
-            };
+            outcome::report_or(&error, || {
+                error!("Error processing message, terminating consumer process: {error}");
+            });
+            return self.after_error;
         }
+    }
+
+    /// Ends the tool after `idle_limit`, which is the regular end of a source without one of its own.
+    fn end_idle(&self, is_connected: bool) -> ExitCode {
+        let ms = self.idle_limit.unwrap_or_default().as_millis();
+        if !is_connected {
+            // A cluster that was never reached must not look like an empty topic.
+            outcome::report(format_args!("the cluster has not responded within {ms} ms"));
+        } else if self.after_error == ExitCode::FAILURE {
+            outcome::report(format_args!(
+                "the end was not reached: no record has arrived for {ms} ms"
+            ));
+        } else {
+            print_error(format_args!("No record has arrived for {ms} ms"));
+        }
+        self.after_error
     }
 
     /// Prints some records of the last poll. Returns the exit code if no others are to be printed.
@@ -273,9 +290,11 @@ impl Printer {
     }
 }
 
-/// Logs an error that ends the tool with a failure.
+/// Reports an error that ends the tool with a failure.
 pub(super) fn fail(error: &dyn std::fmt::Display) -> ExitCode {
-    error!("Unknown error when running consumer: {error}");
+    outcome::report_or(error, || {
+        error!("Unknown error when running consumer: {error}");
+    });
     ExitCode::FAILURE
 }
 

@@ -9,6 +9,7 @@ use tokio::sync::watch;
 
 use crate::input::{self, Lines};
 use crate::line_format::LineFormat;
+use crate::lost_records::LostRecords;
 use crate::producer_settings::{exception_of, new_producer};
 use crate::properties::Properties;
 use crate::signals::Signals;
@@ -17,10 +18,9 @@ use barnabas_client::producer::{FailedBatch, Producer};
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_tool_support::client_options::unsupported;
-use barnabas_tool_support::defaults::Invocation;
 use barnabas_tool_support::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_tool_support::options::{OptionSpec, Options, Syntax, key_values};
-use barnabas_tool_support::output::print_error;
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use barnabas_tool_support::tool::{Running, Tool};
 
@@ -182,7 +182,7 @@ async fn run(options: Options) -> ExitCode {
     match produce(&options).await {
         Ok(exit_code) => exit_code,
         Err(error) => {
-            print_error(format_args!("{error}"));
+            outcome::report(error);
             ExitCode::FAILURE
         }
     }
@@ -197,7 +197,7 @@ fn check_values(options: &Options) -> Result<(), ExitCode> {
     }
     match options.value("line-reader") {
         Some(class) if class.rsplit('.').next() != Some("LineMessageReader") => {
-            print_error(format_args!(
+            outcome::report(format_args!(
                 "the line reader {class} is not supported by this tool"
             ));
             Err(ExitCode::FAILURE)
@@ -254,7 +254,7 @@ async fn produce(options: &Options) -> Result<ExitCode, Exception> {
         producer: new_producer(&properties, servers, "console-producer", topic).await?,
         topic,
         waits_for_each_record: options.has("sync"),
-        ends_at_timeout: options.invocation() == Invocation::Command,
+        lost: LostRecords::default(),
         linger: properties.duration("linger.ms", 0),
         flush_time: None,
     };
@@ -288,8 +288,7 @@ struct Writer<'a> {
     producer: Producer,
     topic: &'a str,
     waits_for_each_record: bool,
-    /// Kafka's tool logs each record that no broker takes in time, and ends with success.
-    ends_at_timeout: bool,
+    lost: LostRecords,
     linger: Duration,
     /// The time until which the pending records wait for further lines.
     flush_time: Option<Instant>,
@@ -349,8 +348,8 @@ impl Writer<'_> {
         self.report(&failed)
     }
 
-    /// Logs the records that were given up. With `--sync` the first one ends the tool.
-    fn report(&self, failed: &[FailedBatch]) -> Result<(), Exception> {
+    /// Reports the records that were given up. With `--sync` the first one ends the tool.
+    fn report(&mut self, failed: &[FailedBatch]) -> Result<(), Exception> {
         let (topic, mut result) = (self.topic, Ok(()));
         for batch in failed {
             let error = exception_of(topic, batch);
@@ -358,11 +357,15 @@ impl Writer<'_> {
                 // Java's tool waits for the result of each record, which wraps the error.
                 return Err(error.wrap(EXECUTION_EXCEPTION));
             }
-            for _ in 0..batch.records_count {
-                error!("Error when sending message to topic {topic} with error: {error}");
-            }
-            if self.ends_at_timeout && batch.error == ErrorCode::RequestTimedOut {
+            if !outcome::is_plain() {
+                for _ in 0..batch.records_count {
+                    error!("Error when sending message to topic {topic} with error: {error}");
+                }
+            } else if batch.error == ErrorCode::RequestTimedOut {
+                // Each further record would wait as long.
                 result = Err(error);
+            } else {
+                self.lost.add(topic, batch);
             }
         }
         result

@@ -7,12 +7,14 @@ use std::time::{Duration, Instant};
 use regex_lite::Regex;
 
 use crate::latencies::Latencies;
+use crate::lost_records::LostRecords;
 use crate::producer_settings::{exception_of, new_producer};
 use barnabas_base::logging::warn;
 use barnabas_client::producer::{FailedBatch, NewRecord, Producer};
 use barnabas_os::{clock, random};
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::files::read_text;
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::{print_error, print_line};
 use barnabas_tool_support::session::ClientProperties;
 use barnabas_tool_support::subcommands::{Argument, Call, Parser};
@@ -129,10 +131,12 @@ pub const TOOL: Tool = Tool::with_subcommands(
 fn start(call: Call) -> Running {
     Box::pin(async move {
         run(&call).await.unwrap_or_else(|error| {
-            print_error(format_args!(
-                "kafka-producer-perf-test: error: {}",
-                error.summary()
-            ));
+            outcome::report_or(&error, || {
+                print_error(format_args!(
+                    "kafka-producer-perf-test: error: {}",
+                    error.summary()
+                ));
+            });
             ExitCode::FAILURE
         })
     })
@@ -190,6 +194,7 @@ async fn run(call: &Call) -> Result<ExitCode, Exception> {
         all: Latencies::new(began),
         steady: None,
         has_failed: false,
+        lost: LostRecords::default(),
     };
     let (is_transactional, mut transaction_start) =
         (properties.get("transactional.id").is_some(), began);
@@ -269,6 +274,7 @@ struct Test<'a> {
     all: Latencies,
     steady: Option<Latencies>,
     has_failed: bool,
+    lost: LostRecords,
 }
 
 impl Test<'_> {
@@ -311,11 +317,15 @@ impl Test<'_> {
             .map(|it: &FailedBatch| it.records_count.unsigned_abs() as usize)
             .sum();
         for batch in &failed {
-            print_error(format_args!(
-                "{} records were not sent: {}",
-                batch.records_count,
-                exception_of(self.topic, batch)
-            ));
+            if outcome::is_plain() {
+                self.lost.add(self.topic, batch);
+            } else {
+                print_error(format_args!(
+                    "{} records were not sent: {}",
+                    batch.records_count,
+                    exception_of(self.topic, batch)
+                ));
+            }
             self.has_failed = true;
         }
         for (sent, bytes) in self.pending.drain(..).skip(lost) {

@@ -12,6 +12,7 @@ use barnabas_client::consumer::{
 use barnabas_client::{Cluster, NextOffset};
 use barnabas_os::clock;
 use barnabas_tool_support::exception::Exception;
+use barnabas_tool_support::outcome;
 
 const LOGGER: &str = "barnabas::tools::console_consumer";
 
@@ -100,6 +101,11 @@ impl RecordSource for Stream {
     }
 
     async fn close(&mut self) {
+        for (topic, index) in self.subscriber.consumer.overtaken() {
+            outcome::report_if_plain(format_args!(
+                "records of {topic}-{index} were deleted before they were read"
+            ));
+        }
         self.subscriber.close().await;
     }
 }

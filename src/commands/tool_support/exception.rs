@@ -5,10 +5,12 @@ use std::fmt;
 
 use kafka_protocol::messages::ApiKey;
 
+use crate::outcome;
 use barnabas_client::ClientError;
 use barnabas_protocol::error::ErrorCode;
 
-/// An error as a Java exception: the name of its class and its message.
+/// An error as a Java exception: the name of its class and its message. Under the short name of a
+/// tool, it is displayed without the class.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exception {
     class: Cow<'static, str>,
@@ -22,7 +24,7 @@ pub const EXECUTION_EXCEPTION: &str = "java.util.concurrent.ExecutionException";
 const TERSE_EXCEPTION: &str = "org.apache.kafka.tools.TerseException";
 
 /// The class whose message is only the name of the file.
-pub(crate) const NO_SUCH_FILE: &str = "java.nio.file.NoSuchFileException";
+const NO_SUCH_FILE: &str = "java.nio.file.NoSuchFileException";
 
 /// The classes in `org.apache.kafka.common.errors` whose names do not follow from the error code.
 const IRREGULAR_CLASSES: &[(ErrorCode, &str)] = &[
@@ -96,6 +98,20 @@ impl Exception {
         }
     }
 
+    /// Replaces the message under the short name of a tool, where Kafka's does not name the cause.
+    pub fn with_plain_message(mut self, message: impl fmt::Display) -> Self {
+        if outcome::is_plain() {
+            self.message = message.to_string();
+        }
+        self
+    }
+
+    /// Creates the exception for a missing file.
+    pub fn no_such_file(file: &str) -> Self {
+        Self::new(NO_SUCH_FILE, file)
+            .with_plain_message(format_args!("the file {file} does not exist"))
+    }
+
     /// Creates the exception for an invalid argument.
     pub fn illegal_argument(message: impl Into<String>) -> Self {
         Self::new("java.lang.IllegalArgumentException", message)
@@ -121,6 +137,7 @@ impl Exception {
     pub fn number_format(text: &str) -> Self {
         let message = format!("For input string: \"{text}\"");
         Self::new("java.lang.NumberFormatException", message)
+            .with_plain_message(format_args!("'{text}' is not a valid number"))
     }
 
     /// Creates the exception for the value of an option that has the wrong type.
@@ -216,7 +233,11 @@ impl Exception {
 
 impl fmt::Display for Exception {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.class, self.message)
+        if outcome::is_plain() {
+            f.write_str(&self.message)
+        } else {
+            write!(f, "{}: {}", self.class, self.message)
+        }
     }
 }
 
@@ -228,16 +249,18 @@ impl From<ClientError> for Exception {
             ClientError::InvalidAddress { .. } | ClientError::UnknownHost { .. } => Self::new(
                 "org.apache.kafka.common.KafkaException",
                 "Failed to create new KafkaAdminClient",
-            ),
+            )
+            .with_plain_message(error),
             ClientError::UnsupportedApi { api_key, .. } => Self::from_code(
                 ErrorCode::UnsupportedVersion.code(),
                 Some(&format!("The node does not support {}", api_name(api_key))),
             ),
-            // The cause was logged when the connection failed.
+            // For a script, the cause was logged when the connection failed.
             ClientError::TlsFailed { .. } => Self::new(
                 "org.apache.kafka.common.errors.SslAuthenticationException",
                 "SSL handshake failed",
-            ),
+            )
+            .with_plain_message(error),
             ClientError::LoginFailed { code, message, .. }
             | ClientError::Refused { code, message } => {
                 Self::from_code(code.code(), Some(&message))
@@ -249,6 +272,7 @@ impl From<ClientError> for Exception {
             | ClientError::NoController
             | ClientError::UnknownBroker { .. } => {
                 Self::from_code(ErrorCode::RequestTimedOut.code(), Some(&error.to_string()))
+                    .with_plain_message(error.with_advice())
             }
         }
     }

@@ -3,14 +3,14 @@
 use std::collections::HashMap;
 use std::path::Path;
 
-use crate::exception::{Exception, NO_SUCH_FILE};
+use crate::exception::Exception;
 use barnabas_config::{encoding, properties};
 use barnabas_os::disk::Disk;
 
 /// Reads a file in any of the encodings in which editors save it.
 pub fn read_text(file: &str) -> Result<String, Exception> {
     if !Disk.exists(Path::new(file)) {
-        return Err(Exception::new(NO_SUCH_FILE, file));
+        return Err(Exception::no_such_file(file));
     }
     let bytes = Disk.read(Path::new(file));
     Ok(encoding::decode(&bytes.map_err(|why| unreadable(file, &why))?).text)

@@ -9,6 +9,7 @@
 //! - `client_options`: the options of Kafka's clients.
 //! - `files`: reads the files that a command line names.
 //! - `exception`: errors with the names and messages that Kafka's tools print.
+//! - `outcome`: how a failure is reported, and the exit code after it.
 //! - `output`: lines and tables on standard output.
 //! - `columns`: aligned tables.
 //! - `time`: dates and durations in options.
@@ -19,6 +20,7 @@ pub mod defaults;
 pub mod exception;
 pub mod files;
 pub mod options;
+pub mod outcome;
 pub mod output;
 pub mod registry_client;
 pub mod session;

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 
 use crate::defaults::{self, Invocation};
 use crate::exception::Exception;
+use crate::outcome;
 use crate::output::{print_error, print_line};
 use barnabas_base::logging::warn;
 
@@ -142,10 +143,11 @@ impl Syntax {
             || options.has(HELP.name)
             || (read.is_err() && arguments.iter().any(|it| it == "--help"))
         {
-            return Err(options.reject(self.purpose));
+            options.print_help(self.purpose);
+            return Err(ExitCode::FAILURE);
         }
         if let Err(why) = read {
-            print_error(why);
+            outcome::report(why);
             return Err(ExitCode::FAILURE);
         }
         if options.has(VERSION.name) {
@@ -338,7 +340,7 @@ impl Options {
     /// The value of an option as a number. Prints an error and returns the exit code if it is none.
     pub fn number<N: std::str::FromStr>(&self, name: &str) -> Result<Option<N>, ExitCode> {
         self.parsed(name).map_err(|error| {
-            print_error(error.message());
+            outcome::report(error.message());
             ExitCode::FAILURE
         })
     }
@@ -349,10 +351,14 @@ impl Options {
         self.value(name).map(parse).transpose()
     }
 
-    /// Prints a message and the help text on standard error, and returns the exit code.
+    /// Reports a wrong command line, and returns the exit code.
     pub fn reject(&self, message: &str) -> ExitCode {
-        print_error(format_args!("{message}\n{}", self.syntax.help().trim_end()));
+        outcome::report_usage_or(message, || self.print_help(message));
         ExitCode::FAILURE
+    }
+
+    fn print_help(&self, heading: &str) {
+        print_error(format_args!("{heading}\n{}", self.syntax.help().trim_end()));
     }
 
     /// Rejects the command line unless `--bootstrap-server` has valid addresses.

@@ -11,6 +11,7 @@ use std::process::ExitCode;
 
 use crate::defaults::{self, Invocation};
 use crate::options::KAFKA_VERSION;
+use crate::outcome;
 use crate::output::{print_error, print_line};
 use barnabas_base::logging::warn;
 
@@ -224,7 +225,9 @@ impl Parser {
                 Stop::Version => print_line(KAFKA_VERSION),
                 Stop::Invalid(why) => {
                     let (usage, program) = (self.usage(command), self.program);
-                    print_error(format_args!("{usage}\n{program}: error: {why}"));
+                    outcome::report_usage_or(&why, || {
+                        print_error(format_args!("{usage}\n{program}: error: {why}"));
+                    });
                     return ExitCode::FAILURE;
                 }
             };

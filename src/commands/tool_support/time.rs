@@ -58,6 +58,7 @@ pub fn parse_duration_ms(text: &str) -> Result<i64, Exception> {
             "java.time.format.DateTimeParseException",
             "Text cannot be parsed to a Duration",
         )
+        .with_plain_message(format_args!("'{text}' is not a duration such as PT2H"))
     })
 }
 

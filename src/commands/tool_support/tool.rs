@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use crate::defaults::Invocation;
 use crate::options::{Options, Syntax};
+use crate::outcome;
 use crate::output;
 use crate::subcommands::{Call, Parser};
 
@@ -70,7 +71,7 @@ impl Tool {
             Entry::Options(syntax, main) => syntax.parse(arguments, invocation).map(main),
             Entry::Subcommands(parser, main) => parser.parse(arguments, invocation).map(main),
         };
-        command.map_or_else(|exit_code| exit_code, run_to_end)
+        outcome::exit_code(command.map_or_else(|exit_code| exit_code, run_to_end))
     }
 }
 

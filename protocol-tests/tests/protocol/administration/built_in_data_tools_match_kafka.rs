@@ -422,7 +422,7 @@ fn the_data_tools_give_up_at_their_timeout_without_a_broker() {
         ),
     ] {
         let steps = calls(
-            tool,
+            &format!("kafka-{tool}"),
             &[&format!("--command-config {{directory}}/quick {line}")],
         );
         let output = run_built_in_steps(&stopped, &steps).remove(0);

@@ -174,8 +174,8 @@ fn a_failure_or_an_action_without_a_document_prints_only_an_error() {
     skip_unless_barnabas!();
     let (broker, _client) = start();
     for (line, cause) in [
-        ("consumer-groups --describe --group x", "GroupIdNotFound"),
-        ("share-groups --describe --group x", "GroupIdNotFound"),
+        ("consumer-groups --describe --group x", "x not found"),
+        ("share-groups --describe --group x", "x not found"),
         ("topics --describe --topic x", "does not exist"),
         ("topics --delete --topic t", "can only be used with"),
         (
@@ -226,9 +226,16 @@ fn a_terminal_gets_escapes_and_a_pipe_gets_the_names() {
         "configs --describe --entity-type groups",
         "transactions list",
         "acls --list",
+        &format!("kafka-share-groups --describe --group {name}"),
         &format!("share-groups --describe --group {name}"),
     ] {
-        assert!(run(&broker, line).stdout.contains(name), "{line}");
+        let piped = run(&broker, line);
+        let piped = if piped.status == "0" {
+            piped.stdout
+        } else {
+            piped.stderr
+        };
+        assert!(piped.contains(name), "{line}");
         let (binary, words) = (binary(), words(&broker, line));
         let command = [utf8(&binary)]
             .into_iter()

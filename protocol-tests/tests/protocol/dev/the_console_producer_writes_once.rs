@@ -80,5 +80,5 @@ fn a_failed_write_is_reported_although_no_further_id_is_available() {
         json!({"match": {"api": "Produce"}, "error": "INVALID_RECORD"}),
     ];
     let errors = write(&rules, &[]).errors;
-    assert!(errors.contains("InvalidRecordException"), "{errors}");
+    assert!(errors.contains("failed the validation"), "{errors}");
 }

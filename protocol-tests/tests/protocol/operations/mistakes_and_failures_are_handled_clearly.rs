@@ -158,6 +158,8 @@ fn a_bootstrap_server_without_a_port_is_named() {
     skip_unless_barnabas!();
     let listed = barnabas("topics --list --bootstrap-server 127.0.0.1", b"");
     assert!(!listed.status.success());
+    assert_eq!(listed.stderr, "error: 127.0.0.1 is not host:port\n");
+    let listed = barnabas("kafka-topics.sh --list --bootstrap-server 127.0.0.1", b"");
     let cause = "Invalid url in bootstrap.servers: 127.0.0.1 is not host:port";
     assert!(listed.stderr.contains(cause), "{}", listed.stderr);
 }

@@ -19,7 +19,7 @@ const INVALID_CONFIG: i16 = 40;
 /// Returns all that the tool prints.
 fn topics_tool(broker: &Broker, arguments: &str) -> String {
     let line = format!("--bootstrap-server {} {arguments}", broker.bootstrap());
-    let output = run_built_in_tool("kafka-topics", &Vec::from_iter(line.split(' ')), b"");
+    let output = run_built_in_tool("topics", &Vec::from_iter(line.split(' ')), b"");
     format!("{}{}", output.stdout, output.stderr)
 }
 

@@ -344,10 +344,10 @@ fn the_user_of_a_certificate_has_its_own_quota() {
     let refused = create("client.properties", "b");
     assert!(
         refused
-            .stdout
+            .stderr
             .contains("The throttling quota has been exceeded."),
         "{}",
-        refused.stdout
+        refused.stderr
     );
     create("anonymous.properties", "b").expect_success();
     create("anonymous.properties", "c").expect_success();

@@ -100,7 +100,10 @@ fn the_built_in_tools_connect_with_a_properties_file() {
     let listed = topics("client.properties", &["--list"]).expect_success();
     assert_eq!(listed.text(), "t\n");
     let refused = topics("anonymous.properties", &["--list"]).all_text();
-    assert!(refused.contains("SSL handshake failed"), "{refused}");
+    assert!(
+        refused.starts_with("error: the TLS connection to"),
+        "{refused}"
+    );
     assert!(
         refused.contains("the server demands a certificate"),
         "{refused}"

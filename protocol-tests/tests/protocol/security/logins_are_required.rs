@@ -325,7 +325,7 @@ fn the_built_in_tools_log_in_or_name_the_cause() {
     for (options, expected) in [
         (
             entry("PLAIN", PLAIN, "alice", "hunter22"),
-            "SaslAuthenticationException: Authentication failed: Invalid",
+            "error: Authentication failed: Invalid",
         ),
         (
             entry("SCRAM-SHA-256", SCRAM, "alice", "hunter2"),

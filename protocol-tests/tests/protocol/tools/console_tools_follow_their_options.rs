@@ -155,12 +155,8 @@ fn batches_are_split_around_a_record_that_is_too_large() {
     ]
     .concat();
     let written = run_tool(&broker.bootstrap(), "console-producer --topic t", &input);
-    assert_eq!(
-        written.stderr.matches("RecordTooLargeException").count(),
-        1,
-        "{}",
-        written.stderr
-    );
+    assert_says(&written, 1, "larger than the max message size");
+    assert_eq!(written.stderr.lines().count(), 1, "{}", written.stderr);
     assert_eq!(
         output(
             &broker.bootstrap(),
@@ -262,13 +258,14 @@ fn time_limits_hold_without_a_broker() {
     skip_unless_barnabas!();
     let nowhere = format!("127.0.0.1:{}", free_port());
     let ends = "terminating consumer process: org.apache.kafka.common.errors.TimeoutException";
+    let plain = "error: the cluster has not responded within 300 ms";
     // Each would otherwise wait for ten minutes.
     let patient = "--topic t --command-property default.api.timeout.ms=600000";
     for (line, code, text) in [
-        ("console-consumer --timeout-ms 300", 1, ends),
+        ("console-consumer --timeout-ms 300", 1, plain),
         ("kafka-console-consumer.sh --timeout-ms 300", 0, ends),
-        ("console-consumer --timeout-ms 300 --until-end", 1, ends),
-        ("console-share-consumer --timeout-ms 300", 1, ends),
+        ("console-consumer --timeout-ms 300 --until-end", 1, plain),
+        ("console-share-consumer --timeout-ms 300", 1, plain),
         (
             "console-producer --max-block-ms 300",
             1,
@@ -347,7 +344,7 @@ fn the_consumer_reads_to_the_end_or_the_last_records() {
         assert_says(
             &run_tool(&servers, &format!("console-consumer {rest}"), ""),
             1,
-            "cannot start: the topic",
+            "error: the topic",
         );
     }
 }

@@ -16,7 +16,7 @@ pub enum ConsumerError {
     },
     #[error("{0}")]
     Group(ErrorCode),
-    #[error("org.apache.kafka.common.errors.InvalidTopicException: Invalid topics: [{0}]")]
+    #[error("Invalid topics: [{0}]")]
     InvalidTopic(String),
     #[error("the topic {0} does not exist")]
     MissingTopic(String),

@@ -13,6 +13,7 @@ use std::process::ExitCode;
 use self::arguments::Failure;
 use super::{admin, json_output};
 use barnabas_tool_support::options::Options;
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::print_line;
 use barnabas_tool_support::tool::Tool;
 
@@ -26,9 +27,11 @@ async fn run(options: Options) -> ExitCode {
         Err(Failure::Printed(exit_code)) => exit_code,
         Err(Failure::Other(error)) => {
             let message = error.message();
-            print_line(format_args!(
-                "Error while executing ACL command: {message}\n{error}\n"
-            ));
+            outcome::report_or(message, || {
+                print_line(format_args!(
+                    "Error while executing ACL command: {message}\n{error}\n"
+                ));
+            });
             ExitCode::FAILURE
         }
     }

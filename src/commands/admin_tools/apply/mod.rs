@@ -76,7 +76,7 @@ async fn apply(args: &ApplyArgs) -> Result<(), Vec<String>> {
     };
     let connected = Cluster::connect(access.options().map_err(|why| vec![why])?).await;
     let mut remote = Remote(Admin::new(
-        connected.map_err(|error| vec![error.to_string()])?,
+        connected.map_err(|error| vec![error.with_advice()])?,
     ));
     let plan = remote.plan(&resources).await?;
     for change in &plan.changes {

@@ -22,6 +22,7 @@ use self::entities::Entities;
 use self::failure::Failure;
 use super::{admin, json_output};
 use barnabas_tool_support::options::{OptionSpec, Options, Syntax};
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::{print_error, print_line, print_single_line};
 use barnabas_tool_support::session::{BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG};
 use barnabas_tool_support::tool::Tool;
@@ -99,7 +100,7 @@ async fn run(options: Options) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure::Printed(exit_code)) => exit_code,
         Err(Failure::Invalid(message)) => {
-            print_error(message);
+            outcome::report(message);
             ExitCode::FAILURE
         }
         Err(Failure::Other(error)) => {
@@ -111,10 +112,12 @@ async fn run(options: Options) -> ExitCode {
                 None => format!("--{name}"),
             });
             let words: Vec<String> = words.collect();
-            print_error(format_args!(
-                "Error while executing config command with args '{}'\n{error}",
-                words.join(" ")
-            ));
+            outcome::report_or(&error, || {
+                print_error(format_args!(
+                    "Error while executing config command with args '{}'\n{error}",
+                    words.join(" ")
+                ));
+            });
             ExitCode::FAILURE
         }
     }

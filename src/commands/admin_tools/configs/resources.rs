@@ -15,6 +15,7 @@ use barnabas_admin::{Admin, Mode, separate};
 use barnabas_config::describe::ConfigSource;
 use barnabas_metadata::names::validate_topic_name;
 use barnabas_protocol::error::ErrorCode;
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::print_single_line;
 
 /// Prints the options of a resource, or of all resources of its type.
@@ -28,10 +29,11 @@ pub(super) async fn describe(
     let names = match entities.names.first() {
         Some(name) => {
             if !with_defaults && !exists(admin, kind, name).await? {
-                print_single_line(format_args!(
+                let message = format!(
                     "The {} '{name}' doesn't exist and doesn't have dynamic config.",
                     kind.singular()
-                ));
+                );
+                outcome::report_or(&message, || print_single_line(&message));
                 json_output::note_failure();
                 Vec::new()
             } else {

@@ -6,6 +6,7 @@ use barnabas_base::logging::warn;
 use barnabas_tool_support::defaults::Invocation;
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::options::Options;
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::print_error;
 use barnabas_tool_support::session::BOOTSTRAP_SERVER;
 
@@ -61,7 +62,7 @@ pub(super) fn check(options: &Options) -> Result<(), ExitCode> {
         );
     }
     if options.has("delete-offsets") && options.values("group").count() > 1 {
-        print_error("Found multiple arguments for option group, but you asked for only one");
+        outcome::report("Found multiple arguments for option group, but you asked for only one");
         return Err(ExitCode::FAILURE);
     }
     if options.has("reset-offsets") {
@@ -93,7 +94,7 @@ pub(crate) fn check_availability(options: &Options) -> Result<(), ExitCode> {
     ];
     for (name, actions) in requirements {
         if options.has(name) && !actions.iter().any(|action| options.has(action)) {
-            print_error(format_args!(
+            outcome::report(format_args!(
                 "Option(s) [{name}] are unavailable given other options on the command line"
             ));
             return Err(ExitCode::FAILURE);
@@ -111,7 +112,7 @@ pub(crate) fn check_ignored_options(
     let given = |names: &[&'static str]| names.iter().copied().find(|it| options.has(it));
     if let Some(action) = given(&["delete", "delete-offsets"]).filter(|_| options.has("dry-run")) {
         if options.invocation() == Invocation::Command {
-            print_error(format_args!(
+            outcome::report(format_args!(
                 "--{action} has no --dry-run. Nothing was deleted."
             ));
             return Err(ExitCode::FAILURE);

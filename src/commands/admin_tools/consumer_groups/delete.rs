@@ -8,6 +8,7 @@ use barnabas_admin::Admin;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_tool_support::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_tool_support::options::Options;
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::Width::{Fit, Fixed};
 use barnabas_tool_support::output::{print_line, print_single_line, print_table};
 
@@ -42,11 +43,18 @@ pub(crate) fn print_deletions(
         ));
         return;
     }
-    print_failure(format_args!("Deletion of some {kind} groups failed:"));
+    if !outcome::is_plain() {
+        print_failure(format_args!("Deletion of some {kind} groups failed:"));
+    }
     for (id, error) in failed {
-        print_single_line(format_args!(
-            "* Group '{id}' could not be deleted due to: {error}"
-        ));
+        outcome::report_or(
+            format_args!("cannot delete the group '{id}': {error}"),
+            || {
+                print_single_line(format_args!(
+                    "* Group '{id}' could not be deleted due to: {error}"
+                ));
+            },
+        );
     }
     if !deleted.is_empty() {
         print_line("");
@@ -76,10 +84,27 @@ pub(crate) async fn delete_selected(
     }
     partitions.sort();
     partitions.dedup();
-    let (of_group, results) = admin.delete_offsets(id, &partitions).await?;
+    let (of_group, mut results) = admin.delete_offsets(id, &partitions).await?;
+    if outcome::is_plain() {
+        of_group.clone().map_err(exception)?;
+        for (topic, error) in missing.drain(..) {
+            report_kept_offsets(topic, &error);
+        }
+        for ((topic, index), result) in &results {
+            if let Err(refusal) = result {
+                report_kept_offsets(&format!("{topic}-{index}"), &exception(refusal.clone()));
+            }
+        }
+        results.retain(|_, result| result.is_ok());
+        if outcome::has_failed() && results.is_empty() {
+            return Ok(());
+        }
+    }
     let mut outcomes = std::iter::once(&of_group).chain(results.values());
     let first = outcomes.find_map(|outcome| outcome.as_ref().err());
-    print_summary(id, first.map_or(ErrorCode::None, |refusal| refusal.code));
+    if !outcome::has_failed() {
+        print_summary(id, first.map_or(ErrorCode::None, |refusal| refusal.code));
+    }
     let status = |result: Result<(), Exception>| match result {
         Ok(()) => "Successful".to_owned(),
         Err(error) => format!("Error: {}", error.wrap(EXECUTION_EXCEPTION).message()),
@@ -100,6 +125,11 @@ pub(crate) async fn delete_selected(
     print_line("");
     print_table(&[Fit(15), Fixed(10), Fixed(15)], rows);
     Ok(())
+}
+
+/// Reports a topic or a partition that has a row with its error in the table of Kafka's script.
+pub(crate) fn report_kept_offsets(name: &str, error: &Exception) {
+    outcome::report_if_plain(format_args!("cannot delete the offsets of {name}: {error}"));
 }
 
 /// Prints whether offsets were deleted, given the first error code.

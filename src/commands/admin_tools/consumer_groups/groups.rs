@@ -10,6 +10,7 @@ use barnabas_base::logging::warn;
 use barnabas_protocol::error::Refusal;
 use barnabas_protocol::subscription::PROTOCOL_TYPE;
 use barnabas_tool_support::exception::Exception;
+use barnabas_tool_support::outcome;
 
 const LOGGER: &str = "barnabas::tools::consumer_groups";
 
@@ -74,7 +75,11 @@ pub(crate) fn without_failed<T>(results: Results<T>) -> BTreeMap<Partition, T> {
             Ok(offset) => _ = known.insert((topic, index), offset),
             Err(refusal) => {
                 let error = refusal.code.name();
-                warn!("Skipping return offset for {topic}-{index} due to error {error}.");
+                let cause = refusal.message_or_default();
+                let message = format!("the offset of {topic}-{index} is not known: {cause}");
+                outcome::report_or(message, || {
+                    warn!("Skipping return offset for {topic}-{index} due to error {error}.");
+                });
                 json_output::note_failure();
             }
         }

@@ -35,6 +35,7 @@ use super::json_output;
 use barnabas_admin::Admin;
 use barnabas_base::re2::TopicRegex;
 use barnabas_tool_support::options::{OptionSpec, Options, Syntax};
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::print_line;
 use barnabas_tool_support::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties};
 use barnabas_tool_support::tool::Tool;
@@ -116,8 +117,8 @@ async fn run(options: Options) -> ExitCode {
     exit_code("consumer", &options, execute(&options).await)
 }
 
-/// Prints why the tool for a type of groups has failed. As in Kafka, only a wrong command line changes
-/// the exit code.
+/// Prints why the tool for a type of groups has failed. Only a wrong command line changes the exit
+/// code of Kafka's script.
 pub(super) fn exit_code(kind: &str, options: &Options, result: Result<(), Failure>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
@@ -154,11 +155,11 @@ async fn execute(options: &Options) -> Result<(), Failure> {
 }
 
 fn validate_regex(pattern: &str) {
-    let verdict = match TopicRegex::compile(pattern) {
-        Ok(_) => "valid".to_owned(),
-        Err(why) => format!("invalid: {why}"),
-    };
-    print_line(format_args!(
-        "The regular expression `{pattern}` is {verdict}."
-    ));
+    let subject = format!("The regular expression `{pattern}`");
+    if let Err(why) = TopicRegex::compile(pattern) {
+        let message = format!("{subject} is invalid: {why}.");
+        outcome::report_or(&message, || _ = print_line(&message));
+    } else {
+        print_line(format_args!("{subject} is valid."));
+    }
 }

@@ -19,6 +19,7 @@ use barnabas_os::clock;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::options::Options;
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::Width::Fixed;
 use barnabas_tool_support::output::{print_line, print_table};
 use barnabas_tool_support::time;
@@ -175,7 +176,11 @@ pub(crate) async fn commit(
     };
     let message =
         format!("Failed altering consumer group offsets for the following partitions: [{names}]");
-    Err(exception(Refusal::new(first.code, message)))
+    let plain = format!(
+        "cannot reset the group '{id}' in {names}: {}",
+        first.message_or_default()
+    );
+    Err(exception(Refusal::new(first.code, message)).with_plain_message(plain))
 }
 
 /// The partitions that the values of an option select.
@@ -281,6 +286,9 @@ async fn plan_with_warnings(
 pub(crate) fn print_resets(resets: &[(String, Offsets)], options: &Options) {
     if json_output::is_wanted() {
         return json::print_resets(resets, options);
+    }
+    if outcome::has_failed() && resets.iter().all(|(_, offsets)| offsets.is_empty()) {
+        return;
     }
     if options.has("export") {
         print_line(plan::write(resets, options.values("group").count() == 1));

@@ -14,7 +14,8 @@ use barnabas_admin::features::Versions;
 use barnabas_client::Target;
 use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
 use barnabas_tool_support::exception::Exception;
-use barnabas_tool_support::output::{print_error, print_line};
+use barnabas_tool_support::outcome;
+use barnabas_tool_support::output::print_line;
 use barnabas_tool_support::session::ClientProperties;
 use barnabas_tool_support::subcommands::{Argument, Call, Command, Parser};
 use barnabas_tool_support::tool::Tool;
@@ -143,7 +144,7 @@ async fn describe(call: &Call, properties: &ClientProperties) -> Result<(), Exce
 /// A node without an epoch has not read the levels of the cluster yet.
 fn to_json(versions: &Versions) -> Value {
     if versions.finalized_epoch.is_none() {
-        print_error("The node does not know the levels of the cluster yet.");
+        outcome::report("The node does not know the levels of the cluster yet.");
         json_output::note_failure();
     }
     let features = versions.supported.iter().map(|(name, supported)| {

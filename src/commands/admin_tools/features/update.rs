@@ -8,6 +8,7 @@ use barnabas_admin::{Mode, Outcome};
 use barnabas_metadata::releases::FEATURES;
 use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
 use barnabas_tool_support::exception::Exception;
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::print_line;
 use barnabas_tool_support::session::ClientProperties;
 use barnabas_tool_support::subcommands::{Argument, Call};
@@ -54,16 +55,18 @@ pub(super) async fn run(call: &Call, properties: &ClientProperties) -> Result<()
         false => ("was", "Could not"),
     };
     let mut failures = 0;
-    for ((name, level), outcome) in levels.iter().zip(outcomes) {
+    for ((name, level), result) in levels.iter().zip(outcomes) {
         let target = match verb {
             "disable" => String::new(),
             _ => format!(" to {level}"),
         };
-        failures += usize::from(outcome.is_err());
-        print_line(match outcome {
-            Ok(()) => format!("{name} {done} {verb}d{target}."),
-            Err(error) => format!("{refused} {verb} {name}{target}. {}", error.message()),
-        });
+        if let Err(error) = result {
+            failures += 1;
+            let message = format!("{refused} {verb} {name}{target}. {}", error.message());
+            outcome::report_or(&message, || _ = print_line(&message));
+        } else {
+            print_line(format_args!("{name} {done} {verb}d{target}."));
+        }
     }
     match failures {
         0 => Ok(()),

@@ -14,6 +14,7 @@ use crate::plan_file::{self, Assignment, Directories, Plan};
 use barnabas_admin::Admin;
 use barnabas_base::TopicPartition;
 use barnabas_tool_support::exception::Exception;
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::{print_line, print_text};
 
 pub(super) async fn execute(
@@ -103,8 +104,9 @@ fn refuse_failed(
     }
     let lines = failed.iter();
     let lines = lines.map(|(partition, error)| format!("{partition}: {}", error.message()));
+    let plain = format!("{heading} {}", join(lines.clone(), "; "));
     let lines = join(lines, "\n");
-    Err(Exception::terse(format!("{heading}\n{lines}")))
+    Err(Exception::terse(format!("{heading}\n{lines}")).with_plain_message(plain))
 }
 
 /// The throttles stay while any partition moves, also one of another plan.
@@ -118,22 +120,35 @@ pub(super) async fn verify(
     print_line("Status of partition reassignment:");
     for (partition, target) in &plan.partitions {
         let replicas = current.get(partition).map_or(&[][..], Vec::as_slice);
-        print_line(if ongoing.contains_key(partition) {
-            format!("Reassignment of partition {partition} is still in progress.")
+        if ongoing.contains_key(partition) {
+            print_line(format_args!(
+                "Reassignment of partition {partition} is still in progress."
+            ));
         } else if replicas == target {
-            format!("Reassignment of partition {partition} is completed.")
+            print_line(format_args!(
+                "Reassignment of partition {partition} is completed."
+            ));
         } else {
-            format!(
+            let message = format!(
                 "There is no active reassignment of partition {partition}, but replica set is {} \
                  rather than {}.",
                 join(replicas, ","),
                 join(target, ",")
-            )
-        });
+            );
+            outcome::report_or(&message, || _ = print_line(&message));
+        }
     }
     let places = directories::find(admin, &plan.directories).await?;
-    let lines = places.iter();
-    let lines = lines.map(|(replica, place)| place.describe(replica, &plan.directories[replica]));
+    let mut lines = Vec::new();
+    for (replica, place) in &places {
+        let target = &plan.directories[replica];
+        let line = place.describe(replica, target);
+        if outcome::is_plain() && !place.ends_in(target) {
+            outcome::report(line);
+        } else {
+            lines.push(line);
+        }
+    }
     print_line(join(lines, "\n"));
     let is_done = ongoing.is_empty() && places.values().all(|place| place.future.is_none());
     match is_done && !settings.preserves_throttles {

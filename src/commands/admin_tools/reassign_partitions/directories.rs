@@ -25,6 +25,12 @@ pub(super) struct Place {
 }
 
 impl Place {
+    /// Whether the replica is in the directory `target` once its move, if any, has ended.
+    pub(super) fn ends_in(&self, target: &str) -> bool {
+        let last = self.future.as_deref().or(self.current.as_deref());
+        self.current.is_some() && last == Some(target)
+    }
+
     /// How far a replica has come on its way to the directory `target`.
     pub(super) fn describe(&self, replica: &Replica, target: &str) -> String {
         let Replica { broker, partition } = replica;
@@ -142,7 +148,8 @@ async fn request_moves(
             Err(error) => {
                 return Err(Exception::operation_failed(format!(
                     "Failed to alter dir for {replica}\nCaused by: {error}"
-                )));
+                ))
+                .with_plain_message(format_args!("cannot move {replica}: {error}")));
             }
         }
     }

@@ -23,6 +23,7 @@ use super::plan_file::Plan;
 use super::{admin, json_output};
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::options::Options;
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::print_line;
 use barnabas_tool_support::session::{Bootstrap, COMMAND_CONFIG, ClientProperties};
 use barnabas_tool_support::tool::Tool;
@@ -39,8 +40,10 @@ async fn run(options: Options) -> ExitCode {
     match execute(action, &options).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            let prefix = if error.is_terse() { "" } else { "Error: " };
-            print_line(format_args!("{prefix}{}", error.summary()));
+            outcome::report_or(&error, || {
+                let prefix = if error.is_terse() { "" } else { "Error: " };
+                print_line(format_args!("{prefix}{}", error.summary()));
+            });
             ExitCode::FAILURE
         }
     }

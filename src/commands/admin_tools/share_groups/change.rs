@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::describe::{list_groups, print_columns};
 use crate::admin::exception;
-use crate::consumer_groups::delete::print_deletions;
+use crate::consumer_groups::delete::{print_deletions, report_kept_offsets};
 use crate::consumer_groups::failure::{Failure, print_failure};
 use crate::consumer_groups::groups::{all_known, first_failure};
 use crate::consumer_groups::partitions::{Offsets, check_existence};
@@ -15,6 +15,7 @@ use barnabas_config::release::Release;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::options::Options;
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::Width::{Fit, Fixed};
 use barnabas_tool_support::output::print_line;
 
@@ -49,9 +50,22 @@ pub(super) async fn delete_offsets(admin: &mut Admin, id: &str, options: &Option
     let topics = Vec::from_iter(BTreeSet::from_iter(options.values("topic")));
     let results = match admin.delete_share_offsets(id, &topics).await {
         Ok(outcomes) => Vec::from_iter(outcomes.into_iter().map(|it| it.map_err(exception))),
+        Err(error) if outcome::is_plain() => return outcome::report(Exception::from(error)),
         Err(error) => vec![Err(error.into()); topics.len()],
     };
-    if let Some(error) = results.iter().find_map(|it| it.as_ref().err()) {
+    let mut results = Vec::from_iter(topics.into_iter().map(str::to_owned).zip(results));
+    if outcome::is_plain() {
+        for (topic, result) in &results {
+            if let Err(error) = result {
+                report_kept_offsets(topic, error);
+            }
+        }
+        results.retain(|(_, result)| result.is_ok());
+        if results.is_empty() {
+            return;
+        }
+    }
+    if let Some(error) = results.iter().find_map(|(_, it)| it.as_ref().err()) {
         let is_one_of = |codes: &[ErrorCode]| codes.iter().any(|code| error.is(*code));
         if is_one_of(&ERRORS_OF_GROUP) {
             print_failure(error.message());
@@ -59,8 +73,7 @@ pub(super) async fn delete_offsets(admin: &mut Admin, id: &str, options: &Option
             print_failure(format_args!("Encounter some unknown error: {error}"));
         }
     }
-    let topics = topics.into_iter().map(str::to_owned);
-    let rows = topics.zip(results).map(|(topic, result)| match result {
+    let rows = results.into_iter().map(|(topic, result)| match result {
         Ok(()) => [topic, "Successful".to_owned()],
         Err(error) => [topic, format!("Error: {}", error.message())],
     });
@@ -133,7 +146,7 @@ pub(super) async fn reset_offsets(
             return Err(exception(Refusal::new(first.code, message)).into());
         }
     }
-    if options.has("export") || json_output::is_wanted() {
+    if options.has("export") || json_output::is_wanted() || outcome::has_failed() {
         print_resets(&[(id.to_owned(), offsets)], options);
     } else if offsets.is_empty() {
         print_line("");

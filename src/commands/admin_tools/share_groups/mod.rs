@@ -15,6 +15,7 @@ use super::consumer_groups::failure::Failure;
 use super::consumer_groups::{connect, exit_code, json, specs};
 use super::json_output;
 use barnabas_tool_support::options::{OptionSpec, Options, Syntax};
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::print_single_error;
 use barnabas_tool_support::session::{BOOTSTRAP_SERVER, COMMAND_CONFIG};
 use barnabas_tool_support::tool::Tool;
@@ -77,7 +78,7 @@ async fn run(options: Options) -> ExitCode {
     }
     match execute(&options).await {
         Ok(Some(refusal)) => {
-            print_single_error(refusal);
+            outcome::report_or(&refusal, || print_single_error(&refusal));
             ExitCode::FAILURE
         }
         result => exit_code("share", &options, result.map(drop)),

@@ -13,6 +13,7 @@ use barnabas_admin::streams_groups::StreamsGroup;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::options::Options;
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::{print_line, print_single_line};
 
 /// DeleteGroups deletes groups of any type, so the list of streams groups is checked first.
@@ -28,6 +29,10 @@ pub(super) async fn delete_groups(admin: &mut Admin, options: &Options) -> Resul
     }
     print_deletions("streams", results, ".");
     if cleaned.iter().any(|(_, result)| result.is_err()) {
+        if outcome::is_plain() {
+            // Each topic that remains was reported with its cause.
+            return Ok(());
+        }
         print_line("Deletion of some associated internal topics failed:");
         for (id, result) in cleaned {
             if let Err(error) = result {
@@ -76,8 +81,17 @@ async fn delete_group(
 async fn delete_topics(admin: &mut Admin, topics: &[String]) -> Result<(), Exception> {
     let outcomes = admin.delete_topics(topics).await;
     for (at, topic) in topics.iter().enumerate() {
-        if !outcomes.as_ref().is_ok_and(|it| it[at].is_ok()) {
-            print_line(format_args!("Failed to delete internal topic: {topic}"));
+        let result = match &outcomes {
+            Ok(all) => all[at].clone().map_err(|it| exception(it).to_string()),
+            Err(error) => Err(error.to_string()),
+        };
+        if let Err(why) = result {
+            outcome::report_or(
+                format_args!("cannot delete the internal topic {topic}: {why}"),
+                || {
+                    print_line(format_args!("Failed to delete internal topic: {topic}"));
+                },
+            );
         }
     }
     all_succeeded(outcomes)

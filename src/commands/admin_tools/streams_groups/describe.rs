@@ -9,7 +9,7 @@ use super::selection::selected_groups;
 use super::topology;
 use crate::admin::request_error;
 use crate::consumer_groups::describe::{OffsetRow, cell, coordinator_address};
-use crate::consumer_groups::failure::{Failure, nested, print_failure};
+use crate::consumer_groups::failure::{Failure, nested, print_as_error, print_failure};
 use crate::consumer_groups::groups::without_failed;
 use crate::consumer_groups::json;
 use crate::consumer_groups::reset::offsets_at;
@@ -233,7 +233,8 @@ fn print_state(group: &Group, coordinator: String, is_verbose: bool) {
     let id = &group.id;
     match group.state.as_str() {
         "Dead" => print_failure(format_args!("Streams group '{id}' does not exist.")),
-        "Empty" => print_failure(format_args!("Streams group '{id}' has no active members.")),
+        // The state was asked for, so this is no failure.
+        "Empty" => print_as_error(format_args!("Streams group '{id}' has no active members.")),
         _ => {}
     }
     let columns = [

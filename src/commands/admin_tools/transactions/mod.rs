@@ -17,6 +17,7 @@ use std::process::ExitCode;
 
 use self::arguments::PARSER;
 use super::json_output;
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::print_single_error;
 use barnabas_tool_support::subcommands::Call;
 use barnabas_tool_support::tool::Tool;
@@ -38,7 +39,7 @@ async fn run(call: Call) -> ExitCode {
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(message) => {
-            print_single_error(message);
+            outcome::report_or(&message, || print_single_error(&message));
             ExitCode::FAILURE
         }
     }

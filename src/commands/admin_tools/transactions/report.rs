@@ -5,13 +5,18 @@ use serde_json::{Value, json};
 use crate::json_output::non_negative;
 use barnabas_admin::transactions::Producer;
 use barnabas_tool_support::exception::Exception;
+use barnabas_tool_support::outcome;
 
 /// Returns the function that words an error as the failure of an action.
 pub(super) fn failed<E: Into<Exception>>(action: &str) -> impl Fn(E) -> String {
     move |error| {
         let error = error.into();
         let cause = error.message();
-        format!("Failed to {action}: {cause}. Enable debug logging for additional detail.")
+        if outcome::is_plain() {
+            format!("cannot {action}: {cause}")
+        } else {
+            format!("Failed to {action}: {cause}. Enable debug logging for additional detail.")
+        }
     }
 }
 

@@ -28,7 +28,7 @@ impl Failure {
     pub(super) fn unreadable(path: &Path, why: &io::Error) -> Self {
         let path = path.display();
         match why.kind() == io::ErrorKind::NotFound {
-            true => Self::exception("java.nio.file.NoSuchFileException", path.to_string()),
+            true => Self::File(Exception::no_such_file(&path.to_string())),
             false => Self::exception("java.io.IOException", format!("{path}: {why}")),
         }
     }

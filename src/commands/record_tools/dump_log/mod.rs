@@ -39,7 +39,7 @@ use self::findings::Findings;
 pub use self::formatters::InternalFormatter;
 use self::settings::{FILES, SYNTAX, Settings};
 use barnabas_tool_support::options::Options;
-use barnabas_tool_support::output::print_error;
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::tool::Tool;
 
 pub const TOOL: Tool = Tool::with_options("dump-log", SYNTAX, |options| {
@@ -65,7 +65,7 @@ fn run(options: &Options) -> ExitCode {
         // A line on standard error follows the lines of its file.
         out.flush()?;
         match dumped {
-            Err(Failure::Skipped(why)) => print_error(why),
+            Err(Failure::Skipped(why)) => outcome::report(why),
             other => other?,
         }
         Ok(())
@@ -78,7 +78,7 @@ fn run(options: &Options) -> ExitCode {
         // The reader has seen enough, as `head` does.
         Err(Failure::Output(why)) if why.kind() == ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         Err(failure) => {
-            print_error(failure);
+            outcome::report(failure);
             ExitCode::FAILURE
         }
     }

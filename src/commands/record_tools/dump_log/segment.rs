@@ -14,6 +14,7 @@ use barnabas_protocol::records::batch::TimestampType;
 use barnabas_protocol::records::compress::Codec;
 use barnabas_protocol::text::decode_lossy;
 use barnabas_tool_support::exception::Exception;
+use barnabas_tool_support::outcome;
 
 pub(super) fn dump_segment(
     path: &Path,
@@ -72,8 +73,13 @@ fn dump_batches(
     log.limit_to(settings.file_bytes_max.unwrap_or(u64::MAX));
     let mut position = 0;
     let mut last_offset: Option<i64> = None;
+    let mut first_corrupt = None;
     while let Some(batch) = log.batch_at(position)? {
-        print_batch(&batch, log.is_valid(&batch)?, out)?;
+        let is_valid = log.is_valid(&batch)?;
+        if !is_valid {
+            first_corrupt.get_or_insert(position);
+        }
+        print_batch(&batch, is_valid, out)?;
         if settings.prints_records {
             log.visit_records(&batch, &mut |record| {
                 let previous = last_offset.replace(record.offset);
@@ -89,6 +95,13 @@ fn dump_batches(
     if invalid > 0 && settings.file_bytes_max.is_none() {
         let name = file_name(path);
         writeln!(out, "Found {invalid} invalid bytes at the end of {name}")?;
+    }
+    if let Some(position) = first_corrupt {
+        out.flush()?;
+        outcome::report_if_plain(format_args!(
+            "{} has a wrong checksum, first in the batch at position {position}",
+            path.display()
+        ));
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use super::decoders::{Decoder, Plain};
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::options::{OptionSpec, Options, Syntax};
-use barnabas_tool_support::output::print_error;
+use barnabas_tool_support::outcome;
 
 pub(super) const FILES: &str = "files";
 
@@ -119,7 +119,7 @@ fn size(options: &Options, name: &str) -> Result<Option<u64>, ExitCode> {
     let unsigned = |size: i32| {
         u64::try_from(size).map_err(|_| {
             let message = format!("Invalid size: {size} for --{name}");
-            print_error(Exception::illegal_argument(message));
+            outcome::report(Exception::illegal_argument(message));
             ExitCode::FAILURE
         })
     };
@@ -154,7 +154,7 @@ fn decoder_class(options: &Options, name: &str) -> Result<Plain, ExitCode> {
         Some("org.apache.kafka.tools.api.IntegerDecoder") => Ok(Plain::Integer),
         Some("org.apache.kafka.tools.api.LongDecoder") => Ok(Plain::Long),
         Some(class) => {
-            print_error(format_args!(
+            outcome::report(format_args!(
                 "--{name} {class} is not supported by this tool, which has only StringDecoder, \
                  IntegerDecoder and LongDecoder of org.apache.kafka.tools.api; Apache Kafka's own \
                  tool loads other classes and reads these files"

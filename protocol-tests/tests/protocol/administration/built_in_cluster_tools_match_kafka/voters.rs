@@ -14,7 +14,7 @@ fn the_leader_is_removed_from_the_voters_and_added_again() {
     let (brokers, controllers) = (cluster.bootstrap(), cluster.controller_bootstrap());
     let run = |address: [&str; 2], line: &str| {
         let arguments: Vec<&str> = address.into_iter().chain(line.split(' ')).collect();
-        run_built_in_tool("metadata-quorum", &arguments, b"")
+        run_built_in_tool("kafka-metadata-quorum", &arguments, b"")
     };
     let brokers = ["--bootstrap-server", &brokers];
     let controllers = ["--bootstrap-controller", &controllers];

@@ -1,0 +1,32 @@
+//! Reports the records that a producer has given up, under the short name of its tool.
+
+use crate::producer_settings::exception_of;
+use barnabas_client::producer::FailedBatch;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_tool_support::outcome;
+
+/// Reports each cause when it first occurs. Dropping it reports the number of several records.
+#[derive(Default)]
+pub(super) struct LostRecords {
+    causes: Vec<ErrorCode>,
+    count: u64,
+}
+
+impl LostRecords {
+    pub(super) fn add(&mut self, topic: &str, batch: &FailedBatch) {
+        self.count += u64::from(batch.records_count.unsigned_abs());
+        if !self.causes.contains(&batch.error) {
+            self.causes.push(batch.error);
+            let error = exception_of(topic, batch);
+            outcome::report(format_args!("cannot write a record to {topic}: {error}"));
+        }
+    }
+}
+
+impl Drop for LostRecords {
+    fn drop(&mut self) {
+        if self.count > 1 {
+            outcome::report(format_args!("{} records have failed in all", self.count));
+        }
+    }
+}
