@@ -22,7 +22,7 @@ fn start() -> Broker {
 /// Runs a command line that ends with the option for a file.
 fn run(broker: &Broker, line: &str, content: impl AsRef<[u8]>) -> ToolOutput {
     fs::write(broker.directory().join("file"), content).unwrap();
-    let line = format!("kafka-{line} {{directory}}/file --bootstrap-server {{bootstrap}}");
+    let line = format!("{line} {{directory}}/file --bootstrap-server {{bootstrap}}");
     run_built_in_steps(broker, &[step(&line)]).remove(0)
 }
 
@@ -48,11 +48,12 @@ fn offsets_from_a_spreadsheet_are_those_of_a_clean_file() {
         let line = format!("{tool} --reset-offsets --group q --dry-run --export --from-file");
         for file in files {
             let output = run(&broker, &line, file);
-            assert_eq!(
-                (&*output.stdout, &*output.stderr),
-                ("t,0,2\nt,1,0\n\n", ""),
-                "{tool}"
-            );
+            assert_eq!(output.stdout, "t,0,2\nt,1,0\n\n", "{tool}");
+            if file.starts_with(b"Offset") {
+                expect(&output, &["the column \"Note\" is not used"]);
+            } else {
+                assert_eq!(output.stderr, "", "{tool}");
+            }
         }
         let output = run(&broker, &line, "q;t;0;2\n\nq;t;1;1,2E+11\n");
         expect(

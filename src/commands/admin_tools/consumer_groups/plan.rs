@@ -15,12 +15,14 @@ use crate::admin::exception;
 use crate::csv::{self, Mistake, Row};
 use crate::json_output;
 use crate::lists::{join, plural};
+use barnabas_admin::groups::GroupFilter;
 use barnabas_admin::{Admin, Partition};
 use barnabas_base::logging::warn;
 use barnabas_config::encoding;
 use barnabas_os::disk::Disk;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_tool_support::exception::Exception;
+use barnabas_tool_support::outcome;
 
 const LOGGER: &str = "barnabas::tools::consumer_groups::plan";
 
@@ -45,6 +47,17 @@ const TITLES: [&[&str]; 4] = [
 /// The titles of the offset in a table of `--describe`, which count if there is no new offset.
 const DESCRIBED_TITLES: &[&str] = &["currentoffset", "startoffset"];
 
+/// The other titles in the tables of `--describe`, which are unused without a warning.
+const INFORMATIVE_TITLES: &[&str] = &[
+    "leaderepoch",
+    "logendoffset",
+    "lag",
+    "offsetlag",
+    "consumerid",
+    "host",
+    "clientid",
+];
+
 /// Without that title, the rows of other groups would change the selected one.
 const UNTITLED_GROUP: &str = "the column of the groups needs the title \"group\"";
 
@@ -63,6 +76,16 @@ pub(super) struct PlannedOffset {
     pub(super) offset: i64,
     /// Whether the row comes from `--describe`.
     pub(super) is_described: bool,
+    pub(super) unused: Vec<UnusedCell>,
+}
+
+/// A value in a column with an unknown title.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct UnusedCell {
+    title: String,
+    value: String,
+    /// Whether no other column has the group.
+    may_be_group: bool,
 }
 
 impl Plan {
@@ -72,9 +95,20 @@ impl Plan {
             Exception::new("java.io.IOException", message).wrap("java.lang.RuntimeException")
         };
         let bytes = Disk.read(Path::new(file));
-        let bytes = bytes.map_err(|_| unreadable(format!("Unable to read file {file}")))?;
+        let bytes = bytes.map_err(|why| {
+            unreadable(format!("Unable to read file {file}"))
+                .with_plain_message(format_args!("cannot read {file}: {why}"))
+        })?;
         let rows = parse(&encoding::decode(&bytes).text, single_group)
             .map_err(|it| unreadable(format!("{file}, line {}: {}", it.line, it.cause)))?;
+        // The protocol has -1 for no offset, but Kafka's script rewinds the group to the start.
+        if outcome::is_plain()
+            && let Some(PlannedOffset { line, offset, .. }) = rows.iter().find(|row| row.offset < 0)
+        {
+            return Err(unreadable(format!(
+                "{file}, line {line}: the offset {offset} is negative. No offset was changed."
+            )));
+        }
         let file = file.to_owned();
         Ok(Self { file, rows })
     }
@@ -100,6 +134,7 @@ impl Plan {
         admin: &mut Admin,
         groups: &[String],
     ) -> Result<(), Exception> {
+        self.check_unused_columns(admin).await?;
         let rows = self.rows.iter();
         let (used, others): (Vec<_>, Vec<_>) = rows.partition(|row| groups.contains(&row.group));
         self.warn_of_other_groups(&others);
@@ -128,6 +163,32 @@ impl Plan {
             ErrorCode::UnknownTopicOrPartition,
             message,
         )))
+    }
+
+    /// Names each unused column. Returns an error if one has the groups under an unknown title.
+    async fn check_unused_columns(&self, admin: &mut Admin) -> Result<(), Exception> {
+        let file = &self.file;
+        let cells = self.rows.iter().flat_map(|row| &row.unused);
+        let candidates = Vec::from_iter(cells.clone().filter(|it| it.may_be_group));
+        if !candidates.is_empty() {
+            let all = GroupFilter {
+                states: &[],
+                types: &[],
+            };
+            let groups = admin.list_groups(all).await?;
+            let ids = BTreeSet::from_iter(groups.iter().map(|it| &it.id));
+            if let Some(UnusedCell { title, value, .. }) =
+                candidates.iter().find(|it| ids.contains(&it.value))
+            {
+                return Err(Exception::illegal_argument(format!(
+                    "{file}: the column {title:?} names the group '{value}'; {UNTITLED_GROUP}"
+                )));
+            }
+        }
+        for title in BTreeSet::from_iter(cells.map(|it| &it.title)) {
+            warn!("{file}: the column {title:?} is not used");
+        }
+        Ok(())
     }
 
     fn warn_of_other_groups(&self, rows: &[&PlannedOffset]) {
@@ -165,6 +226,7 @@ fn parse(text: &str, single_group: Option<&str>) -> Result<Vec<PlannedOffset>, M
     }
     csv::parse(text, |rows| {
         let (mut planned, mut header, mut aligned) = (Vec::new(), None, None);
+        let mut titles = Vec::new();
         for mut row in rows.into_iter().filter(|it| !printed::is_remark(&it.cells)) {
             let line = row.line;
             let mistake = |cause| Mistake { line, cause };
@@ -174,8 +236,11 @@ fn parse(text: &str, single_group: Option<&str>) -> Result<Vec<PlannedOffset>, M
             }
             // Joined files have several headers.
             match Columns::of_header(&row.cells) {
-                Some(columns) => header = Some(columns.map_err(mistake)?),
-                None => planned.extend(parse_row(&row, header, single_group).map_err(mistake)?),
+                Some(columns) => (header, titles) = (Some(columns.map_err(mistake)?), row.cells),
+                None => {
+                    let parsed = parse_row(&row, header, &titles, single_group);
+                    planned.extend(parsed.map_err(mistake)?);
+                }
             }
         }
         Ok(planned)
@@ -196,8 +261,7 @@ struct Columns {
 impl Columns {
     /// Further columns of a header are the user's own, such as comments.
     fn of_header(cells: &[String]) -> Option<Result<Self, String>> {
-        let letters = |cell: &String| cell.to_lowercase().replace([' ', '-', '_', '.'], "");
-        let cells = Vec::from_iter(cells.iter().map(letters));
+        let cells = Vec::from_iter(cells.iter().map(|it| letters(it)));
         let find = |titles: &[&str]| {
             let found = cells.iter().enumerate();
             Vec::from_iter(found.filter_map(|(at, it)| titles.contains(&it.as_str()).then_some(at)))
@@ -242,10 +306,23 @@ impl Columns {
     }
 }
 
+fn letters(title: &str) -> String {
+    title.to_lowercase().replace([' ', '-', '_', '.'], "")
+}
+
+fn is_known_title(title: &str) -> bool {
+    let title = letters(title);
+    let mut lists = TITLES
+        .into_iter()
+        .chain([DESCRIBED_TITLES, INFORMATIVE_TITLES]);
+    lists.any(|it| it.contains(&title.as_str()))
+}
+
 /// Returns `None` for a described partition in which the group had no offset.
 fn parse_row(
     Row { line, cells }: &Row,
     header: Option<Columns>,
+    titles: &[String],
     single_group: Option<&str>,
 ) -> Result<Option<PlannedOffset>, String> {
     let count = cells.len();
@@ -281,6 +358,15 @@ fn parse_row(
         })?,
     };
     let topic = cell(columns.topic, "topic")?.to_owned();
+    let unused = titles
+        .iter()
+        .zip(cells)
+        .filter(|(title, value)| !value.is_empty() && !is_known_title(title))
+        .map(|(title, value)| UnusedCell {
+            title: title.clone(),
+            value: value.clone(),
+            may_be_group: columns.group.is_none(),
+        });
     Ok(Some(PlannedOffset {
         line: *line,
         group: group.to_owned(),
@@ -290,6 +376,7 @@ fn parse_row(
         ),
         offset: number("offset", offset)?,
         is_described: columns.is_described,
+        unused: unused.collect(),
     }))
 }
 
@@ -353,7 +440,9 @@ mod tests {
             "Note;New offset;Topic;Partition\na,b,c,d,e,f,g;7;t;1",
             Some("g"),
         );
-        assert_eq!(read, parse("\ng,t,1,7", None));
+        let mut read = read.unwrap();
+        assert_eq!(read[0].unused.remove(0).title, "Note");
+        assert_eq!(read, parse("\ng,t,1,7", None).unwrap());
     }
 
     #[test]

@@ -110,6 +110,7 @@ fn read_entry(line: usize, group: &Value, entry: &Value) -> Result<Option<Planne
         ),
         offset: number("offset", &text("offset", offset)?)?,
         is_described,
+        unused: Vec::new(),
     }))
 }
 
