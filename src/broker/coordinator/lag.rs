@@ -1,4 +1,4 @@
-//! Finds what the lag of a group is computed from: the high watermarks of partitions, and the
+//! Finds what the lag of a group is computed from: the ends and starts of partitions, and the
 //! timestamps of the records at its committed offsets. Other brokers are asked with ListOffsets.
 
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::leaders::{ImageSource, LeaderConnections};
 use barnabas_base::logging::warn;
 use barnabas_base::{FastMap, NodeId, TopicPartition};
-use barnabas_client::{ConnectionPool, NodeConnector};
+use barnabas_client::{ConnectionPool, EARLIEST, LATEST, NodeConnector};
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::tags::{self, RECORD_TIMESTAMPS};
@@ -63,13 +63,41 @@ impl LagLookup {
         &self,
         partitions: Vec<TopicPartition>,
     ) -> FastMap<TopicPartition, i64> {
+        self.offsets(partitions, LATEST, Partition::high_watermark)
+            .await
+    }
+
+    /// The log start offsets of those partitions whose leaders respond.
+    pub async fn log_start_offsets(
+        &self,
+        partitions: Vec<TopicPartition>,
+    ) -> FastMap<TopicPartition, i64> {
+        self.offsets(partitions, EARLIEST, |it| it.offsets().log_start_offset)
+            .await
+    }
+
+    /// The number of partitions of a topic; 0 if it does not exist.
+    pub fn partition_count(&self, topic: &str) -> usize {
+        let image = (self.leaders.image)();
+        image
+            .topics
+            .topic_by_name(topic)
+            .map_or(0, |it| it.partitions.len())
+    }
+
+    async fn offsets(
+        &self,
+        partitions: Vec<TopicPartition>,
+        timestamp: i64,
+        local_offset: fn(&Partition) -> i64,
+    ) -> FastMap<TopicPartition, i64> {
         let questions = partitions.into_iter().map(|it| (it, Vec::new()));
         let (local, remote) = self.by_leader(questions);
-        let responses = self.ask_leaders(&remote).await;
+        let responses = self.ask_leaders(&remote, timestamp).await;
         let remote = responses.into_iter().map(|(name, it)| (name, it.offset));
         let local = local
             .iter()
-            .map(|(it, _)| (it.name.clone(), it.high_watermark()));
+            .map(|(it, _)| (it.name.clone(), local_offset(it)));
         remote.chain(local).collect()
     }
 
@@ -92,7 +120,10 @@ impl LagLookup {
                 found.extend(positions.zip(timestamps));
             }
         };
-        let (responses, _) = tokio::join!(self.ask_leaders(&remote), within_timeout(read_local));
+        let (responses, _) = tokio::join!(
+            self.ask_leaders(&remote, LATEST),
+            within_timeout(read_local)
+        );
         for (name, response) in responses {
             let offsets = questions.get(&name).into_iter().flatten();
             let timestamps = tags::read_i64s(&response.unknown_tagged_fields, RECORD_TIMESTAMPS);
@@ -132,8 +163,11 @@ impl LagLookup {
     async fn ask_leaders(
         &self,
         by_leader: &BTreeMap<NodeId, Questions>,
+        timestamp: i64,
     ) -> Vec<(TopicPartition, ListOffsetsPartitionResponse)> {
-        let asked = by_leader.iter().map(|(id, it)| self.ask_leader(*id, it));
+        let asked = by_leader
+            .iter()
+            .map(|(id, it)| self.ask_leader(*id, it, timestamp));
         join_all(asked).await.into_iter().flatten().collect()
     }
 
@@ -141,8 +175,9 @@ impl LagLookup {
         &self,
         leader: NodeId,
         questions: &Questions,
+        timestamp: i64,
     ) -> Vec<(TopicPartition, ListOffsetsPartitionResponse)> {
-        let request = list_offsets_request(questions);
+        let request = list_offsets_request(questions, timestamp);
         let response = within_timeout(Box::pin(self.leaders.call(leader, &request))).await;
         let mut results = Vec::new();
         for topic in response.flatten().unwrap_or_default().topics {
@@ -179,13 +214,13 @@ async fn within_timeout<T>(work: impl Future<Output = T>) -> Option<T> {
     }
 }
 
-/// Asks for the latest offsets as a consumer, for which they are the high watermarks.
-fn list_offsets_request(questions: &Questions) -> ListOffsetsRequest {
+/// Asks as a consumer, for which the latest offsets are the high watermarks.
+fn list_offsets_request(questions: &Questions, timestamp: i64) -> ListOffsetsRequest {
     let mut request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1));
     for (name, offsets) in questions {
         let mut partition = ListOffsetsPartition::default()
             .with_partition_index(name.partition)
-            .with_timestamp(-1);
+            .with_timestamp(timestamp);
         if !offsets.is_empty() {
             let field = tags::encode_i64s(offsets.iter().copied());
             partition = partition.with_unknown_tagged_field(RECORD_TIMESTAMPS, field);

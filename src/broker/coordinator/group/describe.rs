@@ -45,6 +45,11 @@ impl GroupMachine {
                 )
             }));
             offsets.shrink_to_fit();
+            let uncommitted = group.subscribed_topics().into_iter().filter(|name| {
+                offsets.binary_search_by(|it| it.topic.cmp(name)).is_err()
+                    && image.topics.topic_id(name).is_some()
+            });
+            let uncommitted_topics = uncommitted.cloned().collect();
             GroupSummary {
                 group: id.clone(),
                 kind: group.kind(),
@@ -52,6 +57,7 @@ impl GroupMachine {
                 members,
                 epoch,
                 offsets,
+                uncommitted_topics,
                 share_partitions: share.unwrap_or_default(),
             }
         });

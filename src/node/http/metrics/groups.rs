@@ -1,5 +1,8 @@
 //! The metrics of the groups that a broker coordinates. A lag that is unknown has no sample, and
 //! neither has a sum that would contain it. Of each offset, a scrape keeps only a packed copy.
+//!
+//! Records in a partition without an offset make a sum a lower bound. That can last forever, so the
+//! sum keeps its sample for the alerts on it, unless it is 0.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,6 +36,8 @@ pub(super) struct GroupMetrics {
 struct Total {
     offsets: usize,
     unknown_offsets: usize,
+    /// The partitions that may have records, but have no offset.
+    uncommitted: usize,
     known_records: i64,
     oldest_seconds: f64,
     lacks_seconds: bool,
@@ -40,8 +45,15 @@ struct Total {
 }
 
 impl Total {
-    fn of(lags: impl Iterator<Item = Lag>) -> Self {
-        lags.fold(Self::default(), |sum, lag| Self {
+    fn of(lags: impl Iterator<Item = Lag>, uncommitted: usize) -> Self {
+        let initial = Self {
+            uncommitted,
+            lacks_seconds: uncommitted > 0,
+            weight: uncommitted.value(),
+            ..Self::default()
+        };
+        lags.fold(initial, |sum, lag| Self {
+            uncommitted,
             offsets: sum.offsets + 1,
             unknown_offsets: sum.unknown_offsets + usize::from(lag.records.is_none()),
             known_records: sum.known_records.saturating_add(lag.records.unwrap_or(0)),
@@ -52,7 +64,8 @@ impl Total {
     }
 
     fn records(&self) -> Option<i64> {
-        (self.unknown_offsets == 0).then_some(self.known_records)
+        let is_informative = self.uncommitted == 0 || self.known_records > 0;
+        (self.unknown_offsets == 0 && is_informative).then_some(self.known_records)
     }
 }
 
@@ -78,7 +91,10 @@ impl GroupMetrics {
 
         let mut commit_count = 0;
         let totals = summaries.iter().map(|group| {
-            let total = Total::of(group.positions().map(|it| lags.of(&it)));
+            let total = Total::of(
+                group.positions().map(|it| lags.of(&it)),
+                lags.uncommitted.in_group(group),
+            );
             commit_count += total.offsets;
             unknown += total.unknown_offsets;
             (group, total)
@@ -113,8 +129,10 @@ fn collect_group<'a>(
         (Metric::GroupMembers, summary.members.value()),
         (Metric::GroupEpoch, summary.epoch.value()),
     ];
-    // A share group keeps these if its start offsets could not be read.
-    if summary.share_partitions.is_empty() {
+    let reads_topics = !summary.offsets.is_empty() || !summary.uncommitted_topics.is_empty();
+    // A share group keeps its share partitions if its start offsets could not be read.
+    if summary.share_partitions.is_empty() && reads_topics {
+        samples.push((Metric::UncommittedPartitions, total.uncommitted.value()));
         samples.extend(total.records().map(|it| (Metric::GroupLag, it.value())));
         // The largest known age is a lower bound. A bound of zero would look like a healthy group.
         if total.oldest_seconds > 0.0 || !total.lacks_seconds {
@@ -139,7 +157,10 @@ fn collect_topics(
         (
             group,
             &it.topic,
-            Total::of(it.positions().map(|it| lags.of(&it))),
+            Total::of(
+                it.positions().map(|it| lags.of(&it)),
+                lags.uncommitted.in_topic(it),
+            ),
         )
     });
     let listed = laggards.choose(cap, totals, |((summary, _), topic, total)| {
@@ -265,7 +286,7 @@ mod tests {
             collect_group(
                 &mut out,
                 group,
-                &Total::of(group.positions().map(|it| lags.of(&it))),
+                &Total::of(group.positions().map(|it| lags.of(&it)), 0),
             );
         }
         let text = out.into_text();

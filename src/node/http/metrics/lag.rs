@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 
 use super::busiest::largest;
 use super::exposition::Sample;
+use super::uncommitted::Uncommitted;
 use barnabas_base::{FastMap, TopicPartition};
 use barnabas_coordinator::group::requests::{GroupPosition, GroupSummary};
 use barnabas_coordinator::lag::LagLookup;
@@ -48,6 +49,7 @@ struct Lookup {
 pub(super) struct Lags<'a> {
     history: &'a LagHistory,
     ends: FastMap<TopicPartition, i64>,
+    pub(super) uncommitted: Uncommitted,
     now_ms: i64,
 }
 
@@ -79,11 +81,14 @@ impl LagHistory {
         node_bytes: usize,
     ) -> Lags<'_> {
         let positions = groups.iter().flat_map(GroupSummary::positions);
-        let partitions: FastMap<_, _> = positions.map(|it| (it.at.0, ())).collect();
+        let mut partitions: FastMap<_, _> = positions.map(|it| (it.at.0, ())).collect();
+        let mut uncommitted = Uncommitted::new(groups, lookup);
+        partitions.extend(uncommitted.partitions().map(|it| (it, ())));
         // The high watermarks are read after the offsets, so that they are not older.
         let ends = lookup
             .high_watermarks(partitions.into_keys().collect())
             .await;
+        uncommitted.remove_empty(&ends, lookup).await;
         let wanted = {
             // Abandoned groups must not take the places of running ones.
             let (running, empty): (Vec<_>, Vec<_>) = groups.iter().partition(|it| it.members > 0);
@@ -103,6 +108,7 @@ impl LagHistory {
         Lags {
             history: self,
             ends,
+            uncommitted,
             now_ms: clock::wall_ms(),
         }
     }

@@ -16,6 +16,7 @@
 //! - `replicas`: topics and partitions.
 //! - `groups`: groups.
 //! - `lag`: how far they are behind.
+//! - `uncommitted`: the partitions in which they have no offset.
 //! - `share_state`: the share coordinator and dead letters.
 //! - `share_partitions`: share sessions, and the records in flight.
 //! - `share_groups`: the offsets of share groups.
@@ -55,6 +56,7 @@ mod share_state;
 mod storage;
 mod table;
 mod tiered;
+mod uncommitted;
 
 pub use self::markdown::metrics_as_markdown;
 pub(super) use self::scraper::Scraper;

@@ -1,7 +1,7 @@
 //! Gives share groups the metrics of other groups: a start offset counts as a committed offset, and
 //! the finished records above it do not count as lag.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use barnabas_api::context::BrokerServices;
@@ -55,5 +55,11 @@ fn add_offsets(group: &mut GroupSummary, all: &[Progress]) {
     let topics = topics
         .filter_map(|it| TopicOffsets::new(&it[0].partition.topic, it.iter().filter_map(row)));
     group.offsets = topics.collect();
+    let initialized = all.iter().map(|it| &it.partition.topic);
+    let mut uncommitted = BTreeSet::from_iter(initialized.chain(&group.uncommitted_topics));
+    for offsets in &group.offsets {
+        uncommitted.remove(&offsets.topic);
+    }
+    group.uncommitted_topics = uncommitted.into_iter().cloned().collect();
     group.share_partitions.clear();
 }

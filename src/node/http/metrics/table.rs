@@ -165,6 +165,9 @@ metrics! {
         GroupLag: Gauge "barnabas_consumergroup_total_lag" [consumergroup];
         /// Largest known lag in seconds among all partitions of a group.
         GroupLagSeconds: Gauge "barnabas_consumergroup_max_lag_seconds" [consumergroup];
+        /// Partitions of a group's topics that may have records, but have no offset of the group.
+        /// Above 0, the sums of its lag are lower bounds.
+        UncommittedPartitions: Gauge "barnabas_consumergroup_uncommitted_partitions" [consumergroup];
         /// Committed offsets without a lag, because the leader of their partition or their share
         /// coordinator does not respond.
         UnknownLags: Gauge "barnabas_consumergroup_unknown_lags";

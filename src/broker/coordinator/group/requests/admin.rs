@@ -84,6 +84,8 @@ pub struct GroupSummary {
     pub epoch: i32,
     /// The committed offsets, sorted by topic.
     pub offsets: Vec<TopicOffsets>,
+    /// The existing topics that the group reads, and that `offsets` lacks.
+    pub uncommitted_topics: Vec<Arc<str>>,
     /// The initialized partitions of a share group, whose offsets are at the share coordinator.
     pub share_partitions: Assignment,
 }
@@ -114,6 +116,11 @@ impl TopicOffsets {
             topic: topic.clone(),
             rows,
         })
+    }
+
+    /// The indexes of the partitions that have an offset.
+    pub fn indexes(&self) -> impl Iterator<Item = i32> {
+        self.rows.iter().filter_map(|row| row[0].try_into().ok())
     }
 
     pub fn positions(&self) -> impl Iterator<Item = GroupPosition> {

@@ -141,6 +141,22 @@ impl Group {
         }
     }
 
+    /// The topics to which members are known to be subscribed.
+    pub(crate) fn subscribed_topics(&self) -> Vec<&Arc<str>> {
+        if self.is_empty() {
+            return Vec::new();
+        }
+        match self {
+            Self::Classic(group) => group.subscribed.iter().flatten().collect(),
+            Self::Consumer(group) => group.subscribed().collect(),
+            Self::Share(group) => group.subscribed().collect(),
+            Self::Streams(group) => {
+                let topology = group.topology.iter();
+                topology.flat_map(|it| it.readers.keys()).collect()
+            }
+        }
+    }
+
     /// Checks the member id and the generation or epoch of an offset commit.
     pub(crate) fn check_commit(&self, from: OffsetCommitter<'_>) -> Result<(), ErrorCode> {
         match self {
