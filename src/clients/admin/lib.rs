@@ -49,6 +49,7 @@ pub mod sampling;
 pub mod schema_lookup;
 pub mod share_offsets;
 pub mod streams_groups;
+mod subscriptions;
 #[cfg(any(test, feature = "sim"))]
 pub mod testkit;
 pub mod topics;

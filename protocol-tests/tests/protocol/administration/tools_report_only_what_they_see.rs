@@ -186,12 +186,16 @@ fn top_and_capacity_count_share_groups_and_list_streams_groups() {
     session.fetch_some();
     // The start offset stays at 0, so only the broker knows the lag.
     assert_eq!(session.acknowledge(&[(2..=3, ACCEPT)]), 0);
-    assert_eq!(streams::join(&mut client, "app", "jobs"), 0);
     wait_until("capacity counts the share group", || {
         let out = parse(&run_on(&broker, "capacity --sampling-time 100ms --json"));
         let groups = &out["inputs"]["groups"]["value"];
         assert_ne!(groups, 0);
         groups == 1
+    });
+    assert_eq!(streams::join(&mut client, "app", "jobs"), 0);
+    wait_until("capacity counts a group before its first commit", || {
+        let out = parse(&run_on(&broker, "capacity --sampling-time 100ms --json"));
+        out["inputs"]["groups"]["value"] == 2
     });
     wait_until("top lists both groups", || {
         let out = parse(&run_on(&broker, "top --interval 100ms --json"));

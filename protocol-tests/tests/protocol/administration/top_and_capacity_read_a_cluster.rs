@@ -128,7 +128,11 @@ fn a_known_load_is_measured_once_although_it_has_three_replicas() {
         let described = run_built_in_tool("consumer-groups", &describe, b"").stdout;
         // The partition, the offset, the end and the lag.
         let lag = first_row(&described, "GROUP").get(3).copied();
-        lag.is_some() && first_row(output, "GROUPS").first().copied() == lag
+        // The group has no offset in the other partitions, so this is a lower bound.
+        let bound = first_row(&output.replace('>', ""), "GROUPS")
+            .first()
+            .copied();
+        lag.is_some() && bound == lag && output.contains("stuck Empty >")
     });
     assert_eq!(run("consumer-groups", &bootstrap, "--list"), "stuck\n");
 }

@@ -6,4 +6,5 @@ mod only_brokers_act_for_users;
 mod other_pages_are_refused;
 mod the_broker_reports_its_activity;
 mod the_console_is_quick;
+mod unknown_lag_is_shown_as_unknown;
 mod users_see_what_acls_allow;

@@ -80,6 +80,15 @@ fn a_browser_logs_in_reads_schemas_and_uses_the_controls() {
 }
 
 #[test]
+fn a_browser_shows_and_resets_partitions_without_an_offset() {
+    skip_unless_barnabas!();
+    let dev = DevCluster::start_with(1, &[]);
+    dev.connect(1).create_topic_with_leaders("backlog", 3);
+    let browser = start_node_script("console-lag.js", &dev.broker(1), &[&console_url(&dev)]);
+    expect_success(&browser);
+}
+
+#[test]
 fn the_modules_without_a_browser_pass_their_stories() {
     let stories = concat!(env!("CARGO_MANIFEST_DIR"), "/node/console-stories.mjs");
     run("node", Command::new("node").arg(stories), b"", LIMIT).expect_success();

@@ -1,11 +1,12 @@
 //! The requests to each broker for the groups that it coordinates and for their offsets. Very many offsets
 //! are read in pieces, since a response takes fifty times the memory of what is kept of it.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use super::gaps::Subject;
 use super::link::{Client, Query};
-use super::sample::{Group, GroupKind, Position, Sample};
+use super::sample::{Group, GroupKind, Position, Positions, Sample};
 use super::sampler::GroupScope;
 use crate::group_offsets::NextOffset;
 use crate::groups::ListedGroup;
@@ -21,6 +22,8 @@ const FIRST_PIECE_GROUPS: usize = 64;
 /// The next groups may be much larger than the last.
 const PIECE_GROUPS_MAX: usize = 256;
 const PIECE_OFFSETS: usize = 10_000;
+/// The groups in one request for their members.
+const DESCRIBED_GROUPS_MAX: usize = 64;
 
 /// The default reads no offsets, and keeps nothing.
 #[derive(Default)]
@@ -67,6 +70,8 @@ impl Query for GroupsQuery {
                 for (group, positions) in piece.iter().zip(found) {
                     groups.push(pack(*group, positions, read_at));
                 }
+                let first = groups.len() - piece.len();
+                Box::pin(read_consumed_topics(client, piece, &mut groups[first..])).await?;
             }
         }
         Ok(Groups {
@@ -104,6 +109,41 @@ async fn read_positions(
         .collect())
 }
 
+/// Adds the topics that members consume without having committed in them. The offsets of a share
+/// group already include those.
+async fn read_consumed_topics(
+    client: &mut Client,
+    listed: &[(&ListedGroup, GroupKind)],
+    groups: &mut [(String, Group, Vec<ErrorCode>)],
+) -> Result<(), ClientError> {
+    let mut running = Vec::new();
+    for ((listed, kind), (_, group, _)) in listed.iter().zip(groups) {
+        if *kind != GroupKind::Share && listed.state != "Empty" && group.committed.is_some() {
+            running.push((*listed, group));
+        }
+    }
+    for piece in running.chunks_mut(DESCRIBED_GROUPS_MAX) {
+        let listed = Vec::from_iter(piece.iter().map(|it| it.0));
+        let mut found = client.consumed_topics_at(Target::Any, &listed).await?;
+        for (listed, group) in piece {
+            match found.remove(&listed.id) {
+                Some(topics) => add_topics(group, topics),
+                None => group.may_lack_topics = true,
+            }
+        }
+    }
+    Ok(())
+}
+
+fn add_topics(group: &mut Group, mut names: BTreeSet<String>) {
+    names.retain(|name| group.positions_in(name).is_none());
+    if let Some(topics) = &mut group.committed {
+        topics.reserve_exact(names.len());
+        topics.extend(names.into_iter().map(|it| (it, Positions::from_iter([]))));
+        topics.sort_by(|a, b| a.0.cmp(&b.0));
+    }
+}
+
 fn pack(
     (listed, kind): (&ListedGroup, GroupKind),
     positions: Outcome<Results<Position>>,
@@ -130,6 +170,7 @@ fn pack(
         kind,
         state: listed.state.clone(),
         committed,
+        may_lack_topics: false,
         read_at,
     };
     (listed.id.clone(), group, errors)

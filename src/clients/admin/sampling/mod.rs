@@ -2,6 +2,7 @@
 //!
 //! - `sample`: the state at one moment.
 //! - `figure`: its numbers, which may be unknown.
+//! - `lag`: the definition of the lag of a group.
 //! - `gaps`: why a sample lacks something.
 //! - `sampler`: takes samples, from all brokers at the same time.
 //! - `link`: a connection whose failure delays one sample at most.
@@ -15,6 +16,7 @@ pub mod batches;
 pub mod figure;
 pub mod gaps;
 mod groups;
+pub mod lag;
 mod layout;
 mod link;
 mod logs;

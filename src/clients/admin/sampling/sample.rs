@@ -101,8 +101,11 @@ pub struct Offsets {
 pub struct Group {
     pub kind: GroupKind,
     pub state: String,
-    /// The partitions of each topic in which the group has a position, sorted by topic.
+    /// The partitions of each topic in which the group has a position, sorted by topic. A topic that
+    /// members consume is listed even without any position.
     pub committed: Option<Vec<(String, Positions)>>,
+    /// Whether the group has members whose topics could not be read.
+    pub may_lack_topics: bool,
     pub read_at: Instant,
 }
 
@@ -193,42 +196,6 @@ impl Sample {
     /// Whether the cluster may have groups that the sample lacks.
     pub fn may_lack_groups(&self) -> bool {
         self.is_restricted || self.lacks_groups
-    }
-
-    /// The lag of a group in each partition for which it has an offset, as kafka-consumer-groups
-    /// and kafka-share-groups compute it. Offsets of deleted topics are left out.
-    pub fn lags<'a>(&'a self, group: &'a Group) -> impl Iterator<Item = (&'a str, i32, Figure)> {
-        self.distances(group, |_, committed| committed)
-    }
-
-    /// The same without the records that were deleted before the group has read them.
-    pub fn backlogs<'a>(
-        &'a self,
-        group: &'a Group,
-    ) -> impl Iterator<Item = (&'a str, i32, Figure)> {
-        self.distances(group, |offsets, committed| committed.max(offsets.start))
-    }
-
-    fn distances<'a>(
-        &'a self,
-        group: &'a Group,
-        position: fn(Offsets, i64) -> i64,
-    ) -> impl Iterator<Item = (&'a str, i32, Figure)> {
-        let topics = group.committed.iter().flatten();
-        topics.flat_map(move |(name, offsets)| {
-            let topic = self.topics.get(name);
-            offsets.iter().filter_map(move |at| {
-                let offsets = topic?.partitions.get(&at.index)?.offsets.zip(at.offset);
-                // The commit may be newer than the end, which another broker has reported.
-                let behind = offsets.map(|(it, own)| it.end.saturating_sub(position(it, own)));
-                let lag = behind.into_iter().chain(at.unfinished).min();
-                let mut lag = Figure::from(lag.map(|it| it.max(0) as f64));
-                if group.kind == GroupKind::Share && at.unfinished.is_none() {
-                    lag = lag.estimated();
-                }
-                Some((name.as_str(), at.index, lag))
-            })
-        })
     }
 }
 

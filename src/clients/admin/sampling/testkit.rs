@@ -84,18 +84,18 @@ impl Story {
         self
     }
 
-    /// Makes a group with members commit an offset of one partition, in place of its others.
+    /// Makes a group with members commit an offset of one partition, in place of its others. It
+    /// never has a lag in the other partitions of the topic.
     pub fn commit(&mut self, name: &str, topic: &str, index: i32, offset: i64) -> &mut Self {
+        let positions = self.cluster.topics[topic].partitions.keys().map(|it| {
+            let offset = if *it == index { offset } else { i64::MAX };
+            Position::new(*it, Some(offset))
+        });
         let group = Group {
             kind: GroupKind::Consumer,
             state: "Stable".to_owned(),
-            committed: Some(
-                [(
-                    topic.to_owned(),
-                    [Position::new(index, Some(offset))].into_iter().collect(),
-                )]
-                .into(),
-            ),
+            committed: Some(vec![(topic.to_owned(), positions.collect())]),
+            may_lack_topics: false,
             read_at: self.now,
         };
         self.cluster.groups.insert(name.to_owned(), group);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::trend::{LagHistory, Trend};
 use barnabas_admin::sampling::figure::Figure;
+use barnabas_admin::sampling::lag::LagSums;
 use barnabas_admin::sampling::sample::{Group, Sample};
 use barnabas_admin::sampling::traffic::{self, Traffic};
 use barnabas_metadata::own_topics::is_internal_for_tools;
@@ -23,7 +24,7 @@ pub(super) struct Monitor {
 
 #[derive(Default)]
 pub(super) struct GroupLag {
-    /// The sum over the partitions; `None` if the group has committed no offset.
+    /// The sum over the partitions; `None` if the group reads no topic.
     pub(super) total: Option<Figure>,
     /// The topic and the index of the partition with the most lag.
     pub(super) furthest_behind: Option<(String, i32)>,
@@ -78,30 +79,38 @@ impl Monitor {
                 });
             }
         }
+        let sums = LagSums::new(&sample);
         let mut before = std::mem::take(&mut self.lags);
         for (name, group) in &sample.groups {
             let history = before.remove(name).unwrap_or_default().history;
             self.lags
-                .insert(name.clone(), group_lag(&sample, group, history));
+                .insert(name.clone(), group_lag(&sample, &sums, group, history));
         }
         self.sample = Some(sample);
     }
 }
 
-fn group_lag(sample: &Sample, group: &Group, mut history: LagHistory) -> GroupLag {
-    let lags: Vec<_> = sample.lags(group).collect();
-    let total = match group.committed {
-        None => Some(Figure::UNKNOWN),
-        Some(_) if lags.is_empty() => None,
-        Some(_) => Some(lags.iter().map(|(.., lag)| *lag).sum()),
-    };
-    history.add(group.read_at, total.and_then(Figure::complete), lags.len());
+fn group_lag(
+    sample: &Sample,
+    sums: &LagSums<'_>,
+    group: &Group,
+    mut history: LagHistory,
+) -> GroupLag {
+    let total = sums.total(group, &|_| true).map(|it| it.records);
+    let mut lags: Vec<_> = sample.committed_lags(group).collect();
+    lags.retain(|it| it.2.value().is_some());
+    history.add(group.read_at, total.and_then(Figure::value), lags.len());
+    let mut trend = history.trend();
+    // A lower bound can show that a group falls behind, but not that it keeps up.
+    if total.and_then(Figure::complete).is_none() && !matches!(trend, Trend::Growing(_)) {
+        trend = Trend::Unknown;
+    }
     let behind = lags.iter().filter(|(.., lag)| lag.value() > Some(0.0));
     let furthest = behind.min_by(|a, b| a.2.descending(b.2));
     GroupLag {
         total,
         furthest_behind: furthest.map(|(topic, index, _)| ((*topic).to_owned(), *index)),
-        trend: history.trend(),
+        trend,
         history,
     }
 }

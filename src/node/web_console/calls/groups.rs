@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::failure::{Answer, Failure};
 use crate::values::{Exact, Nothing, with_list};
 use barnabas_admin::groups::{Group, ListedGroup};
-use barnabas_admin::sampling::figure::Figure;
+use barnabas_admin::sampling::lag::{LagSum, LagSums};
 use barnabas_admin::sampling::sample::{Positions, Sample};
 use barnabas_admin::sampling::sampler::GroupScope;
 use barnabas_admin::{Admin, Attempts};
@@ -34,8 +34,9 @@ pub(super) async fn list(ctx: &Context, _: Nothing) -> Result<String, Failure> {
         .listed_groups
         .values()
         .filter(|it| ctx.sees(Resource::Group(&it.id)));
+    let sums = LagSums::new(sample);
     let rows = visible.map(|listed| {
-        let mut row = summary(sample, listed, &|it| ctx.sees(Resource::Topic(it)));
+        let mut row = summary(listed, visible_lag(ctx, sample, &sums, &listed.id));
         row["topics"] = topics_of(ctx, sample, &listed.id).count().into();
         row
     });
@@ -43,33 +44,34 @@ pub(super) async fn list(ctx: &Context, _: Nothing) -> Result<String, Failure> {
     Ok(with_list(&answer, "groups", rows))
 }
 
-/// The groups that have offsets in a topic, with their lag in it.
+/// The groups that read a topic, with their lag in it.
 pub(super) fn of_topic(ctx: &Context, sample: &Sample, topic: &str) -> impl Iterator<Item = Value> {
-    let groups = sample.listed_groups.values().filter(move |listed| {
-        let positions = sample
-            .groups
-            .get(&listed.id)
-            .and_then(|it| it.positions_in(topic));
-        positions.is_some() && ctx.sees(Resource::Group(&listed.id))
-    });
-    groups.map(move |it| summary(sample, it, &|name| name == topic))
+    let sums = LagSums::new(sample);
+    sample.listed_groups.values().filter_map(move |listed| {
+        let lag = sums.in_topic(sample.groups.get(&listed.id)?, topic)?;
+        ctx.sees(Resource::Group(&listed.id))
+            .then(|| summary(listed, Some(lag)))
+    })
 }
 
-fn summary(sample: &Sample, listed: &ListedGroup, counts: &dyn Fn(&str) -> bool) -> Value {
-    let group = sample.groups.get(&listed.id);
-    let lag = group.filter(|it| it.committed.is_some()).and_then(|group| {
-        let mut lags = sample.lags(group).filter(|it| counts(it.0)).peekable();
-        // A group without offsets may be far behind.
-        lags.peek()?;
-        lags.map(|it| it.2).sum::<Figure>().complete()
-    });
-    json!({
+fn visible_lag(ctx: &Context, sample: &Sample, sums: &LagSums<'_>, id: &str) -> Option<LagSum> {
+    sums.total(sample.groups.get(id)?, &|it| ctx.sees(Resource::Topic(it)))
+}
+
+/// A lower bound has a key of its own, so that no view can take it for the whole lag.
+fn summary(listed: &ListedGroup, lag: Option<LagSum>) -> Value {
+    let mut row = json!({
         "id": listed.id,
         "kind": listed.kind.to_lowercase(),
         "protocol": listed.protocol_type,
         "state": listed.state,
-        "lag": lag,
-    })
+        "lag": lag.and_then(|it| it.records.complete()),
+    });
+    if let Some(lag) = lag.filter(|it| it.records.complete().is_none()) {
+        row["lagAtLeast"] = lag.records.value().into();
+        row["uncommitted"] = lag.uncommitted.into();
+    }
+    row
 }
 
 fn topics_of<'a>(
@@ -96,7 +98,7 @@ pub(super) async fn describe(ctx: &Context, Named { id }: Named) -> Answer {
     }
     let (sample, mut warnings) = (&timed.sample, ctx.warnings(&timed.sample));
     let listed = sample.listed_groups.get(&id).ok_or_else(missing)?;
-    let mut answer = summary(sample, listed, &|it| ctx.sees(Resource::Topic(it)));
+    let mut answer = summary(listed, visible_lag(ctx, sample, &LagSums::new(sample), &id));
     (answer["assignor"], answer["members"]) = match members(&mut admin, listed).await {
         Ok(group) => {
             answer["state"] = group.state.as_str().into();
@@ -132,16 +134,16 @@ fn partitions(ctx: &Context, sample: &Sample, id: &str) -> Value {
     }
     let mut rows = Vec::new();
     for (topic, positions) in topics_of(ctx, sample, id) {
-        for it in positions.iter() {
-            let partition = sample.topics[topic].partitions.get(&it.index);
-            let offsets = partition.and_then(|it| it.offsets);
+        let committed: HashMap<_, _> = positions.iter().map(|it| (it.index, it.offset)).collect();
+        for (index, partition) in &sample.topics[topic].partitions {
+            let offsets = partition.offsets;
             rows.push(json!({
                 "topic": topic,
-                "index": it.index,
-                "committed": it.offset.map(Exact),
+                "index": index,
+                "committed": committed.get(index).copied().flatten().map(Exact),
                 "start": offsets.map(|it| Exact(it.start)),
                 "end": offsets.map(|it| Exact(it.end)),
-                "lag": lags.get(&(topic.as_str(), it.index)),
+                "lag": lags.get(&(topic.as_str(), *index)),
             }));
         }
     }

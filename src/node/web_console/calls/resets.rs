@@ -1,6 +1,6 @@
 //! Resets the offsets of a group in two calls: one plans, and the other executes exactly that plan.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -10,16 +10,18 @@ use super::topic_changes::done_in_all;
 use crate::context::{Context, describe_topic};
 use crate::failure::{Answer, Failure};
 use crate::values::Exact;
-use barnabas_admin::groups::ListedGroup;
+use barnabas_admin::groups::{ListedGroup, Member};
 use barnabas_admin::resets::Goal;
 use barnabas_admin::{Admin, Attempts, Partition};
-use barnabas_client::LATEST;
+use barnabas_client::{EARLIEST, LATEST};
+use barnabas_security::acl::Resource;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Wish {
     id: String,
-    /// Without it, the plan has all partitions in which the group has an offset.
+    /// Without it, the plan has all partitions of the topics that the group reads. A shift then
+    /// has only those with an offset.
     topic: Option<String>,
     partition: Option<i32>,
     to: To,
@@ -43,6 +45,8 @@ struct Change {
     index: i32,
     from: Option<Exact>,
     to: Exact,
+    /// The log start offset, from which a group without an offset may have to read.
+    start: Option<Exact>,
     end: Exact,
 }
 
@@ -62,12 +66,14 @@ pub(super) async fn plan(ctx: &Context, wish: Wish) -> Answer {
     let mut admin = ctx.writer(Attempts::Repeated).await?;
     let group = find(ctx, &mut admin, &wish.id).await?;
     let present = positions(&mut admin, &group).await?;
+    let members = members(&mut admin, &group).await?.members;
     let mut partitions = match &wish.topic {
         Some(name) => {
             let partitions = describe_topic(&mut admin, name).await?.partitions;
             Vec::from_iter(partitions.iter().map(|it| (name.clone(), it.index)))
         }
-        None => Vec::from_iter(present.keys().cloned()),
+        None if matches!(wish.to, To::Shift) => Vec::from_iter(present.keys().cloned()),
+        None => partitions_of_group(ctx, &mut admin, &present, &members).await?,
     };
     partitions.retain(|it| wish.partition.is_none_or(|index| index == it.1));
     partitions.sort();
@@ -82,16 +88,37 @@ pub(super) async fn plan(ctx: &Context, wish: Wish) -> Answer {
             "The group has no offset in {topic}-{index} that could be shifted."
         ))
     })?;
+    let starts = admin.all_offsets(&partitions, EARLIEST).await?;
     let ends = admin.all_offsets(&partitions, LATEST).await?;
     let changes = Vec::from_iter(resets.into_iter().map(|(key, reset)| Change {
         from: present.get(&key).copied().map(Exact),
+        start: starts.get(&key).copied().map(Exact),
         end: Exact(ends[&key]),
         topic: key.0,
         index: key.1,
         to: Exact(reset.offset),
     }));
-    let has_members = !members(&mut admin, &group).await?.members.is_empty();
-    Ok(json!({"hasMembers": has_members, "changes": changes}))
+    Ok(json!({"hasMembers": !members.is_empty(), "changes": changes}))
+}
+
+/// All partitions of the visible topics in which a group has an offset or an assignment.
+async fn partitions_of_group(
+    ctx: &Context,
+    admin: &mut Admin,
+    present: &BTreeMap<Partition, i64>,
+    members: &[Member],
+) -> Result<Vec<Partition>, Failure> {
+    let mut names = BTreeSet::from_iter(present.keys().map(|it| it.0.as_str()));
+    for member in members {
+        names.extend(member.assignment.iter().map(|it| it.0.as_str()));
+    }
+    names.retain(|it| ctx.sees(Resource::Topic(it)));
+    let mut partitions = BTreeSet::from_iter(present.keys().cloned());
+    for topic in admin.metadata(Some(&Vec::from_iter(names))).await?.topics {
+        let all = topic.partitions.iter();
+        partitions.extend(all.map(|it| (topic.name.clone(), it.index)));
+    }
+    Ok(Vec::from_iter(partitions))
 }
 
 #[derive(Deserialize)]

@@ -20,7 +20,12 @@
  *   written: number?, offline: number, underReplicated: number}} TopicRow
  */
 /** @typedef {Placement & {start: string?, end: string?, bytes: number?, remoteBytes: number?}} Partition */
-/** @typedef {{id: string, kind: string, state: string, lag: number?}} GroupRow */
+/**
+ * Where `lag` is unknown, `lagAtLeast` is the sum of the known partitions, and `uncommitted` counts the partitions that
+ * may have records but have no offset of the group.
+ * @typedef {{id: string, kind: string, state: string, lag: number?, lagAtLeast?: number | null,
+ *   uncommitted?: number}} GroupRow
+ */
 /**
  * @typedef {Sample & {name: string, id: string, internal: boolean, compacted: boolean,
  *   onlyCompacted: boolean, tiered: boolean,
@@ -38,7 +43,7 @@
  *   members: (Member & {instanceId: string?, assignment: TopicPartition[]})[] | null,
  *   partitions: (TopicPartition & {committed: string?, start: string?, end: string?, lag: number?})[]}} Group
  */
-/** @typedef {TopicPartition & {from: string?, to: string, end: string}} OffsetChange */
+/** @typedef {TopicPartition & {from: string?, to: string, start: string, end: string}} OffsetChange */
 /** @typedef {{index: number, next: string, end: string}} Range */
 /** @typedef {{size: number, base64: string, schema?: string, decoded?: string, undecoded?: string}} Data */
 /**

@@ -15,7 +15,7 @@ import { useCall, useHistory } from "../polling.js";
 import { lagTrend } from "../rates.js";
 import { go, href } from "../route.js";
 import { UNKNOWN, count, counted, duration, named, rate, time } from "../text.js";
-import { kindOf } from "./groups.js";
+import { kindOf, knownLag, lagText } from "./groups.js";
 import { ResetOffsets } from "./reset.js";
 
 const TABS = { lag: "Lag", members: "Members", rebalances: "Rebalances" };
@@ -25,6 +25,8 @@ export const GroupView = component((/** @type {{session: Session, id: string, ta
   const tab = Object.keys(TABS).find((tab) => tab === properties.tab) ?? "lag";
   const polled = useCall("group", { id });
   const points = useHistory(polled.data, ({ lag }) => lag, POINTS_MAX);
+  const bounds = useHistory(polled.data, knownLag, POINTS_MAX);
+  const chartTitle = polled.data?.lagAtLeast ? "Lower bound of the lag over time" : "Lag over time";
   // The jump of a reset is no trend.
   const [resetAt, setResetAt] = useState(0);
   function wasReset() {
@@ -44,14 +46,15 @@ export const GroupView = component((/** @type {{session: Session, id: string, ta
       ],
     }),
     loaded(polled, (group) => [
+      warnings(group.uncommitted ? [uncommitted(group.uncommitted)] : []),
       stats([
-        ["Lag", count(group.lag)],
+        ["Lag", lagText(group)],
         ["Trend", ...trend(points.filter(({ at }) => at >= resetAt))],
         ["Members", count(group.members?.length)],
         ["Assignor", group.assignor || UNKNOWN],
       ]),
       tabs(["groups", id], TABS, tab),
-      tab === "lag" && [card("Lag over time", Chart({ label: "Lag", points, format: count })), partitions(group)],
+      tab === "lag" && [card(chartTitle, Chart({ label: "Lag", points: bounds, format: count })), partitions(group)],
       tab === "members" && members(group),
       tab === "rebalances" && rebalances(group),
       dialog === "reset" && ResetOffsets({ group, close, changed: wasReset }),
@@ -59,6 +62,11 @@ export const GroupView = component((/** @type {{session: Session, id: string, ta
     ]),
   ];
 });
+
+/** @param {number} partitions */
+function uncommitted(partitions) {
+  return `The group has no offset in ${counted(partitions, "partition")} where records may wait, so its lag there is unknown.`;
+}
 
 /** @param {Point[]} points @returns {[string, Tone]} */
 function trend(points) {
@@ -84,7 +92,7 @@ function partitions(group) {
   const most = largest(group.partitions.map(({ lag }) => lag));
   return Table({
     label: "Partitions", rows: group.partitions, rowKey: keyOf, isMain: true,
-    none: empty("This group has no committed offsets.", "Its lag appears here after its first commit."),
+    none: empty("This group has no committed offsets.", "Its partitions appear here when a member subscribes or commits."),
     columns: [
       { title: "Topic", value: ({ topic }) => topic, cell: ({ topic }) => link("topics", topic), style: "wraps" },
       numberColumn("Partition", ({ index }) => index),
@@ -95,7 +103,7 @@ function partitions(group) {
           title: "Show the records from this offset on",
         }, committed) },
       offsetColumn("End", ({ end }) => end, "minor"),
-      numberColumn("Lag", ({ lag }) => lag),
+      numberColumn("Lag", ({ lag }) => lag, (lag) => (lag === null ? "unknown" : count(lag))),
       { title: "Share of lag", cell: ({ lag }) => bar(most, [lag, "accent"]), style: "picture minor" },
     ],
   });

@@ -38,8 +38,21 @@ export function groupColumns() {
     { title: "Group", value: ({ id }) => id, cell: ({ id }) => link("groups", id), style: "wide" },
     { title: "Kind", value: kindOf, style: "minor" },
     { title: "State", value: ({ state }) => state, cell: ({ state }) => stateBadge(state) },
-    numberColumn("Lag", ({ lag }) => lag),
+    { title: "Lag", value: knownLag, cell: lagText, style: "number" },
   ];
+}
+
+/** Returns the lag or its lower bound. @param {GroupRow} group */
+export function knownLag({ lag, lagAtLeast }) {
+  return lag ?? lagAtLeast ?? null;
+}
+
+/** @param {GroupRow} group */
+export function lagText({ lag, lagAtLeast, uncommitted }) {
+  if (lag !== null) return count(lag);
+  if (lagAtLeast) return `at least ${count(lagAtLeast)}`;
+  // A group that reads no topic has no lag.
+  return uncommitted === undefined ? UNKNOWN : "unknown";
 }
 
 /** @param {{kind: string, protocol?: string}} group */

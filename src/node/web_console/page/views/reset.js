@@ -58,12 +58,16 @@ export const ResetOffsets = component((/** @type {{group: Group, close: () => vo
 
 /** @param {OffsetChange[]} changes */
 function effect(changes) {
-  const distance = (/** @type {OffsetChange} */ { from, to }) => (from === null ? null : Number(BigInt(to) - BigInt(from)));
+  const distance = (/** @type {OffsetChange} */ { from, start, to }) => Number(BigInt(to) - BigInt(from ?? start));
+  const uncommitted = changes.filter((change) => change.from === null && change.start !== change.end);
+  const isUpperBound = uncommitted.some((change) => distance(change) > 0);
   const total = (/** @type {number} */ sign) =>
-    changes.reduce((records, change) => records + Math.max(0, sign * (distance(change) ?? 0)), 0);
+    changes.reduce((records, change) => records + Math.max(0, sign * distance(change)), 0);
   return [
     h("p", "The group will read ", h("strong", counted(total(-1), "record")), " again and skip ",
-      h("strong", counted(total(1), "record")), "."),
+      h("strong", isUpperBound ? "up to " : "", counted(total(1), "record")), "."),
+    uncommitted.length > 0 && h("p", `It has no offset in ${counted(uncommitted.length, "partition")} with records. `,
+      "What it has read there is unknown, so those records count as unread."),
     Table({
       label: "Planned offsets", rows: changes, pageRows: 8,
       columns: [

@@ -12,7 +12,7 @@ import { useCall } from "../polling.js";
 import { sum } from "../rates.js";
 import { go, href } from "../route.js";
 import { count, counted, named, rate, size } from "../text.js";
-import { groupColumns } from "./groups.js";
+import { groupColumns, lagText } from "./groups.js";
 import { Options } from "./options.js";
 import { partitionsTab, recordsOf, useTraffic } from "./partitions.js";
 import { Produce } from "./produce.js";
@@ -60,7 +60,7 @@ export const TopicView = component((/** @type {{session: Session, name: string, 
       tab === "options" && Options({ name, mayWrite: !session.readOnly }),
       tab === "groups" && Table({
         label: "Groups", rows: topic.groups, columns: groupColumns(), isMain: true, order: "-Lag",
-        none: empty("No group has offsets in this topic.", "A group appears here when it commits an offset of the topic."),
+        none: empty("No group reads this topic.", "A group appears here when it subscribes to the topic or commits in it."),
       }),
       dialog === "produce" && Produce({ topic, close, changed }),
     ]),
@@ -138,6 +138,6 @@ const DeleteTopic = component((/** @type {{name: string, close: () => void}} */ 
 /** @param {Pick<Topic, "groups">} topic @param {string} effect */
 function readers({ groups }, effect) {
   if (groups.length === 0) return h("p", "Consumers without committed offsets, and groups that you may not see, can lose records.");
-  const names = groups.slice(0, 10).map(({ id, lag }) => `${named(id)} (lag ${count(lag)})`);
+  const names = groups.slice(0, 10).map((group) => `${named(group.id)} (lag ${lagText(group)})`);
   return h("p", `${effect} ${counted(groups.length, "group")}: ${names.join(", ")}${groups.length > 10 ? ", …" : "."}`);
 }
