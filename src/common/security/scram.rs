@@ -20,6 +20,7 @@ pub enum Mechanism {
 }
 
 /// The keys with which a server checks the proof of a client and signs its response.
+#[derive(Clone)]
 pub struct Keys {
     pub stored: Vec<u8>,
     pub server: Vec<u8>,

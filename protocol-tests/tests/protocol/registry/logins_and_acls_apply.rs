@@ -2,9 +2,12 @@
 
 use std::process::Command;
 
+use kafka_protocol::messages::AlterUserScramCredentialsRequest;
+use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialDeletion;
 use serde_json::{Value, json};
 
 use protocol_tests::acls::{self, AUTHORIZER, acl};
+use protocol_tests::bench::measure::cpu_time;
 use protocol_tests::broker::{Broker, free_port};
 use protocol_tests::process::run;
 use protocol_tests::registry::Registry;
@@ -187,4 +190,41 @@ fn silent_connections_do_not_cut_off_a_request() {
     let mut response = String::new();
     client.read_to_string(&mut response).unwrap();
     assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+}
+
+#[test]
+fn a_verified_password_is_cheap_until_its_credential_changes() {
+    skip_unless_barnabas!();
+    let mut broker = broker_with_further_listener("SASL_PLAINTEXT");
+    broker.set_option("sasl.enabled.mechanisms", "SCRAM-SHA-256");
+    broker.set_option("connection.failed.authentication.delay.ms", "0");
+    let anonymous = Registry::enable(&mut broker);
+    broker.restart();
+    anonymous.wait_until_open();
+    let mut client = Connection::open(&broker);
+    create_user(&mut client, "ann", "secret");
+    create_user(&mut client, "admin", "another");
+    // These are ann:secret, ann:wrong and admin:secret.
+    let [first, second, other_user] = ["YW5uOnNlY3JldA==", "YW5uOndyb25n", "YWRtaW46c2VjcmV0"]
+        .map(|it| anonymous.with_header(&format!("Authorization: Basic {it}")));
+    let code = |user: &Registry| user.code("GET /", NONE);
+    let pid = broker.process().pid();
+    let cost = |user: &Registry, expected: i64| {
+        let before = cpu_time(pid).unwrap();
+        (0..200).for_each(|_| assert_eq!(code(user), expected));
+        (cpu_time(pid).unwrap() - before) / 200
+    };
+    let (right, wrong, none) = (cost(&first, 0), cost(&second, 401), cost(&anonymous, 401));
+    println!("{right:?} with the password, {wrong:?} with a wrong one, {none:?} without any");
+    assert!(right < (wrong + none) / 2);
+    assert_eq!(code(&other_user), 401);
+
+    create_user(&mut client, "ann", "wrong");
+    assert_eq!((code(&first), code(&second)), (401, 0));
+    let deletion = ScramCredentialDeletion::default()
+        .with_name(str_bytes("ann"))
+        .with_mechanism(1);
+    let request = AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion]);
+    assert_eq!(client.call(0, &request).results[0].error_code, 0);
+    assert_eq!((code(&first), code(&second)), (401, 401));
 }

@@ -17,12 +17,14 @@ pub trait StoredCredentials: Send + Sync {
 }
 
 /// What is stored in place of a password.
+#[derive(Clone)]
 pub struct ScramCredential {
     pub salt: Vec<u8>,
     pub iterations: u32,
     pub keys: Keys,
 }
 
+#[derive(Clone)]
 pub struct DelegationToken {
     pub owner: Principal,
     pub expiry_ms: i64,

@@ -1,6 +1,6 @@
 //! The mechanisms of a listener, and the exchange of messages with one client.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -10,6 +10,7 @@ use super::oauth::{self, KeyStatus, TokenCheck};
 use super::plain::{self, Passwords};
 use super::scram::{Challenged, UNKNOWN_USER, check_password};
 use super::step::{Identity, Rejection, Step};
+use super::verified::{CredentialSnapshot, VerifiedLogins};
 use barnabas_base::logging::warn;
 use barnabas_config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
 use barnabas_config::{BrokerConfig, ConfigError};
@@ -26,6 +27,7 @@ pub struct ListenerSasl {
     pub frame_limit: usize,
     /// How long the response to a failed login is delayed, which slows down guessing.
     pub failure_delay: Duration,
+    verified: OnceLock<Box<VerifiedLogins>>,
 }
 
 pub struct EnabledMechanism {
@@ -74,6 +76,7 @@ impl ListenerSasl {
                 .try_into()
                 .unwrap_or(usize::MAX),
             failure_delay: Duration::from_millis(delay_ms.into()),
+            verified: OnceLock::new(),
         })
     }
 
@@ -108,9 +111,29 @@ impl ListenerSasl {
         self.mechanisms.iter().find(|it| it.name() == name)
     }
 
-    /// Checks a password of HTTP with each mechanism that has passwords. This blocks for milliseconds.
-    /// A rejection comes from the first mechanism that has the user, and with the name of that one.
+    /// Checks a password of HTTP with each mechanism that has passwords. This blocks for milliseconds,
+    /// unless the same login was verified lately.
     pub fn check_password(
+        &self,
+        stored: &dyn StoredCredentials,
+        name: &str,
+        password: &str,
+    ) -> Result<Identity, (Option<&'static str>, Rejection)> {
+        let verified = self
+            .verified
+            .get_or_init(|| Box::new(VerifiedLogins::new()));
+        let snapshot = CredentialSnapshot::new(stored, name);
+        let digest = verified.digest(&snapshot, password);
+        if let Some(identity) = verified.find(&digest) {
+            return Ok(identity);
+        }
+        let identity = self.verify_password(&snapshot, name, password)?;
+        verified.insert(digest, identity.clone());
+        Ok(identity)
+    }
+
+    /// A rejection comes from the first mechanism that has the user, and with the name of that one.
+    fn verify_password(
         &self,
         stored: &dyn StoredCredentials,
         name: &str,

@@ -10,6 +10,7 @@
 //! - [`oauth`]: the mechanism OAUTHBEARER (RFC 7628)
 //! - [`header`]: the header with which the first message of the last two begins
 //! - [`invented_salt`]: the salt that SCRAM shows for an unknown user
+//! - [`verified`]: the logins of HTTP that were verified lately
 //! - [`java`]: reads the JAAS file
 
 pub mod credentials;
@@ -26,5 +27,6 @@ mod scram;
 pub mod step;
 #[cfg(any(test, feature = "sim"))]
 pub mod testkit;
+mod verified;
 
 pub use self::oauth::KeyStatus;

@@ -19,7 +19,7 @@ pub enum Step {
 }
 
 /// Whom a client has proved to be.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Identity {
     pub principal: Principal,
     /// When the token of the client expires, in milliseconds since 1970.
