@@ -24,8 +24,8 @@ pub fn rejected_batch(rejection: &Rejection) -> Refusal {
             Refusal::new(ErrorCode::CorruptMessage, message)
         }
         RejectionReason::Malformed(bad) => malformed_batch(bad),
-        RejectionReason::TooLarge => ErrorCode::MessageTooLarge.into(),
-        RejectionReason::LargerThanSegment => ErrorCode::RecordListTooLarge.into(),
+        RejectionReason::TooLarge(_) => ErrorCode::MessageTooLarge.into(),
+        RejectionReason::LargerThanSegment(_) => ErrorCode::RecordListTooLarge.into(),
         RejectionReason::Unreadable(bad) => unreadable_records(bad).into(),
         RejectionReason::InvalidRecords { total } => {
             let message = summary_of_record_errors(&rejection.record_errors, *total);
@@ -111,8 +111,11 @@ mod tests {
             (BadBatch::Magic(7).into(), "CORRUPT_MESSAGE"),
             (BadBatch::Codec(7).into(), "INVALID_RECORD"),
             (RejectionReason::Header, "INVALID_RECORD"),
-            (RejectionReason::TooLarge, "MESSAGE_TOO_LARGE"),
-            (RejectionReason::LargerThanSegment, "RECORD_LIST_TOO_LARGE"),
+            (RejectionReason::TooLarge(None), "MESSAGE_TOO_LARGE"),
+            (
+                RejectionReason::LargerThanSegment(Default::default()),
+                "RECORD_LIST_TOO_LARGE",
+            ),
             (
                 RejectionReason::Unreadable(BadRecord::TrailingData),
                 "INVALID_RECORD",

@@ -36,10 +36,11 @@ pub enum RejectionReason {
     Malformed(#[from] BadBatch),
     #[error("the header of the batch has values that its sender may not use")]
     Header,
+    /// The size is unknown if the batch could not be compressed again.
     #[error("the batch is larger than max.message.bytes")]
-    TooLarge,
+    TooLarge(Option<Oversize>),
     #[error("the batch is larger than segment.bytes")]
-    LargerThanSegment,
+    LargerThanSegment(Oversize),
     #[error("the records cannot be read: {0}")]
     Unreadable(#[source] BadRecord),
     #[error("{total} records are invalid")]
@@ -48,6 +49,13 @@ pub enum RejectionReason {
     InvalidTimestamps,
     #[error(transparent)]
     Producer(#[from] ProducerFault),
+}
+
+/// The size of a batch, and the limit that it exceeds.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Oversize {
+    pub bytes: u64,
+    pub bytes_max: u64,
 }
 
 /// Why the state of a producer does not allow a batch or a transaction marker.

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::config::LogConfig;
 use super::producers::AppendOrigin;
-use super::rejection::{RecordError, Rejection, RejectionReason};
+use super::rejection::{Oversize, RecordError, Rejection, RejectionReason};
 use barnabas_base::TopicPartition;
 use barnabas_protocol::records::batch::{
     Batch, BatchHeader, COMMON_HEADER_LEN, CommonHeader, HEADER_LEN, TimestampType,
@@ -180,12 +180,24 @@ fn check_batch(
 
 fn check_stored_size(records_len: usize, context: &ValidationContext<'_>) -> Result<(), Rejection> {
     if HEADER_LEN + records_len > context.config.max_message_bytes {
-        return Err(Rejection::new(RejectionReason::TooLarge));
+        return Err(too_large(HEADER_LEN + records_len, context));
     }
     if (HEADER_LEN + records_len) as u64 > context.config.segment_bytes {
-        return Err(Rejection::new(RejectionReason::LargerThanSegment));
+        let size = Oversize {
+            bytes: (HEADER_LEN + records_len) as u64,
+            bytes_max: context.config.segment_bytes,
+        };
+        return Err(Rejection::new(RejectionReason::LargerThanSegment(size)));
     }
     Ok(())
+}
+
+#[cold]
+fn too_large(bytes: usize, context: &ValidationContext<'_>) -> Rejection {
+    Rejection::new(RejectionReason::TooLarge(Some(Oversize {
+        bytes: bytes as u64,
+        bytes_max: context.config.max_message_bytes as u64,
+    })))
 }
 
 fn check_size_and_checksum(
@@ -196,7 +208,7 @@ fn check_size_and_checksum(
         return Err(context.reject(RejectionReason::Header));
     }
     if batch.bytes().len() > context.config.max_message_bytes {
-        return Err(Rejection::new(RejectionReason::TooLarge));
+        return Err(too_large(batch.bytes().len(), context));
     }
     batch.check_crc().map_err(Rejection::new)
 }
@@ -467,7 +479,7 @@ fn recompress(
     }
     let built = builder
         .build()
-        .map_err(|_| context.reject(RejectionReason::TooLarge))?;
+        .map_err(|_| context.reject(RejectionReason::TooLarge(None)))?;
     let built = Bytes::from(built);
     let header = BatchHeader::parse(&built).map_err(|bad| context.reject(bad))?;
     Ok(ValidatedBatch {

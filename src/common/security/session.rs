@@ -89,6 +89,16 @@ pub struct ClientName {
     pub id: Option<Arc<str>>,
     /// Whether the client is a node of this cluster.
     pub is_node: bool,
+    /// The latest of each topic, for the console. A response has no field for their sizes.
+    pub oversized_batches: Mutex<Vec<OversizedBatch>>,
+}
+
+/// A batch that was refused for its size.
+#[derive(Debug)]
+pub struct OversizedBatch {
+    pub topic: Arc<str>,
+    pub bytes: u64,
+    pub bytes_max: u64,
 }
 
 /// The library of a client, in its own words (KIP-511).

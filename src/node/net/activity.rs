@@ -12,6 +12,7 @@ use super::registry::Connections;
 use barnabas_base::text::shorten;
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
+use barnabas_security::acl::Operation;
 use barnabas_security::principal::Principal;
 use barnabas_security::session::Session;
 
@@ -56,6 +57,24 @@ pub struct Refused {
     pub group: Option<Arc<str>>,
     /// With an `api` this comes from its handler, and may name topics.
     pub message: Option<Arc<str>>,
+    pub cause: Option<Cause>,
+}
+
+/// The cause of an error, where the response does not contain it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// The resource is a phrase without a name, such as `the topic`.
+    MissingPermission {
+        operation: Operation,
+        resource: &'static str,
+    },
+    MissingTopic,
+    /// A batch exceeds the limit in an option of its topic.
+    TooLarge {
+        bytes: u64,
+        option: &'static str,
+        bytes_max: u64,
+    },
 }
 
 /// All equal refusals of one client.

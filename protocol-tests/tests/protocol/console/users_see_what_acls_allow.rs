@@ -2,17 +2,19 @@
 
 use std::process::Command;
 
+use kafka_protocol::messages::DeleteTopicsRequest;
 use serde_json::{Value, json};
 
 use protocol_tests::acls::{self, AUTHORIZER, acl};
 use protocol_tests::broker::Broker;
-use protocol_tests::console::{Console, column};
+use protocol_tests::console::{Console, column, rows};
 use protocol_tests::dev::DevCluster;
 use protocol_tests::process::run;
 use protocol_tests::skip_unless_barnabas;
+use protocol_tests::topics::create_topic;
 use protocol_tests::users::create_user;
 use protocol_tests::wait::{LIMIT, wait_until};
-use protocol_tests::wire::{Connection, str_bytes};
+use protocol_tests::wire::{Connection, commit_request, produce, str_bytes, topic_name};
 
 use super::calls_show_and_change_the_cluster::commit;
 use crate::registry::logins_and_acls_apply::broker_with_further_listener;
@@ -228,5 +230,64 @@ fn a_certificate_is_a_login() {
     assert_eq!(
         call("topics", &["--cert", "client.pem"])["topics"],
         json!([])
+    );
+}
+
+#[test]
+fn a_refusal_has_its_cause_and_shows_no_hidden_option() {
+    skip_unless_barnabas!();
+    let (broker, console) = Console::start(&[AUTHORIZER, acls::ALLOW_EVERYONE]);
+    let mut client = Connection::open(&broker);
+    create_topic(&mut client, "small", &[("max.message.bytes", "200")]);
+    create_topic(&mut client, "closed", &[]);
+    let rules = [
+        "Allow Describe Topic closed",
+        "Allow Describe Group g",
+        "Allow All Cluster",
+        "Deny Delete Cluster",
+    ];
+    acls::create(&mut client, rules.map(acl));
+    let reason = |api: &str, topic: &str| {
+        let refusals = console.call("refusals", json!({}))["refusals"].take();
+        let found = rows(&refusals)
+            .iter()
+            .find(|it| it["api"] == api && it["topic"] == topic);
+        found.unwrap_or_else(|| panic!("{refusals}"))["reason"].clone()
+    };
+    for (topic, code, cause) in [
+        (
+            "small",
+            10,
+            "the batch has 370 bytes, and max.message.bytes is 200",
+        ),
+        (
+            "closed",
+            29,
+            "the user lacks the permission Write on the topic",
+        ),
+        ("mistyped", 3, "the topic does not exist"),
+    ] {
+        let response = client.call(9, &produce(topic, 1, &[&[0; 300]]));
+        let result = &response.responses[0].partition_responses[0];
+        assert_eq!((result.error_code, &result.error_message), (code, &None));
+        assert_eq!(reason("Produce", topic), cause);
+    }
+    client.call(8, &commit_request("g", "small", 0));
+    assert_eq!(
+        reason("OffsetCommit", "small"),
+        "the user lacks the permission Read on the group"
+    );
+    // The controller refuses this request.
+    let deletion = DeleteTopicsRequest::default().with_topic_names(vec![topic_name("closed")]);
+    client.call(5, &deletion.with_timeout_ms(30_000));
+    assert_eq!(
+        reason("DeleteTopics", "closed"),
+        "the user lacks the permission Delete on the topic"
+    );
+
+    acls::create(&mut client, [acl("Allow Describe Topic small")]);
+    assert_eq!(
+        reason("Produce", "small"),
+        "the batch has 370 bytes, which exceeds max.message.bytes"
     );
 }

@@ -344,7 +344,7 @@ impl DeadLetterWriter {
         let role = partition.check_leader(-1).map_err(|_| Failure::NoLeader)?;
         match append_locally(partition, role.leader_epoch, batch, TIMEOUT_MS).await {
             Ok(_) => Ok(()),
-            Err(Rejected(it)) if matches!(it.reason, TooLarge | LargerThanSegment) => {
+            Err(Rejected(it)) if matches!(it.reason, TooLarge(_) | LargerThanSegment(_)) => {
                 Err(Failure::TooLarge)
             }
             Err(Rejected(it)) => Err(Failure::Refused(it.reason.to_string())),

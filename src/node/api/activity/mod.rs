@@ -2,6 +2,7 @@
 //! user in its context.
 //!
 //! - `watcher`: names the client of a session, and records the errors of its requests.
+//! - `causes`: finds the causes that responses do not contain.
 //! - `clients`: the open connections.
 //! - `refusals`: the latest refused requests and connections.
 //! - `rebalances`: the latest rebalances of a group.
@@ -9,6 +10,7 @@
 //! - `recording`: the switch.
 //! - `visibility`: what a user may read.
 
+mod causes;
 mod clients;
 mod rebalances;
 mod recording;

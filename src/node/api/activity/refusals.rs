@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 use super::recording::start;
 use super::visibility::{is_restricted, may_read, may_see};
 use crate::context::{NodeContext, RequestContext};
-use barnabas_net::activity::{RefusalEntry, SCHEMA_REGISTRY};
+use barnabas_net::activity::{Cause, RefusalEntry, SCHEMA_REGISTRY};
 use barnabas_protocol::error::ErrorCode;
-use barnabas_security::acl::Resource;
+use barnabas_security::acl::{Operation, Resource};
 
 /// The errors whose messages name at most the topic or the group of their entry.
 const WITH_OPEN_MESSAGE: &[ErrorCode] = &[
@@ -58,8 +58,32 @@ pub(crate) fn refusals(ctx: &RequestContext) -> Value {
     answer
 }
 
+/// The cause if it is known, and else the message.
+fn reason(ctx: &NodeContext, entry: &RefusalEntry) -> String {
+    match entry.refused.cause {
+        Some(Cause::MissingPermission {
+            operation,
+            resource,
+        }) => format!("the user lacks the permission {operation:?} on {resource}"),
+        Some(Cause::MissingTopic) => "the topic does not exist".to_owned(),
+        Some(Cause::TooLarge {
+            bytes,
+            option,
+            bytes_max,
+        }) => {
+            let topic = entry.refused.topic.as_deref().map(Resource::Topic);
+            if topic.is_some_and(|it| ctx.may_quietly(Operation::DescribeConfigs, it)) {
+                format!("the batch has {bytes} bytes, and {option} is {bytes_max}")
+            } else {
+                format!("the batch has {bytes} bytes, which exceeds {option}")
+            }
+        }
+        None => message(ctx, entry).to_owned(),
+    }
+}
+
 /// The message if it reveals no hidden name, and else the default one.
-fn reason<'a>(ctx: &NodeContext, entry: &'a RefusalEntry) -> &'a str {
+fn message<'a>(ctx: &NodeContext, entry: &'a RefusalEntry) -> &'a str {
     let refused = &entry.refused;
     let is_open = match (refused.api, refused.error) {
         (None, _) => true,

@@ -2,15 +2,17 @@
 
 use std::sync::Arc;
 
+use super::causes::find_cause;
 use crate::context::{NodeContext, NodeServices};
 use crate::response_errors::ResponseError;
 use barnabas_base::text::shorten;
+use barnabas_log::rejection::Oversize;
 use barnabas_net::CloseConnection;
 use barnabas_net::activity::{NAME_BYTES_MAX, Refused, RefusedClient};
 use barnabas_protocol::codec::Reader;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_security::acl::{Operation, Resource};
-use barnabas_security::session::{ClientName, Session};
+use barnabas_security::session::{ClientName, OversizedBatch, Session};
 
 /// The most entries that one response adds.
 const ERRORS_OF_RESPONSE_MAX: usize = 8;
@@ -70,6 +72,7 @@ impl RequestWatcher {
             Arc::new(ClientName {
                 id: id.map(|id| shorten(id, NAME_BYTES_MAX)),
                 is_node: is_node(ctx),
+                oversized_batches: Default::default(),
             })
         });
         (!name.is_node).then(|| {
@@ -98,7 +101,27 @@ impl RequestWatcher {
                 distinct.push(refused);
             }
         });
-        distinct.into_iter().for_each(|it| self.record(it));
+        for mut refused in distinct {
+            refused.cause = find_cause(&self.ctx, &refused);
+            self.record(refused);
+        }
+    }
+
+    /// Replaces the size of the last batch that was too large for a topic; `None` if it is unknown.
+    pub(crate) fn keep_size(&self, topic: &str, size: Option<&Oversize>) {
+        let Some(client) = self.ctx.session.client.get() else {
+            return;
+        };
+        let mut batches = client.oversized_batches.lock();
+        batches.retain(|it| &*it.topic != topic);
+        if batches.len() == ERRORS_OF_RESPONSE_MAX {
+            batches.remove(0);
+        }
+        batches.extend(size.map(|it| OversizedBatch {
+            topic: topic.into(),
+            bytes: it.bytes,
+            bytes_max: it.bytes_max,
+        }));
     }
 
     /// Records that the request ends its connection.

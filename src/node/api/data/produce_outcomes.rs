@@ -21,7 +21,7 @@ use crate::text::{to_str_bytes, topic_name};
 use barnabas_base::{LeaderEpoch, TopicId};
 use barnabas_log::log::LogAppendInfo;
 use barnabas_log::refusal::rejected_batch;
-use barnabas_log::rejection::{RecordError, Rejection};
+use barnabas_log::rejection::{Oversize, RecordError, Rejection, RejectionReason};
 use barnabas_metadata::image::topics::Topic;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::produce::ProduceResponseFrame;
@@ -50,6 +50,7 @@ pub(super) struct PartitionFailure {
     log_start_offset: i64,
     /// Whether the batch was refused only because an earlier one has to come first.
     is_behind_refusal: bool,
+    oversize: Option<Box<Oversize>>,
 }
 
 impl PartitionFailure {
@@ -75,6 +76,7 @@ impl From<Refusal> for PartitionFailure {
             refusal,
             record_errors: Vec::new(),
             log_start_offset: -1,
+            oversize: None,
             is_behind_refusal: false,
         }
     }
@@ -94,7 +96,15 @@ impl From<PartitionFault> for PartitionFailure {
 
 impl From<Rejection> for PartitionFailure {
     fn from(rejection: Rejection) -> Self {
+        let oversize = if let RejectionReason::TooLarge(Some(size))
+        | RejectionReason::LargerThanSegment(size) = rejection.reason
+        {
+            Some(Box::new(size))
+        } else {
+            None
+        };
         Self {
+            oversize,
             refusal: rejected_batch(&rejection),
             record_errors: rejection.record_errors,
             log_start_offset: rejection.log_start_offset.unwrap_or(-1),
@@ -181,6 +191,7 @@ impl Outcomes {
                 success_response(ctx.version, index, &batch.appended)
             }
             Err(mut error) => {
+                keep_size(ctx, topic, &error);
                 error.record_errors.truncate(self.record_errors_left);
                 self.record_errors_left -= error.record_errors.len();
                 failure_response(ctx.version, index, &error)
@@ -220,6 +231,19 @@ impl Outcomes {
             add_current_leaders(&ctx, &mut response);
             ProduceResponseFrame(response)
         }))
+    }
+}
+
+/// Keeps the size of a batch that is too large, for when the errors of the response are recorded.
+#[cold]
+fn keep_size(ctx: &RequestContext, topic: Result<&Topic, ErrorCode>, failure: &PartitionFailure) {
+    let codes = [ErrorCode::MessageTooLarge, ErrorCode::RecordListTooLarge];
+    if codes.contains(&failure.refusal.code)
+        && !failure.is_behind_refusal
+        && let Ok(topic) = topic
+        && let Some(watcher) = RequestWatcher::begin(ctx)
+    {
+        watcher.keep_size(&topic.name, failure.oversize.as_deref());
     }
 }
 
