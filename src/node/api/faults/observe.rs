@@ -15,7 +15,7 @@ use crate::context::RequestContext;
 use barnabas_base::TopicId;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_protocol::newer::list_offsets::ListOffsetsRequest;
-use barnabas_protocol::newer::offsets::OffsetFetchRequest;
+use barnabas_protocol::newer::offsets::{OffsetCommitRequest, OffsetFetchRequest};
 use barnabas_protocol::subscription::{Assignment, NamedPartitions, Subscription};
 use barnabas_replica::partition::Partition;
 
@@ -57,8 +57,18 @@ impl Positions {
         } else if request.is::<OffsetFetchRequest>() {
             for part in parts {
                 if let (Some(group), Some(partition)) = (&part.group, partition_of(part)) {
-                    self.asked_for_commit(partition, group, client_of(ctx));
+                    self.used_commit(partition, group, client_of(ctx));
                 }
+            }
+        } else if let Some(commit) = request.downcast_ref::<OffsetCommitRequest>() {
+            for topic in &commit.topics {
+                let id = ctx
+                    .image()
+                    .topics
+                    .topic_id(&topic.name)
+                    .unwrap_or(topic.topic_id);
+                let partitions = topic.partitions.iter().map(|it| (id, it.partition_index));
+                partitions.for_each(|it| self.used_commit(it, &commit.group_id, client_of(ctx)));
             }
         } else if let Some(join) = request.downcast_ref::<JoinGroupRequest>() {
             let subscription = Subscription::decode(&join.protocols.first()?.metadata)
@@ -102,7 +112,7 @@ impl Positions {
             Awaited::Offsets(partitions) => {
                 partitions
                     .into_iter()
-                    .for_each(|it| self.looked_up(it, client_of(ctx), &connection_of(ctx)));
+                    .for_each(|it| self.looked_up(it, &connection_of(ctx)));
             }
             Awaited::Assignment(mut member) => {
                 if let Some(sync) = response.downcast_ref::<SyncGroupResponse>()

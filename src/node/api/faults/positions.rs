@@ -68,10 +68,8 @@ struct Owner {
     starts: usize,
     /// Whether its client id has fetched since then.
     is_active: bool,
-    /// Whether its listener may have looked up an offset to use in place of the committed one.
-    may_seek: bool,
     is_certain: bool,
-    /// Whether it has yet to ask for its committed offset. One that seeks by itself never does.
+    /// Whether it has yet to fetch or commit the offset of its group. One that seeks may do neither.
     is_preparing: bool,
 }
 
@@ -90,7 +88,7 @@ impl Positions {
             Position::Disconnected
         } else if owner.is_certain || (owner.is_active && !owner.is_in_doubt()) {
             Position::Known
-        } else if !owner.is_active && (owner.may_seek || owner.is_in_doubt()) {
+        } else if !owner.is_active && (owner.is_preparing || owner.is_in_doubt()) {
             Position::Unknown
         } else {
             Position::AtCommit
@@ -139,7 +137,7 @@ impl Positions {
         }
     }
 
-    pub(super) fn asked_for_commit(&self, partition: PartitionId, group: &str, client: &str) {
+    pub(super) fn used_commit(&self, partition: PartitionId, group: &str, client: &str) {
         if let Some(readers) = self.0.lock().get_mut(&partition)
             && let Some(owner) = readers
                 .owners_with(client)
@@ -154,15 +152,12 @@ impl Positions {
         }
     }
 
-    pub(super) fn looked_up(&self, partition: PartitionId, client: &str, connection: &Connection) {
+    pub(super) fn looked_up(&self, partition: PartitionId, connection: &Connection) {
         let mut all = self.0.lock();
         let Some(readers) = all.get_mut(&partition) else {
             return;
         };
         let mut known = readers.take_fetcher(connection);
-        for owner in readers.owners_with(client) {
-            owner.may_seek |= owner.is_preparing;
-        }
         known.iter_mut().for_each(|it| it.has_looked_up = true);
         readers.fetching.extend(known);
     }
@@ -237,7 +232,6 @@ impl Owner {
             since: clock::now(),
             starts: 0,
             is_active: false,
-            may_seek: false,
             is_certain: false,
             is_preparing,
         }
@@ -307,7 +301,7 @@ mod tests {
         let (positions, (_open, connection)) = (Positions::default(), connect());
         let member = assigned(&positions, "billing");
         for kept in [&[][..], &[ORDERS]] {
-            positions.looked_up(ORDERS, CLIENT, &connection);
+            positions.looked_up(ORDERS, &connection);
             positions.fetched(ORDERS, CLIENT, &connection);
             positions.revoke("billing", "m", kept);
             positions.assign(&member, &[ORDERS]);
@@ -317,12 +311,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_commit_does_not_count_while_a_listener_may_seek() {
-        let (positions, (_open, connection)) = (Positions::default(), connect());
+        let positions = Positions::default();
         let member = assigned(&positions, "billing");
-        positions.looked_up(ORDERS, CLIENT, &connection);
         clock::sleep(DOUBT_MAX).await;
         assert_eq!(positions.of(&member, ORDERS), Position::Unknown);
-        positions.asked_for_commit(ORDERS, "billing", CLIENT);
+        positions.used_commit(ORDERS, "billing", CLIENT);
         clock::sleep(DOUBT_MAX).await;
         assert_eq!(positions.of(&member, ORDERS), Position::AtCommit);
     }
@@ -331,8 +324,8 @@ mod tests {
     async fn a_slow_listener_that_asks_for_its_lag_has_no_position() {
         let (positions, (_open, connection)) = (Positions::default(), connect());
         let member = assigned(&positions, "billing");
-        positions.asked_for_commit(ORDERS, "billing", CLIENT);
-        positions.looked_up(ORDERS, CLIENT, &connection);
+        positions.used_commit(ORDERS, "billing", CLIENT);
+        positions.looked_up(ORDERS, &connection);
         clock::sleep(2 * DOUBT_MAX).await;
         assert!(!positions.is_known(&member, ORDERS));
         positions.fetched(ORDERS, CLIENT, &connection);
@@ -350,11 +343,11 @@ mod tests {
             let slow = assigned(&positions, "billing");
             clock::sleep(2 * DOUBT_MAX).await;
             positions.fetched(ORDERS, CLIENT, &busy.1);
-            positions.looked_up(ORDERS, CLIENT, &busy.1);
+            positions.looked_up(ORDERS, &busy.1);
             positions.fetched(ORDERS, CLIENT, &busy.1);
             assert!(!positions.is_known(&slow, ORDERS));
             if !seeks {
-                positions.asked_for_commit(ORDERS, "billing", CLIENT);
+                positions.used_commit(ORDERS, "billing", CLIENT);
                 positions.fetched(ORDERS, CLIENT, &busy.1);
                 assert!(!positions.is_known(&slow, ORDERS));
             }
@@ -385,10 +378,10 @@ mod tests {
         let member = assigned(&positions, "billing");
         positions.heard_from("billing", "m", &connection);
         assert_eq!(positions.of(&member, ORDERS), Position::Unknown);
-        positions.asked_for_commit(ORDERS, "billing", CLIENT);
+        positions.used_commit(ORDERS, "billing", CLIENT);
         assert_eq!(positions.of(&member, ORDERS), Position::Unknown);
         // A listener may ask for the end offset only to log the lag.
-        positions.looked_up(ORDERS, CLIENT, &connection);
+        positions.looked_up(ORDERS, &connection);
         assert_eq!(positions.of(&member, ORDERS), Position::Unknown);
         assert!(positions.is_starting(CLIENT));
         positions.fetched(ORDERS, CLIENT, &connection);
