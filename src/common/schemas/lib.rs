@@ -19,7 +19,7 @@ pub mod json;
 mod json_schema;
 pub mod level;
 pub mod limits;
-mod protobuf;
+pub mod protobuf;
 pub mod schema;
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use crate::json::Json;
 use crate::json_schema::{self, JsonSchema};
 use crate::level::{Level, Policy};
 use crate::limits::{Budget, Invalid};
-use crate::protobuf::{self, Protobuf};
+use crate::protobuf::{self, KeptOptions, Protobuf};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Format {
@@ -70,11 +70,18 @@ impl Schema {
                 (it.source.to_string(), Parsed::Json(it))
             }
             Format::Protobuf => {
-                let it = protobuf::parse(text, imports, budget)?;
+                let it = protobuf::parse(text, imports, age, budget)?;
                 (it.canonical(), Parsed::Protobuf(Box::new(it)))
             }
         };
         Ok(Self { parsed, canonical })
+    }
+
+    pub fn as_protobuf(&self) -> Option<&Protobuf> {
+        let Parsed::Protobuf(it) = &self.parsed else {
+            return None;
+        };
+        Some(it)
     }
 
     /// The text that is stored. It is the same with any spaces and comments.
@@ -87,7 +94,7 @@ impl Schema {
         match &self.parsed {
             Parsed::Avro(it) => avro::print(it, avro::Style::Normalized, budget),
             Parsed::Json(it) => Ok(it.source.sorted().to_string()),
-            Parsed::Protobuf(it) => Ok(it.normalized()),
+            Parsed::Protobuf(it) => it.normalized(false, budget),
         }
     }
 
@@ -96,7 +103,8 @@ impl Schema {
     pub fn essence(&self, budget: &Budget) -> Result<String, Invalid> {
         match &self.parsed {
             Parsed::Avro(it) => avro::print(it, avro::Style::Essence, budget),
-            Parsed::Json(_) | Parsed::Protobuf(_) => Ok(self.canonical.clone()),
+            Parsed::Json(_) => Ok(self.canonical.clone()),
+            Parsed::Protobuf(it) => it.meaning(KeptOptions::All),
         }
     }
 
@@ -186,7 +194,7 @@ impl Schema {
         match &self.parsed {
             Parsed::Avro(it) => avro::decode(it, data),
             Parsed::Json(_) => json_schema::decode(data),
-            Parsed::Protobuf(it) => protobuf::decode(it, data),
+            Parsed::Protobuf(it) => Ok(protobuf::decode(it, data)?.0),
         }
     }
 }

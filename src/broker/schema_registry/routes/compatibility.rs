@@ -30,14 +30,9 @@ pub(super) fn test(call: &Call<'_>, subject: &str, version: Option<Option<i32>>)
     let (draft, config) = (Draft::read(call)?, Config::of(call, Some(subject)));
     let parsed = draft
         .parse(call, &config, false)
-        .and_then(|mut it| it.flaw.take().map_or(Ok(it), Err));
+        .and_then(|it| it.flaw.map_or(it.schema, Err));
     let problems = match parsed {
-        Ok(parsed) => problems(
-            state,
-            (&parsed.schema, &draft.annotations),
-            earlier,
-            &config,
-        )?,
+        Ok(schema) => problems(state, (&schema, &draft.annotations), earlier, &config)?,
         Err(error) if is_verbose => vec![error.message],
         Err(error) => return Err(error),
     };

@@ -2,6 +2,7 @@
 
 use super::annotations;
 use super::call::{Call, number_at, unqualified};
+use super::matching::{Forms, Match, Wanted};
 use super::settings::Config;
 use super::stored;
 use crate::error::{Error, Result};
@@ -11,6 +12,8 @@ use barnabas_schemas::json::Json;
 use barnabas_schemas::limits::{Budget, Invalid, shortened};
 use barnabas_schemas::schema::{Age, Format, Schema};
 use barnabas_security::acl::Operation;
+
+const WAY_OUT: &str = r#"{"validateNewSchemas": false} in the config of the subject allows this"#;
 
 pub(super) struct Draft {
     format: Format,
@@ -25,10 +28,13 @@ pub(super) struct Draft {
 
 /// A draft in the form in which it would be stored.
 pub(super) struct Parsed {
-    pub(super) schema: Schema,
+    /// A text that cannot be parsed can still equal a stored one, or be imported.
+    pub(super) schema: Result<Schema>,
+    text: String,
     format: Format,
     references: Vec<Reference>,
-    printed: Printed,
+    printed: Option<Printed>,
+    forms: Forms,
     /// Why only a version that exists already may have this schema.
     pub(super) flaw: Option<Error>,
 }
@@ -102,7 +108,24 @@ impl Draft {
         let normalizes =
             !is_import && (call.flag("normalize") || config.flag("normalize") == Some(true));
         let parsed = self.try_parse(call, is_strict, normalizes);
-        parsed.map_err(|why| self.refusal(&why))
+        Ok(parsed.unwrap_or_else(|why| self.unparsed(call, &why, is_import)))
+    }
+
+    fn unparsed(&self, call: &Call<'_>, why: &Invalid, is_import: bool) -> Parsed {
+        // The parsers of Protobuf differ in what they accept.
+        let is_importable = is_import
+            && self.format == Format::Protobuf
+            && self.text.contains(';')
+            && stored::imports(call.state, &self.references).is_ok();
+        Parsed {
+            schema: Err(self.refusal(why)),
+            text: self.text.clone(),
+            format: self.format,
+            references: self.references.clone(),
+            printed: None,
+            forms: Forms::default(),
+            flaw: (!is_importable).then(|| self.refusal(why)),
+        }
     }
 
     fn refusal(&self, why: &Invalid) -> Error {
@@ -125,7 +148,8 @@ impl Draft {
         let (mut schema, mut flaw) =
             match parse(&self.text, if is_strict { Age::New } else { Age::Stored }) {
                 Ok(schema) => (schema, None),
-                Err(why) if is_strict && self.format != Format::Protobuf => {
+                Err(why) if is_strict => {
+                    let why = Invalid(format!("{why}; {WAY_OUT}"));
                     (parse(&self.text, Age::Stored)?, Some(why))
                 }
                 Err(why) => return Err(why),
@@ -138,8 +162,13 @@ impl Draft {
         if is_strict && let Some(deleted) = references.iter().find(is_deleted) {
             flaw = Some(stored::missing(&deleted.subject, deleted.version));
         }
+        let mut original = None;
         if normalizes {
-            schema = parse(&schema.normalized(&call.budget)?, Age::Stored)?;
+            let text = match schema.as_protobuf() {
+                Some(it) => it.normalized(call.flag("normalize"), &call.budget)?,
+                None => schema.normalized(&call.budget)?,
+            };
+            original = Some(std::mem::replace(&mut schema, parse(&text, Age::Stored)?));
             // The order of Avro's references counts where one needs another without naming it.
             let mut sorted = references.clone();
             sorted.sort();
@@ -158,9 +187,12 @@ impl Draft {
                 references = sorted.clone();
             }
         }
+        let printed = stored::printed_of(&schema, &call.budget)?;
         Ok(Parsed {
-            printed: stored::printed_of(&schema, &call.budget)?,
-            schema,
+            forms: Forms::new(&schema, &printed, original.as_ref())?,
+            printed: Some(printed),
+            text: schema.canonical().to_owned(),
+            schema: Ok(schema),
             format: self.format,
             references,
             flaw: flaw.map(|why| self.refusal(&why)),
@@ -169,15 +201,22 @@ impl Draft {
 }
 
 impl Parsed {
+    pub(super) fn wanted(&self, annotations: Annotations, limit: Match) -> Wanted<'_> {
+        Wanted {
+            content: self.content(annotations),
+            forms: &self.forms,
+            limit,
+        }
+    }
+
     pub(super) fn content(&self, annotations: Annotations) -> Content {
-        let text = self.schema.canonical().to_owned();
         let content = Content::new(
             self.format.name(),
-            text,
+            self.text.clone(),
             self.references.clone(),
             annotations,
         );
-        content.printed.get_or_init(|| Some(self.printed));
+        content.printed.get_or_init(|| self.printed.clone());
         content
     }
 }

@@ -6,6 +6,7 @@
 //! - `readers`: who may read a version without a permission for its subject.
 //! - `reads`: subjects, versions and ids.
 //! - `draft`: the schema in a request; `stored`: parses and finds those in the state.
+//! - `matching`: the version that stands for the schema of a request.
 //! - `annotations`: checks the metadata and the rules in a request.
 //! - `register`: new versions; `compatibility`: their check.
 //! - `delete`: both kinds of deletion.
@@ -16,6 +17,7 @@ mod call;
 mod compatibility;
 mod delete;
 mod draft;
+mod matching;
 mod mode;
 mod readers;
 mod reads;

@@ -12,6 +12,8 @@ use crate::error::{Error, Result};
 use crate::subjects::content::Content;
 use crate::subjects::state::Version;
 use barnabas_schemas::json::Json;
+use barnabas_schemas::protobuf;
+use barnabas_schemas::schema::Format;
 use barnabas_security::acl::Operation;
 
 /// As in Confluent's registry, further schemas need an offset.
@@ -21,19 +23,29 @@ const LIST_BYTES_MAX: usize = 32 << 20;
 /// The text in the format that the request asks for.
 fn text_of(call: &Call<'_>, content: &Content) -> Result<String> {
     let Some(format) = call.parameter("format") else {
-        return Ok(content.text.clone());
+        return plain_text_of(call, content);
     };
     // A schema that cannot be parsed here is still served, as it is.
     let Ok(schema) = stored::parse(call.state, content, &call.budget) else {
         return match call.budget.is_spent() {
             true => Err(Error::too_many()),
-            false => Ok(content.text.clone()),
+            false => plain_text_of(call, content),
         };
     };
     let formatted = schema
         .formatted(format, &call.budget)
         .map_err(Error::invalid_schema)?;
-    Ok(formatted.unwrap_or_else(|| content.text.clone()))
+    formatted.map_or_else(|| plain_text_of(call, content), Ok)
+}
+
+fn plain_text_of(call: &Call<'_>, content: &Content) -> Result<String> {
+    if content.format() != Some(Format::Protobuf) {
+        return Ok(content.text.clone());
+    }
+    match protobuf::repaired(&content.text, &call.budget) {
+        None if call.budget.is_spent() => Err(Error::too_many()),
+        repaired => Ok(repaired.unwrap_or_else(|| content.text.clone())),
+    }
 }
 
 fn with_content(call: &Call<'_>, mut json: Json, content: &Content) -> Result<Json> {

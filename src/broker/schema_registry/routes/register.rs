@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::call::{Call, Done};
 use super::draft::{Draft, Parsed};
+use super::matching::{Match, Wanted};
 use super::mode::Mode;
 use super::settings::Config;
 use super::{compatibility, reads, stored};
@@ -31,10 +32,12 @@ pub(super) fn look_up(call: &Call<'_>, subject: &str) -> Result<Done> {
         draft.annotations.clone(),
         inherited(state, subject, &draft, &config),
     ];
-    let found = candidates
-        .into_iter()
-        .find_map(|it| stored::find_in(state, subject, &parsed.content(it), with_deleted));
-    let found = found.ok_or_else(Error::no_equal_schema)?;
+    let found = candidates.into_iter().find_map(|it| {
+        parsed
+            .wanted(it, Match::Usable)
+            .find_in(state, subject, with_deleted)
+    });
+    let found = found.ok_or_else(|| parsed.schema.err().unwrap_or_else(Error::no_equal_schema))?;
     Ok(Done::from(reads::describe(call, Some(subject), found)?).showing((subject, found)))
 }
 
@@ -71,7 +74,7 @@ pub(super) fn register(call: &Call<'_>, subject: &str) -> Result<Done> {
             state,
             subject,
             &draft,
-            &parsed.content(draft.annotations.clone()),
+            &parsed.wanted(draft.annotations.clone(), Match::Abridged),
         )
     {
         return Ok(Done::from(reads::describe(call, None, found)?).showing((subject, found)));
@@ -87,13 +90,18 @@ pub(super) fn register(call: &Call<'_>, subject: &str) -> Result<Done> {
         false => inherited(state, subject, &draft, &config),
     };
     let is_numbered = !is_import && (draft.version.is_some() || annotations.version().is_some());
-    let unnumbered = parsed.content(if is_numbered {
+    let unnumbered = if is_numbered {
         annotations.with_version(None)
     } else {
         annotations.clone()
-    });
-    if let Some(found) = existing(state, subject, &draft, &unnumbered)
-        .filter(|_| draft.annotations.version().is_none())
+    };
+    if let Some(found) = existing(
+        state,
+        subject,
+        &draft,
+        &parsed.wanted(unnumbered, Match::Abridged),
+    )
+    .filter(|_| draft.annotations.version().is_none())
     {
         return Ok(Done::from(reads::describe(call, None, found)?).showing((subject, found)));
     }
@@ -115,15 +123,15 @@ fn existing<'a>(
     state: &'a State,
     subject: &'a str,
     draft: &Draft,
-    content: &Content,
+    wanted: &Wanted<'_>,
 ) -> Option<&'a Version> {
     let found = match draft.version {
-        None => stored::find_in(state, subject, content, false),
+        None => wanted.find_in(state, subject, false),
         Some(-1) => state
             .latest(subject)
-            .filter(|it| stored::is_equivalent(state, it, content)),
+            .filter(|it| wanted.compare(state, it).is_some()),
         Some(number) => (state.version(subject, number))
-            .filter(|it| !it.is_deleted && stored::is_equivalent(state, it, content)),
+            .filter(|it| !it.is_deleted && wanted.compare(state, it).is_some()),
     };
     found.filter(|it| draft.id.is_none_or(|id| id == it.id))
 }
@@ -157,9 +165,10 @@ fn checked(
         // That is the permission with which the caller could set the level NONE.
         call.authorize(Operation::AlterConfigs, Some(subject))?;
     } else if !is_import {
+        let schema = parsed.schema.as_ref().map_err(Error::clone)?;
         let earlier = call.state.newest_first(subject, false).collect();
         let problems =
-            compatibility::problems(call.state, (&parsed.schema, &annotations), earlier, config)?;
+            compatibility::problems(call.state, (schema, &annotations), earlier, config)?;
         if !problems.is_empty() {
             return Err(Error::incompatible(subject, problems.join(", ")));
         }

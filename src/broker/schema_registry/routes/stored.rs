@@ -3,9 +3,10 @@
 use std::collections::HashSet;
 
 use crate::subjects::content::{Content, Printed, Reference, hash};
-use crate::subjects::state::{State, Version};
+use crate::subjects::state::State;
 use barnabas_schemas::limits::{Budget, Invalid, shortened};
-use barnabas_schemas::schema::{Age, Format, Import, Schema};
+use barnabas_schemas::protobuf::{KeptOptions, Protobuf};
+use barnabas_schemas::schema::{Age, Import, Schema};
 
 const IMPORTS_MAX: usize = 1000;
 
@@ -76,28 +77,40 @@ pub(super) fn parse(state: &State, content: &Content, budget: &Budget) -> Result
 }
 
 pub(super) fn printed_of(schema: &Schema, budget: &Budget) -> Result<Printed, Invalid> {
+    let (essence, protobuf) = (hash(&schema.essence(budget)?), schema.as_protobuf());
+    let of_serializer = protobuf
+        .map(|it| it.meaning(KeptOptions::OfSerializer))
+        .transpose()?;
     Ok(Printed {
         canonical: hash(schema.canonical()),
-        essence: hash(&schema.essence(budget)?),
+        essence,
+        of_serializer: of_serializer.map_or(essence, |it| hash(&it)),
+        positions: protobuf
+            .map(Protobuf::written_positions)
+            .unwrap_or_default(),
     })
 }
 
-fn printed(state: &State, content: &Content) -> Option<Printed> {
+pub(super) fn printed<'a>(state: &State, content: &'a Content) -> Option<&'a Printed> {
     // A reference may still be imported, so its absence is not remembered.
     if content.printed.get().is_none() {
         imports(state, &content.references).ok()?;
     }
-    *content.printed.get_or_init(|| {
-        let budget = Budget::new();
-        printed_of(&parse(state, content, &budget).ok()?, &budget).ok()
-    })
+    content
+        .printed
+        .get_or_init(|| {
+            let budget = Budget::new();
+            printed_of(&parse(state, content, &budget).ok()?, &budget).ok()
+        })
+        .as_ref()
 }
 
 /// Whether a stored schema is `new`, even if another registry has printed it in another way.
 pub(super) fn is_identical(state: &State, stored: &Content, new: &Content) -> bool {
     stored.is_same(new)
         || (stored.has_context_of(new)
-            && printed(state, stored).is_some_and(|it| it.canonical == hash(&new.text)))
+            && (stored.text.trim() == new.text
+                || printed(state, stored).is_some_and(|it| it.canonical == hash(&new.text))))
 }
 
 /// The ids that `new` has in any subject.
@@ -106,44 +119,4 @@ pub(super) fn ids_of<'a>(state: &'a State, new: &'a Content) -> impl Iterator<It
         .ids_with_guid(new.guid)
         .chain(state.ids_with_fingerprint(new.fingerprint));
     candidates.filter(move |id| is_identical(state, &state.ids[id].content, new))
-}
-
-/// Whether a subject with this version needs no further one for `new`.
-pub(super) fn is_equivalent(state: &State, version: &Version, new: &Content) -> bool {
-    let stored = &*version.content;
-    let has_same_annotations = || match (new.annotations.version(), stored.annotations.version()) {
-        (Some(_), Some(_)) | (None, None) => new.annotations == stored.annotations,
-        (wanted, _) => {
-            wanted.is_none_or(|it| it == version.number)
-                && new.annotations.with_version(None) == stored.annotations.with_version(None)
-        }
-    };
-    // Without references, equal JSON has equal words. That spares the parsing of most versions.
-    let has_other_words = stored.references.is_empty()
-        && stored.format() != Some(Format::Protobuf)
-        && stored.fingerprint != new.fingerprint;
-    stored.type_name == new.type_name
-        && (stored.references == new.references || new.references.is_empty())
-        && !has_other_words
-        && has_same_annotations()
-        && (printed(state, stored).zip(printed(state, new)))
-            .is_some_and(|it| it.0.essence == it.1.essence)
-}
-
-pub(super) fn find_in<'a>(
-    state: &'a State,
-    subject: &'a str,
-    new: &Content,
-    with_deleted: bool,
-) -> Option<&'a Version> {
-    let same = state
-        .ids_with_guid(new.guid)
-        .flat_map(|id| state.uses_in(id, subject));
-    let same = same.filter(|it| (with_deleted || !it.is_deleted) && it.content.is_same(new));
-    let equivalent = || {
-        state
-            .newest_first(subject, with_deleted)
-            .find(|it| is_equivalent(state, it, new))
-    };
-    same.max_by_key(|it| it.number).or_else(equivalent)
 }

@@ -6,6 +6,7 @@ use md5::{Digest, Md5};
 
 use crate::subjects::annotations::Annotations;
 use barnabas_schemas::json::Json;
+use barnabas_schemas::protobuf::Positions;
 use barnabas_schemas::schema::{Format, fingerprint};
 
 pub(crate) type Hash = [u8; 16];
@@ -33,10 +34,13 @@ pub(crate) struct Content {
     pub printed: OnceLock<Option<Printed>>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(crate) struct Printed {
     pub canonical: Hash,
     pub essence: Hash,
+    /// The essence of the text that Java's serializer makes of a Protobuf schema.
+    pub of_serializer: Hash,
+    pub positions: Positions,
 }
 
 pub(crate) fn hash(text: &str) -> Hash {

@@ -9,8 +9,10 @@ use prost_types::uninterpreted_option::NamePart;
 use prost_types::{FileDescriptorProto, UninterpretedOption};
 
 use super::guard;
-use super::print::for_each_options;
-use crate::limits::{Budget, Invalid, shortened};
+use super::link::add;
+use super::print::option_name;
+use super::walk::for_each_options;
+use crate::limits::{Budget, Invalid, invalid, shortened};
 
 const BASE64: GeneralPurpose = GeneralPurpose::new(
     &base64::alphabet::STANDARD,
@@ -29,7 +31,7 @@ pub(super) fn decode(
     let Ok(file) = FileDescriptorProto::decode(&bytes[..]) else {
         return Ok(None);
     };
-    if !matches!(file.syntax(), "" | "proto2" | "proto3") {
+    if !matches!(file.syntax(), "" | "proto2" | "proto3" | "editions") {
         return Err(Invalid(format!(
             "the syntax {} is not supported",
             shortened(file.syntax())
@@ -57,9 +59,10 @@ pub(super) fn as_written(
         // A mistake is found again in the text, where it has a position.
         file.source_code_info = None;
         // The pool would interpret these without a limit on their depth.
-        for_each_options(&mut file, &Vec::clear);
+        for_each_options(&mut file, &mut |_, options| options.clear());
+        file.syntax.take_if(|it| it == "editions");
         let mut with_file = pool.clone();
-        if with_file.add_file_descriptor_proto(file).is_ok() {
+        if add(&mut with_file, file).is_ok() {
             pool = with_file;
         }
     }
@@ -70,7 +73,18 @@ pub(super) fn as_written(
     let mut file = DynamicMessage::decode(descriptor, bytes).map_err(undecodable)?;
     file.clear_field_by_name("source_code_info");
     uninterpret_within(&mut file);
-    file.transcode_to().map_err(undecodable)
+    let mut file = file.transcode_to().map_err(undecodable)?;
+    // An edition is printed as proto2, which reads all of its encodings but this one.
+    let mut is_delimited = false;
+    for_each_options(&mut file, &mut |_, options| {
+        is_delimited |= options
+            .iter()
+            .any(|it| option_name(it) == "features" && it.aggregate_value().contains("DELIMITED"));
+    });
+    if is_delimited {
+        return invalid("the message encoding DELIMITED is not supported");
+    }
+    Ok(file)
 }
 
 fn uninterpret_within(message: &mut DynamicMessage) {

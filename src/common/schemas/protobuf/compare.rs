@@ -136,6 +136,19 @@ fn removed_fields(
     }
     let kept: BTreeSet<_> = reader.oneofs().map(|it| it.name().to_owned()).collect();
     for oneof in writer.oneofs().filter(|it| !it.is_synthetic()) {
+        let has_left = |it: &FieldDescriptor| {
+            reader
+                .get_field(it.number())
+                .is_some_and(|it| oneof_of(&it).is_none())
+        };
+        for field in oneof
+            .fields()
+            .filter(|it| kept.contains(oneof.name()) && has_left(it))
+        {
+            let why =
+                "READER has the field 'DETAIL' outside of the oneof in which WRITER has it at PATH";
+            fail(&field, Some("ONEOF_FIELD_REMOVED"), why)?;
+        }
         // A oneof may go as a whole.
         if kept.contains(oneof.name()) || !oneof.fields().all(|it| is_removed(&it)) {
             for field in oneof.fields().filter(is_removed) {

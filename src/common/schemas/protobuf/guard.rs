@@ -44,6 +44,15 @@ pub(super) fn check_text(text: &str, budget: &Budget) -> Result<String, Invalid>
     Ok(out)
 }
 
+/// Splits a text without comments into words, strings and single characters.
+pub(super) fn tokens(mut text: &str) -> impl Iterator<Item = &str> {
+    std::iter::from_fn(move || {
+        let token;
+        (token, text) = text.split_at((!text.is_empty()).then(|| token_length(text))?);
+        Some(token)
+    })
+}
+
 fn token_length(text: &str) -> usize {
     let is_word = |it: &u8| it.is_ascii_alphanumeric() || *it == b'_';
     let bytes = text.as_bytes();

@@ -6,12 +6,15 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use prost::Message;
 use prost_reflect::{DescriptorPool, FileDescriptor};
-use prost_types::{DescriptorProto, FileDescriptorProto};
+use prost_types::FileDescriptorProto;
 
-use super::print::{Style, for_each_options, print};
-use super::{binary, guard, normalize};
-use crate::context::Import;
+use super::literal::Literal;
+use super::print::{Style, option_name, print};
+use super::walk::{for_each_message, for_each_options};
+use super::{binary, guard, names, normalize};
+use crate::context::{Age, Import};
 use crate::json::position;
 use crate::limits::{Budget, Invalid, invalid, shortened};
 
@@ -20,17 +23,20 @@ const ROOT: &str = "default";
 const BUILT_IN: &str = include_str!("built_in.txt");
 const IMPORT_DEPTH_MAX: usize = 100;
 
-pub(crate) struct Protobuf {
+pub struct Protobuf {
     /// As it was written: names are relative, and options are not interpreted.
-    written: FileDescriptorProto,
+    pub(super) written: FileDescriptorProto,
     /// Without the options that have no effect on records.
     pub(super) linked: FileDescriptor,
     imports: DescriptorPool,
+    /// Whether it has arrived in Base64.
+    pub(super) is_descriptor: bool,
 }
 
 pub(crate) fn parse(
     text: &str,
     imports: &[Import<'_>],
+    age: Age,
     budget: &Budget,
 ) -> Result<Protobuf, Invalid> {
     without_panic(|| {
@@ -40,14 +46,51 @@ pub(crate) fn parse(
             importing: Vec::new(),
             budget,
         };
-        let written = linker.read(ROOT, text)?;
+        let (mut written, is_descriptor) = linker.read(ROOT, text)?;
+        if age == Age::New {
+            check_options(&mut written)?;
+        }
         let mut pool = linker.pool.clone();
         Ok(Protobuf {
             linked: add(&mut pool, without_options(&written))?,
             written,
             imports: linker.pool,
+            is_descriptor,
         })
     })
+}
+
+/// Java's client could not read a schema with such an option.
+fn check_options(file: &mut FileDescriptorProto) -> Result<(), Invalid> {
+    let mut result = Ok(());
+    for_each_options(file, &mut |_, options| {
+        if let Some(it) = options.iter().find(|it| Literal::of(it).is_none()) {
+            result = invalid(format!(
+                "the value of the option {} is malformed",
+                shortened(&option_name(it))
+            ));
+        }
+    });
+    result
+}
+
+/// Prints a stored text anew if its options have spaces within numbers or names, as in `{ min : - 1 }`.
+/// Release 0.5 stored those, and Java's client cannot parse them.
+pub fn repaired(text: &str, budget: &Budget) -> Option<String> {
+    let mut values = text
+        .lines()
+        .filter_map(|it| it.split_once("= {"))
+        .map(|it| it.1);
+    let is_spaced = |value: &str| {
+        let tokens = Vec::from_iter(guard::tokens(value));
+        tokens.windows(3).any(|it| {
+            matches!(it, ["-" | "." | "<", " ", _]) || (it[0] != ":" && it[1..] == [" ", "["])
+        })
+    };
+    let file = values
+        .any(is_spaced)
+        .then(|| without_panic(|| parse_text(text, budget)))?;
+    Some(print(&file.ok()?, Style::Canonical))
 }
 
 /// prost-reflect relies on the definitions of google.protobuf, which a schema can replace.
@@ -71,20 +114,13 @@ impl Protobuf {
         fields.map(|it| it.name()).collect()
     }
 
-    pub(crate) fn normalized(&self) -> String {
-        let file = normalize::normalized(&self.written, self.linked.file_descriptor_proto());
-        print(&file, Style::Normalized)
-    }
-
     pub(crate) fn without_extensions(&self) -> String {
-        fn strip(message: &mut DescriptorProto) {
-            (message.extension, message.extension_range) = Default::default();
-            message.nested_type.iter_mut().for_each(strip);
-        }
         let mut file = self.written.clone();
         file.extension.clear();
-        file.message_type.iter_mut().for_each(strip);
-        for_each_options(&mut file, &|options| {
+        for_each_message(&mut file.message_type, &mut |it| {
+            (it.extension, it.extension_range) = Default::default()
+        });
+        for_each_options(&mut file, &mut |_, options| {
             options.retain(|it| !it.name.iter().any(|it| it.is_extension))
         });
         print(&file, Style::Canonical)
@@ -92,8 +128,16 @@ impl Protobuf {
 
     /// The descriptor in base64. It has no options if one of them is unknown or has a wrong value.
     pub(crate) fn serialized(&self) -> String {
-        let complete = without_panic(|| add(&mut self.imports.clone(), self.written.clone()));
-        BASE64_STANDARD.encode(complete.as_ref().unwrap_or(&self.linked).encode_to_vec())
+        // Without its syntax, the file is linked with the names that its fields have.
+        let mut file = self.written.clone();
+        let syntax = FileDescriptorProto {
+            syntax: file.syntax.take(),
+            ..FileDescriptorProto::default()
+        };
+        let link = |file| without_panic(|| add(&mut self.imports.clone(), file));
+        let linked = link(file.clone()).or_else(|_| link(without_options(&file)));
+        let bytes = linked.as_ref().unwrap_or(&self.linked).encode_to_vec();
+        BASE64_STANDARD.encode([bytes, syntax.encode_to_vec()].concat())
     }
 }
 
@@ -106,9 +150,11 @@ struct Linker<'a> {
 }
 
 impl Linker<'_> {
-    /// Returns a file whose imports are in the pool.
-    fn read(&mut self, name: &str, text: &str) -> Result<FileDescriptorProto, Invalid> {
-        let mut file = match binary::decode(text, self.budget)? {
+    /// Returns a file whose imports are in the pool, and whether the text is a descriptor.
+    fn read(&mut self, name: &str, text: &str) -> Result<(FileDescriptorProto, bool), Invalid> {
+        let decoded = binary::decode(text, self.budget)?;
+        let is_descriptor = decoded.is_some();
+        let mut file = match decoded {
             Some((bytes, file)) => {
                 self.import_all(&file)?;
                 let file = binary::as_written(&bytes, file, &self.pool)?;
@@ -118,7 +164,7 @@ impl Linker<'_> {
         };
         file.name = Some(name.to_owned());
         self.import_all(&file)?;
-        Ok(file)
+        Ok((file, is_descriptor))
     }
 
     fn import_all(&mut self, file: &FileDescriptorProto) -> Result<(), Invalid> {
@@ -143,7 +189,7 @@ impl Linker<'_> {
             self.import_all(file.file_descriptor_proto())?;
             file.file_descriptor_proto().clone()
         } else if let Some(text) = self.texts.get(name).copied().or_else(|| built_in(name)) {
-            without_options(&self.read(name, text)?)
+            without_options(&self.read(name, text)?.0)
         } else {
             return invalid(format!("the import {quoted} is not among the references"));
         };
@@ -153,6 +199,11 @@ impl Linker<'_> {
     }
 }
 
+/// Whether an import of this file needs no reference.
+pub fn is_built_in(name: &str) -> bool {
+    DescriptorPool::global().get_file_by_name(name).is_some() || built_in(name).is_some()
+}
+
 fn built_in(name: &str) -> Option<&'static str> {
     let mut files = BUILT_IN.split("\n// file ").skip(1);
     files.find_map(|it| it.strip_prefix(name)?.strip_prefix('\n'))
@@ -160,13 +211,15 @@ fn built_in(name: &str) -> Option<&'static str> {
 
 fn parse_text(text: &str, budget: &Budget) -> Result<FileDescriptorProto, Invalid> {
     let text = guard::check_text(text, budget)?;
-    let mut file = protox_parse::parse(ROOT, &text).map_err(|why| {
+    let parsed = protox_parse::parse(ROOT, &text)
+        .or_else(|why| names::parse_with_hyphens(ROOT, &text).ok_or(why));
+    let mut file = parsed.map_err(|why| {
         let at = position(&text, why.span().map_or(text.len(), |it| it.start));
         Invalid(format!("{} at {at}", shortened(&why.to_string())))
     })?;
     file.source_code_info = None;
     guard::check_descriptor(&file, budget)?;
-    file.message_type.iter_mut().for_each(normalize::imply);
+    normalize::imply(&mut file);
     Ok(file)
 }
 
@@ -179,13 +232,20 @@ fn without_options(file: &FileDescriptorProto) -> FileDescriptorProto {
         "message_set_wire_format",
     ];
     let mut file = file.clone();
-    for_each_options(&mut file, &|options| {
+    for_each_options(&mut file, &mut |_, options| {
         options.retain(|it| matches!(&it.name[..], [name] if !name.is_extension && EFFECTIVE.contains(&name.name_part.as_str())));
     });
     file
 }
 
-fn add(pool: &mut DescriptorPool, file: FileDescriptorProto) -> Result<FileDescriptor, Invalid> {
+pub(super) fn add(
+    pool: &mut DescriptorPool,
+    mut file: FileDescriptorProto,
+) -> Result<FileDescriptor, Invalid> {
+    for_each_message(&mut file.message_type, &mut names::separate_json_names);
+    if file.syntax() == "proto3" {
+        for_each_message(&mut file.message_type, &mut names::separate_field_names);
+    }
     let name = file.name().to_owned();
     let added = pool.add_file_descriptor_proto(file);
     added.map_err(|why| Invalid(shortened(&why.to_string())))?;

@@ -3,6 +3,10 @@
 //! - `guard`: refuses files on which those crates would use too much stack, time or memory.
 //! - `link`: a file with its imports, and `binary`: one that arrives as a descriptor in base64.
 //! - `print`, `normalize`: the canonical and the normalized text.
+//! - `literal`, `options`: the values of options, and their one spelling.
+//! - `names`: names that those crates would refuse.
+//! - `meaning`: what all forms of a file have in common.
+//! - `walk`: visits the parts of a file.
 //! - `compare`: whether a reader can read what a writer wrote.
 //! - `decode`: a record as JSON.
 
@@ -11,12 +15,19 @@ mod compare;
 mod decode;
 mod guard;
 mod link;
+mod literal;
+mod meaning;
+mod names;
 mod normalize;
+mod options;
 mod print;
+mod walk;
 
 #[cfg(test)]
 mod protobuf_test;
 
 pub(crate) use compare::compare;
 pub(crate) use decode::decode;
-pub(crate) use link::{Protobuf, parse};
+pub(crate) use link::parse;
+pub use link::{Protobuf, is_built_in, repaired};
+pub use meaning::{KeptOptions, Positions};

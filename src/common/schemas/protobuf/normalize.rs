@@ -8,16 +8,39 @@ use prost_types::{
     DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto, MessageOptions,
 };
 
-use super::print::{for_each_options, option_name};
+use super::print::{is_map_entry, option_name};
+use super::walk::{for_each_message, for_each_type_name};
 
 /// Drops what a compiler has spelled out: default names for JSON, and the messages of map entries.
 ///
 /// An entry before another message stays, since Confluent's clients count a `map` after all messages.
-pub(super) fn imply(message: &mut DescriptorProto) {
-    for field in message.field.iter_mut().chain(&mut message.extension) {
+pub(super) fn imply(file: &mut FileDescriptorProto) {
+    let imply_name = |field: &mut FieldDescriptorProto| {
         let default = camel_case(field.name(), false);
         field.json_name.take_if(|it| *it == default);
-    }
+    };
+    file.extension.iter_mut().for_each(imply_name);
+    for_each_message(&mut file.message_type, &mut |message| {
+        message
+            .field
+            .iter_mut()
+            .chain(&mut message.extension)
+            .for_each(imply_name);
+        fold_last_entries(message);
+    });
+}
+
+/// Writes each map as `map`, which changes the positions of the messages after a spelled-out entry.
+pub(super) fn fold_all_entries(file: &mut FileDescriptorProto) {
+    for_each_message(&mut file.message_type, &mut |message| {
+        message
+            .nested_type
+            .sort_by_key(|it| is_entry(it) && !is_map_entry(it));
+        fold_last_entries(message);
+    });
+}
+
+fn fold_last_entries(message: &mut DescriptorProto) {
     let repeated = message
         .field
         .iter()
@@ -39,10 +62,10 @@ pub(super) fn imply(message: &mut DescriptorProto) {
             ..MessageOptions::default()
         });
     }
-    message.nested_type.iter_mut().for_each(imply);
 }
 
-fn is_entry(message: &DescriptorProto) -> bool {
+/// Whether a message is the entry of a map, be it implied or spelled out.
+pub(super) fn is_entry(message: &DescriptorProto) -> bool {
     let fields = message.field.iter().map(|it| (it.name(), it.number()));
     let is_marked = message.options.as_ref().is_some_and(|it| {
         it.map_entry()
@@ -55,7 +78,7 @@ fn is_entry(message: &DescriptorProto) -> bool {
         && message.enum_type.is_empty()
 }
 
-fn camel_case(name: &str, mut is_capital: bool) -> String {
+pub(super) fn camel_case(name: &str, mut is_capital: bool) -> String {
     let mut out = String::new();
     for letter in name.chars() {
         if letter != '_' {
@@ -70,56 +93,50 @@ fn camel_case(name: &str, mut is_capital: bool) -> String {
     out
 }
 
-/// Sorts what has no order, and takes full names of types from `linked`, which has the same parts.
-pub(super) fn normalized(
+/// Takes the full names of types from `linked`, which has the same parts, and sorts what printers order
+/// in different ways.
+pub(super) fn resolved(
     written: &FileDescriptorProto,
     linked: &FileDescriptorProto,
 ) -> FileDescriptorProto {
-    let mut file = written.clone();
-    for_each_options(&mut file, &|options| {
-        options.sort_by_cached_key(option_name)
+    let (mut file, mut names) = (written.clone(), Vec::new());
+    for_each_type_name(&mut linked.clone(), &mut |it| {
+        names.push(std::mem::take(it))
     });
-    types(
-        &mut file.message_type,
-        &linked.message_type,
-        &mut file.enum_type,
-    );
-    full_names(&mut file.extension, &linked.extension);
-    let methods = file.service.iter_mut().flat_map(|it| &mut it.method);
-    for (method, linked) in methods.zip(linked.service.iter().flat_map(|it| &it.method)) {
-        method.input_type.clone_from(&linked.input_type);
-        method.output_type.clone_from(&linked.output_type);
-    }
-    file
-}
-
-fn types(
-    messages: &mut [DescriptorProto],
-    linked: &[DescriptorProto],
-    enums: &mut [EnumDescriptorProto],
-) {
-    for it in enums {
-        it.value
-            .sort_by(|one, other| (one.number, &one.name).cmp(&(other.number, &other.name)));
+    let mut names = names.into_iter();
+    for_each_type_name(&mut file, &mut |it| *it = names.next().unwrap_or_default());
+    for_each_enum(&mut file, |it| {
         it.reserved_range.sort_by_key(|it| it.start);
         it.reserved_name.sort();
-    }
-    for (it, linked) in messages.iter_mut().zip(linked) {
-        full_names(&mut it.field, &linked.field);
-        full_names(&mut it.extension, &linked.extension);
-        // The printer puts each oneof where its first field is.
-        it.field
-            .sort_by_key(|it| (it.oneof_index.is_some() && !it.proto3_optional(), it.number));
+    });
+    for_each_message(&mut file.message_type, &mut |it| {
+        it.field.sort_by_key(is_in_oneof);
         it.reserved_range.sort_by_key(|it| it.start);
         it.extension_range.sort_by_key(|it| it.start);
         it.reserved_name.sort();
-        types(&mut it.nested_type, &linked.nested_type, &mut it.enum_type);
-    }
+    });
+    file
 }
 
-fn full_names(fields: &mut [FieldDescriptorProto], linked: &[FieldDescriptorProto]) {
-    for (field, linked) in fields.iter_mut().zip(linked) {
-        field.type_name.clone_from(&linked.type_name);
-        field.extendee.clone_from(&linked.extendee);
-    }
+/// Sorts fields and the values of enums by their numbers.
+pub(super) fn sort_members(file: &mut FileDescriptorProto) {
+    for_each_enum(file, |it| {
+        it.value
+            .sort_by(|one, other| (one.number, &one.name).cmp(&(other.number, &other.name)))
+    });
+    // The printer puts each oneof where its first field is.
+    for_each_message(&mut file.message_type, &mut |it| {
+        it.field.sort_by_key(|it| (is_in_oneof(it), it.number))
+    });
+}
+
+fn is_in_oneof(field: &FieldDescriptorProto) -> bool {
+    field.oneof_index.is_some() && !field.proto3_optional()
+}
+
+fn for_each_enum(file: &mut FileDescriptorProto, change: fn(&mut EnumDescriptorProto)) {
+    file.enum_type.iter_mut().for_each(change);
+    for_each_message(&mut file.message_type, &mut |it| {
+        it.enum_type.iter_mut().for_each(change)
+    });
 }

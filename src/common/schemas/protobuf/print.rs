@@ -10,6 +10,8 @@ use prost_types::{
     ServiceDescriptorProto, UninterpretedOption,
 };
 
+use super::literal::{Literal, enclosed, quoted};
+
 const FIELD_NUMBER_MAX: i32 = (1 << 29) - 1;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -108,7 +110,7 @@ fn short_type(field: &FieldDescriptorProto) -> &str {
     field.type_name().rsplit('.').next().unwrap_or_default()
 }
 
-fn is_map_entry(message: &DescriptorProto) -> bool {
+pub(super) fn is_map_entry(message: &DescriptorProto) -> bool {
     message.options.as_ref().is_some_and(|it| it.map_entry())
 }
 
@@ -365,21 +367,6 @@ fn default_of(field: &FieldDescriptorProto) -> Option<String> {
     })
 }
 
-fn quoted(bytes: &[u8]) -> String {
-    let mut out = String::from('"');
-    for chunk in bytes.utf8_chunks() {
-        for letter in chunk.valid().chars() {
-            let _ = match letter {
-                '"' | '\\' | '\n' | '\r' | '\t' => write!(out, "{}", letter.escape_default()),
-                _ if letter.is_ascii_control() => write!(out, "\\{:03o}", u32::from(letter)),
-                _ => out.write_char(letter),
-            };
-        }
-        out.extend(chunk.invalid().iter().map(|it| format!("\\{it:03o}")));
-    }
-    out + "\""
-}
-
 pub(super) fn option_name(option: &UninterpretedOption) -> String {
     let parts = option.name.iter().map(|it| match it.is_extension {
         true => format!("({})", it.name_part),
@@ -389,12 +376,10 @@ pub(super) fn option_name(option: &UninterpretedOption) -> String {
 }
 
 fn option(it: &UninterpretedOption) -> String {
-    let value = (it.identifier_value.clone())
-        .or_else(|| it.positive_int_value.map(|it| it.to_string()))
-        .or_else(|| it.negative_int_value.map(|it| it.to_string()))
-        .or_else(|| it.double_value.map(|it| format!("{it:?}")))
-        .or_else(|| it.string_value.as_deref().map(quoted))
-        .unwrap_or_else(|| format!("{{ {} }}", it.aggregate_value()));
+    let value = Literal::of(it).map_or_else(
+        || format!("{{ {} }}", it.aggregate_value()),
+        |it| it.print(),
+    );
     format!("{} = {value}", option_name(it))
 }
 
@@ -410,51 +395,6 @@ fn bracketed(mut printed: Vec<String>, options: &[UninterpretedOption]) -> Strin
     match &printed[..] {
         [] => String::new(),
         [only] => format!(" [{only}]"),
-        _ => format!(" [\n  {}\n]", printed.join(",\n  ")),
+        _ => format!(" {}", enclosed(['[', ']'], &printed)),
     }
-}
-
-type ChangeOptions<'a> = &'a dyn Fn(&mut Vec<UninterpretedOption>);
-
-macro_rules! change_options {
-    ($change:expr, $($parts:expr),+) => {
-        $(for part in $parts {
-            part.options.iter_mut().for_each(|it| $change(&mut it.uninterpreted_option));
-        })+
-    };
-}
-
-/// Changes the options of each part of a file.
-pub(super) fn for_each_options(file: &mut FileDescriptorProto, change: ChangeOptions<'_>) {
-    fn in_types(
-        messages: &mut [DescriptorProto],
-        enums: &mut [EnumDescriptorProto],
-        change: ChangeOptions<'_>,
-    ) {
-        change_options!(
-            change,
-            enums.iter_mut().flat_map(|it| &mut it.value),
-            &mut *enums,
-            &mut *messages
-        );
-        for it in messages {
-            change_options!(
-                change,
-                &mut it.field,
-                &mut it.extension,
-                &mut it.oneof_decl,
-                &mut it.extension_range
-            );
-            in_types(&mut it.nested_type, &mut it.enum_type, change);
-        }
-    }
-    let methods = file.service.iter_mut().flat_map(|it| &mut it.method);
-    change_options!(
-        change,
-        methods,
-        &mut file.service,
-        &mut file.extension,
-        [&mut *file]
-    );
-    in_types(&mut file.message_type, &mut file.enum_type, change);
 }

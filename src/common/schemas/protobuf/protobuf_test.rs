@@ -15,7 +15,9 @@ option java_package = "com.example";
 message Order {
   reserved 9, 20 to max;
 
-  int64 id = 2 [(confluent.field_meta) = { doc : "a \"number\"" }];
+  int64 id = 2 [(confluent.field_meta) = {
+    doc: "a \"number\""
+  }];
   map<string, Line> line_items = 1;
   optional google.protobuf.Timestamp at = 5;
 
@@ -103,7 +105,7 @@ fn each_built_in_file_can_be_imported() {
         .lines()
         .filter_map(|it| it.strip_prefix("// file "));
     let imports: Vec<_> = names.map(|it| format!("import '{it}';")).collect();
-    assert_eq!(imports.len(), 19);
+    assert_eq!(imports.len(), 20);
     schema(&(imports.concat() + "import 'google/protobuf/api.proto';"));
 }
 
@@ -144,6 +146,7 @@ const CHANGES: &[[&str; 3]] = &[
     ["optional int32 a = 1;", "repeated int32 a = 1;", "FIELD_NUMERIC_LABEL_CHANGED"],
     ["B a = 1; message B {}", "C a = 1; message C {}", "FIELD_NAMED_TYPE_CHANGED MESSAGE_REMOVED"],
     ["oneof o { int32 a = 1; int32 b = 2; }", "oneof o { int32 a = 1; }", "ONEOF_FIELD_REMOVED"],
+    ["oneof o { int32 a = 1; int32 b = 2; }", "oneof o { int32 a = 1; } int32 b = 2;", "ONEOF_FIELD_REMOVED"],
     ["int32 a = 1; int32 b = 2;", "oneof o { int32 a = 1; int32 b = 2; }", "MULTIPLE_FIELDS_MOVED_TO_ONEOF"],
     ["int32 a = 1; oneof o { int32 b = 2; }", "oneof o { int32 a = 1; int32 b = 2; }", "FIELD_MOVED_TO_EXISTING_ONEOF"],
 ];

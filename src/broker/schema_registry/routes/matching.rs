@@ -1,0 +1,173 @@
+//! Finds the version of a subject that stands for the schema of a request.
+
+use std::collections::BTreeMap;
+
+use super::stored;
+use crate::subjects::content::{Content, Hash, Printed, Reference, hash};
+use crate::subjects::state::{State, Version};
+use barnabas_schemas::limits::Invalid;
+use barnabas_schemas::protobuf::{KeptOptions, Positions, is_built_in};
+use barnabas_schemas::schema::{Format, Schema};
+
+/// How close a version is to a request, the closest first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Match {
+    Equal,
+    /// It is what Confluent's registry stores of this descriptor. A registration needs no new version.
+    Abridged,
+    /// A serializer can use its id. It has options that the serializer drops, or Java's readers get an
+    /// error for a record whose type is a nested message after a map.
+    Usable,
+}
+
+/// What the schema of a request is compared by.
+#[derive(Default)]
+pub(super) struct Forms {
+    essences: Vec<Hash>,
+    abridged: Vec<Hash>,
+    may_be_generated: bool,
+    /// The ways in which the sender may count its messages.
+    positions: [Positions; 2],
+}
+
+impl Forms {
+    /// `original` is the schema before its normalization.
+    pub(super) fn new(
+        schema: &Schema,
+        printed: &Printed,
+        original: Option<&Schema>,
+    ) -> Result<Self, Invalid> {
+        let mut forms = Self {
+            essences: vec![printed.essence],
+            ..Self::default()
+        };
+        let Some(schema) = schema.as_protobuf() else {
+            return Ok(forms);
+        };
+        let original = original.and_then(Schema::as_protobuf);
+        if let Some(original) = original {
+            forms
+                .essences
+                .push(hash(&original.meaning(KeptOptions::All)?));
+        }
+        let sent = original.unwrap_or(schema);
+        if sent.is_descriptor() {
+            for it in original.into_iter().chain([schema]) {
+                forms
+                    .abridged
+                    .push(hash(&it.meaning(KeptOptions::OfRegistry)?));
+            }
+        }
+        forms.may_be_generated = sent.may_be_generated();
+        forms.positions = [schema.written_positions(), schema.compiled_positions()];
+        Ok(forms)
+    }
+
+    fn compare(&self, stored: &Printed) -> Option<Match> {
+        let by_meaning = if self.essences.contains(&stored.essence) {
+            Match::Equal
+        } else if self.abridged.contains(&stored.essence) {
+            Match::Abridged
+        } else if self.may_be_generated && self.essences.contains(&stored.of_serializer) {
+            Match::Usable
+        } else {
+            return None;
+        };
+        if self
+            .positions
+            .iter()
+            .any(|it| it.agree_with(&stored.positions))
+        {
+            return Some(by_meaning);
+        }
+        (!self.positions[0].mislead(&stored.positions)).then_some(Match::Usable)
+    }
+}
+
+/// The schema of a request with the annotations that it would get.
+pub(super) struct Wanted<'a> {
+    pub(super) content: Content,
+    pub(super) forms: &'a Forms,
+    /// The most distant match that counts.
+    pub(super) limit: Match,
+}
+
+impl Wanted<'_> {
+    /// The newest of the closest versions.
+    pub(super) fn find_in<'a>(
+        &self,
+        state: &'a State,
+        subject: &'a str,
+        with_deleted: bool,
+    ) -> Option<&'a Version> {
+        let same = state
+            .ids_with_guid(self.content.guid)
+            .flat_map(|id| state.uses_in(id, subject));
+        let same =
+            same.filter(|it| (with_deleted || !it.is_deleted) && it.content.is_same(&self.content));
+        let newest = |wanted| {
+            state
+                .newest_first(subject, with_deleted)
+                .find(|it| self.compare(state, it) == Some(wanted))
+        };
+        same.max_by_key(|it| it.number).or_else(|| {
+            [Match::Equal, Match::Abridged, Match::Usable]
+                .into_iter()
+                .find_map(newest)
+        })
+    }
+
+    pub(super) fn compare(&self, state: &State, version: &Version) -> Option<Match> {
+        let (stored, new) = (&*version.content, &self.content);
+        // Without references, equal JSON has equal words. That spares the parsing of most versions.
+        let has_other_words = stored.references.is_empty()
+            && stored.format() != Some(Format::Protobuf)
+            && stored.fingerprint != new.fingerprint;
+        if stored.type_name != new.type_name
+            || has_other_words
+            || !has_references_of(stored, new)
+            || !has_annotations_of(version, new)
+        {
+            return None;
+        }
+        // This needs no parser, which may refuse what another registry has stored.
+        if stored.text.trim() == new.text.trim() && stored.references == new.references {
+            return Some(Match::Equal);
+        }
+        if self.forms.essences.is_empty() {
+            return None;
+        }
+        self.forms
+            .compare(stored::printed(state, stored)?)
+            .filter(|it| *it <= self.limit)
+    }
+}
+
+/// Serializers for Protobuf differ in the order of references, and in naming the built-in files.
+fn has_references_of(stored: &Content, new: &Content) -> bool {
+    let are_in = |these: &[Reference], those: &[Reference]| {
+        let those = BTreeMap::from_iter(those.iter().rev().map(|it| (&it.name, it)));
+        these.iter().all(|it| {
+            those
+                .get(&it.name)
+                .map_or_else(|| is_built_in(&it.name), |other| *other == it)
+        })
+    };
+    let (of_stored, of_new) = (&stored.references, &new.references);
+    of_stored == of_new
+        || of_new.is_empty()
+        || (new.format() == Some(Format::Protobuf)
+            && are_in(of_stored, of_new)
+            && are_in(of_new, of_stored))
+}
+
+fn has_annotations_of(version: &Version, new: &Content) -> bool {
+    let (stored, new) = (&version.content.annotations, &new.annotations);
+    match (new.version(), stored.version()) {
+        (Some(_), Some(_)) | (None, None) => new == stored,
+        (wanted, _) => {
+            wanted.is_none_or(|it| it == version.number)
+                && new.with_version(None) == stored.with_version(None)
+        }
+    }
+}

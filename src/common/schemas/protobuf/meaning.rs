@@ -1,0 +1,167 @@
+//! What a Protobuf schema means, whether it arrives as a file, as a descriptor, or as the text that
+//! Java's serializer makes of a descriptor.
+//!
+//! A record names its message by position. Writers count the messages in the form that they have sent,
+//! and readers those in the stored text, where a `map` has no entry. So positions are compared too.
+
+use prost_types::field_descriptor_proto::Type;
+use prost_types::{
+    DescriptorProto, FieldDescriptorProto, FileDescriptorProto, UninterpretedOption,
+};
+
+use super::link::Protobuf;
+use super::normalize::{self, is_entry};
+use super::options::{self, Defaults};
+use super::print::{Style, is_map_entry, option_name, print};
+use super::walk::{for_each_message, for_each_options, for_each_type_name};
+use crate::limits::{Budget, Invalid};
+
+/// The standard options that Confluent's printer of descriptors does not know.
+const UNPRINTED: [&str; 6] = [
+    "lazy",
+    "unverified_lazy",
+    "weak",
+    "message_set_wire_format",
+    "php_generic_services",
+    "deprecated_legacy_json_field_conflicts",
+];
+
+/// The options that count for a meaning.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum KeptOptions {
+    All,
+    /// Those in the text of Java's serializer.
+    OfSerializer,
+    /// Those that Confluent's registry stores of a descriptor.
+    OfRegistry,
+}
+
+/// For each message but the entries of maps, its index and the number of messages in its scope.
+#[derive(Clone, Debug, Default)]
+pub struct Positions(Vec<(usize, usize)>);
+
+impl Positions {
+    /// Whether readers of `stored` find each message under the index that writers give it.
+    pub fn agree_with(&self, stored: &Self) -> bool {
+        self.0
+            .iter()
+            .map(|it| it.0)
+            .eq(stored.0.iter().map(|it| it.0))
+    }
+
+    /// Whether readers of `stored` would take one message for another without an error.
+    pub fn mislead(&self, stored: &Self) -> bool {
+        self.0
+            .iter()
+            .zip(&stored.0)
+            .any(|((written, _), (read, count))| written != read && written < count)
+    }
+
+    fn add(&mut self, messages: &[DescriptorProto], counts: fn(&DescriptorProto) -> bool) {
+        let counted = Vec::from_iter(messages.iter().filter(|it| counts(it)));
+        for (index, message) in counted.iter().enumerate().filter(|it| !is_entry(it.1)) {
+            self.0.push((index, counted.len()));
+            self.add(&message.nested_type, counts);
+        }
+    }
+}
+
+impl Protobuf {
+    /// A text that is equal for all forms of a file. The order of fields counts, but for that of oneofs.
+    pub fn meaning(&self, kept: KeptOptions) -> Result<String, Invalid> {
+        let mut file = self.resolved(Defaults::Dropped, &Budget::new())?;
+        normalize::fold_all_entries(&mut file);
+        sort_extensions(&mut file.extension);
+        for_each_message(&mut file.message_type, &mut |it| {
+            it.nested_type.sort_by_key(is_entry);
+            sort_extensions(&mut it.extension);
+            it.field.iter_mut().for_each(round_default);
+        });
+        if kept != KeptOptions::All {
+            abridge(&mut file, kept);
+        }
+        Ok(print(&file, Style::Normalized))
+    }
+
+    /// With `is_requested`, the client has asked for this. Java's serializer then skips the entries of
+    /// maps when it counts messages, and the serializers that send descriptors do not.
+    pub fn normalized(&self, is_requested: bool, budget: &Budget) -> Result<String, Invalid> {
+        let mut file = self.resolved(Defaults::Kept, budget)?;
+        normalize::sort_members(&mut file);
+        if is_requested && !self.is_descriptor {
+            normalize::fold_all_entries(&mut file);
+        }
+        Ok(print(&file, Style::Normalized))
+    }
+
+    fn resolved(
+        &self,
+        defaults: Defaults,
+        budget: &Budget,
+    ) -> Result<FileDescriptorProto, Invalid> {
+        let mut file = normalize::resolved(&self.written, self.linked.file_descriptor_proto());
+        options::unify(&mut file, self.linked.parent_pool(), defaults, budget)?;
+        Ok(file)
+    }
+
+    /// The positions as Java's client counts them in the text.
+    pub fn written_positions(&self) -> Positions {
+        let mut positions = Positions::default();
+        positions.add(&self.written.message_type, |it| !is_map_entry(it));
+        positions
+    }
+
+    /// The positions in the descriptor that a compiler makes of the text.
+    pub fn compiled_positions(&self) -> Positions {
+        let mut positions = Positions::default();
+        positions.add(&self.written.message_type, |_| true);
+        positions
+    }
+
+    pub fn is_descriptor(&self) -> bool {
+        self.is_descriptor
+    }
+
+    /// Whether a serializer may have made the text. People seldom begin all names of types with a dot.
+    pub fn may_be_generated(&self) -> bool {
+        let mut are_full = !self.is_descriptor;
+        for_each_type_name(&mut self.written.clone(), &mut |it| {
+            are_full &= it.starts_with('.') || it.ends_with("Entry")
+        });
+        are_full
+    }
+}
+
+fn sort_extensions(fields: &mut [FieldDescriptorProto]) {
+    fields.sort_by(|one, other| (&one.extendee, one.number).cmp(&(&other.extendee, other.number)));
+}
+
+fn round_default(field: &mut FieldDescriptorProto) {
+    if field.r#type == Some(Type::Float.into())
+        && let Ok(number) = field.default_value().parse::<f32>()
+    {
+        field.default_value = Some(number.to_string());
+    }
+}
+
+fn abridge(file: &mut FileDescriptorProto, kept: KeptOptions) {
+    let is_standard = |it: &UninterpretedOption| {
+        it.name
+            .first()
+            .is_none_or(|it| !it.is_extension || it.name_part.starts_with("confluent."))
+    };
+    for_each_options(file, &mut |_, options| {
+        options.retain(|it| {
+            !UNPRINTED.contains(&option_name(it).as_str())
+                && (kept == KeptOptions::OfSerializer || is_standard(it))
+        });
+    });
+    for_each_message(&mut file.message_type, &mut |it| {
+        for options in it.oneof_decl.iter_mut().flat_map(|it| &mut it.options) {
+            options.uninterpreted_option.retain(is_standard);
+        }
+        for options in it.extension_range.iter_mut().flat_map(|it| &mut it.options) {
+            options.uninterpreted_option.retain(is_standard);
+        }
+    });
+}

@@ -1,0 +1,69 @@
+//! Names that Confluent's registry accepts, and that our parser or linker would refuse.
+
+use std::collections::{HashMap, HashSet};
+
+use prost_types::{DescriptorProto, FileDescriptorProto};
+
+use super::guard::tokens;
+use super::normalize::camel_case;
+use super::print::{Style, print};
+use super::walk::for_each_type_name;
+
+const HYPHEN: &str = "_0x2D_";
+
+/// Parses a file with hyphens in the names of packages, as Kafka Connect makes them of a topic's name.
+pub(super) fn parse_with_hyphens(name: &str, text: &str) -> Option<FileDescriptorProto> {
+    if text.contains(HYPHEN) {
+        return None;
+    }
+    // Whether the current run of words, dots and hyphens began with a letter.
+    let mut is_name = None;
+    let masked = String::from_iter(tokens(text).map(|token| {
+        match token.as_bytes()[0] {
+            b'-' if is_name == Some(true) => return HYPHEN,
+            b'.' => {}
+            first if first.is_ascii_alphanumeric() || first == b'_' => {
+                is_name.get_or_insert_with(|| !first.is_ascii_digit());
+            }
+            _ => is_name = None,
+        }
+        token
+    }));
+    let mut file = protox_parse::parse(name, &masked).ok()?;
+    let mut unmask = |it: &mut String| *it = it.replace(HYPHEN, "-");
+    file.package.iter_mut().for_each(unmask);
+    for_each_type_name(&mut file, &mut unmask);
+    (!print(&file, Style::Canonical).contains(HYPHEN)).then_some(file)
+}
+
+/// Fields with the same default name in JSON, such as `user_id` and `userId`, keep their own names there.
+pub(super) fn separate_json_names(message: &mut DescriptorProto) {
+    let mut counts = HashMap::<_, usize>::new();
+    for field in &message.field {
+        *counts.entry(camel_case(field.name(), false)).or_default() += 1;
+    }
+    for field in &mut message.field {
+        if field.json_name.is_none() && counts[&camel_case(field.name(), false)] > 1 {
+            field.json_name.clone_from(&field.name);
+        }
+    }
+}
+
+/// The linker refuses names that differ only in case and underscores, such as `_id` and `id`. All but one
+/// get a suffix, and keep their names in JSON.
+pub(super) fn separate_field_names(message: &mut DescriptorProto) {
+    let (mut names, mut letters) = (HashSet::new(), HashSet::new());
+    let mut fields = Vec::from_iter(&mut message.field);
+    // A name without underscores is also that in JSON, so input can still use it.
+    fields.sort_by_key(|it| !it.name().contains('_'));
+    for field in fields {
+        let name = field.name().to_owned();
+        if names.insert(name.clone()) && !letters.insert(name.replace('_', "").to_ascii_lowercase())
+        {
+            field
+                .json_name
+                .get_or_insert_with(|| camel_case(&name, false));
+            field.name = Some(format!("{name}#{}", field.number()));
+        }
+    }
+}
