@@ -29,6 +29,7 @@ errors! {
     pub unauthorized(why) = 401 "Unauthorized: {why}";
     pub forbidden(why) = 40301 "{why}";
     pub(crate) no_route() = 404 "HTTP 404 Not Found";
+    pub(crate) no_context() = 404 "Contexts are not supported: remove /contexts/NAME from the URL";
     // The status with which JAX-RS, and so Confluent's registry, refuses a query parameter.
     pub(crate) no_integer(name) = 404 "The query parameter '{name}' must be an integer";
     pub(crate) wrong_method() = 405 "HTTP 405 Method Not Allowed";

@@ -16,12 +16,13 @@ fn split(request: &Request) -> (Vec<String>, &str) {
         .split_once('?')
         .unwrap_or((&request.target, ""));
     let parts = path.split('/').filter(|it| !it.is_empty());
-    (
-        parts
-            .map(|it| percent_decode_str(it).decode_utf8_lossy().into_owned())
-            .collect(),
-        query,
-    )
+    let mut parts =
+        Vec::from_iter(parts.map(|it| percent_decode_str(it).decode_utf8_lossy().into_owned()));
+    if matches!(&parts[..], [first, name, ..] if first == "contexts" && name.trim_matches(':') == ".")
+    {
+        parts.drain(..2);
+    }
+    (parts, query)
 }
 
 /// The result of a request that any broker can give. Most serializers begin with one that gets 404.
@@ -31,6 +32,7 @@ pub(crate) fn without_state(request: &Request, cluster_id: &str) -> Option<Resul
         [] => Json::object([]),
         ["schemas", "types"] => Format::ALL.into_iter().map(Format::name).collect(),
         ["contexts"] => Json::from_iter(["."]),
+        ["contexts", ..] => return Some(Err(Error::no_context())),
         ["v1", "metadata", "id"] => {
             let clusters = [
                 ("kafka-cluster", cluster_id.into()),
@@ -85,6 +87,9 @@ pub(crate) fn execute(environment: Environment<'_>, request: &Request) -> Result
         &Call::new(environment, query, &request.body),
         request.method.as_str(),
     );
+    // Another context has other schemas under the same ids.
+    call.parameters("subject")
+        .try_for_each(|it| unqualified(it).map(drop))?;
     match &Vec::from_iter(path.iter().map(String::as_str))[..] {
         ["subjects"] => get(method, || reads::subjects(call)),
         ["subjects", subject, rest @ ..] => of_subject(call, method, subject, rest),
