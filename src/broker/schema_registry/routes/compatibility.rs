@@ -108,12 +108,14 @@ fn of_reserved_fields(
         latest.map(|it| reserved(&it.content.annotations)),
     );
     let dropped = before.iter().flat_map(|it| it.difference(&now));
-    let dropped = dropped.map(|it| format!("The reserved field {it} is no longer in the metadata"));
+    let dropped = dropped.map(|it| format!("The new schema has reserved field {it} removed from its metadata which is present in the old schema's metadata."));
     let used = schema
         .top_level_fields()
         .into_iter()
         .filter(|it| now.contains(it));
     dropped
-        .chain(used.map(|it| format!("The field {it} has a reserved name")))
+        .chain(used.map(|it| {
+            format!("The new schema has field that conflicts with the reserved field {it}.")
+        }))
         .collect()
 }

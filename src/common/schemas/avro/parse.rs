@@ -91,7 +91,10 @@ impl Parser<'_> {
                 keyword @ ("record" | "error" | "enum" | "fixed") => {
                     return self.named(json, keyword, namespace);
                 }
-                other => primitive(other).ok_or_else(|| mistake(json, "the type is unknown"))?,
+                other => match primitive(other) {
+                    Some(kind) => kind,
+                    None => return self.find(other, namespace),
+                },
             },
             Json::Null | Json::Bool(_) | Json::Number(_) => {
                 return Err(mistake(json, "a name, an object or an array is expected"));

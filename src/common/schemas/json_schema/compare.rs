@@ -21,6 +21,10 @@ pub(crate) fn compare(
         readers: &reader.parts,
         writers: &writer.parts,
         is_strict: policy == Policy::Strict,
+        is_recent: reader
+            .source
+            .text_at("$schema")
+            .is_some_and(|it| it.contains("/draft/20")),
     };
     pair.parts(it, 0, 0)
 }
@@ -30,6 +34,8 @@ pub(super) struct Pair<'a> {
     pub(super) readers: &'a [Part],
     pub(super) writers: &'a [Part],
     pub(super) is_strict: bool,
+    /// Whether the reader has the draft of 2019 or a later one.
+    is_recent: bool,
 }
 
 fn resolved(parts: &[Part], id: PartId) -> &Part {
@@ -46,6 +52,17 @@ impl Pair<'_> {
             resolved(self.writers, written),
         );
         it.once((reader, writer), |it| {
+            // A type with further conditions, such as an enum of strings, may become one of several alternatives.
+            if self.is_recent
+                && matches!(
+                    reader.kind,
+                    Kind::Combined(Criterion::Any | Criterion::One, _)
+                )
+                && matches!(writer.kind, Kind::Combined(Criterion::All, _))
+                && self.fits_one_member(it, read, written)?
+            {
+                return Ok(());
+            }
             if discriminant(&reader.kind) == discriminant(&writer.kind) {
                 return self.same_kind(it, &reader.kind, &writer.kind);
             }
