@@ -42,8 +42,17 @@ pub fn split(header: Option<&[u8]>, data: &[u8]) -> Option<(SchemaId, Vec<u8>)> 
     Some((id, [rest, header.map_or(&[], |_| data)].concat()))
 }
 
+/// Puts the id of a schema in front of what `Schema::encode` has made.
+pub fn join(id: i32, data: &[u8]) -> Vec<u8> {
+    [&[0], &id.to_be_bytes()[..], data].concat()
+}
+
 /// Reads an integer in the zigzag encoding of Avro, which the path of a Protobuf message uses too.
 pub(crate) fn read_zigzag(bytes: &mut &[u8]) -> Option<i64> {
     let raw = prost::encoding::decode_varint(bytes).ok()?;
     Some((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed())
+}
+
+pub(crate) fn write_zigzag(number: i64, out: &mut Vec<u8>) {
+    prost::encoding::encode_varint(((number << 1) ^ (number >> 63)).cast_unsigned(), out);
 }

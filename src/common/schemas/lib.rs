@@ -9,6 +9,7 @@
 //! - `level`: the levels of compatibility.
 //! - `comparison`: what the rules of all formats share while they compare two schemas.
 //! - `json`: JSON that keeps the order of keys and the text of numbers.
+//! - `mismatch`: where a value does not fit its schema.
 //! - `framing`: how a record names its schema.
 
 mod avro;
@@ -19,6 +20,7 @@ pub mod json;
 mod json_schema;
 pub mod level;
 pub mod limits;
+mod mismatch;
 pub mod protobuf;
 pub mod schema;
 

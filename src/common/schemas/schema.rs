@@ -10,7 +10,7 @@ pub use crate::context::{Age, Import};
 use crate::json::Json;
 use crate::json_schema::{self, JsonSchema};
 use crate::level::{Level, Policy};
-use crate::limits::{Budget, Invalid};
+use crate::limits::{Budget, Invalid, invalid};
 use crate::protobuf::{self, KeptOptions, Protobuf};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -191,10 +191,39 @@ impl Schema {
 
     /// The data of a record after its schema id, as one line of JSON.
     pub fn decode(&self, data: &[u8]) -> Result<String, Invalid> {
+        Ok(self.decode_named(data)?.0)
+    }
+
+    /// Also returns the full name of a Protobuf message.
+    pub fn decode_named(&self, data: &[u8]) -> Result<(String, Option<String>), Invalid> {
         match &self.parsed {
-            Parsed::Avro(it) => avro::decode(it, data),
-            Parsed::Json(_) => json_schema::decode(data),
-            Parsed::Protobuf(it) => Ok(protobuf::decode(it, data)?.0),
+            Parsed::Avro(it) => Ok((avro::decode(it, data)?, None)),
+            Parsed::Json(_) => Ok((json_schema::decode(data)?, None)),
+            Parsed::Protobuf(it) => {
+                protobuf::decode(it, data).map(|(text, name)| (text, Some(name)))
+            }
+        }
+    }
+
+    /// The reverse of [`Self::decode`]. For Protobuf, `message` chooses another one than the first.
+    pub fn encode(&self, text: &str, message: Option<&str>) -> Result<Vec<u8>, Invalid> {
+        let (value, budget) = (Json::parse(text)?, &Budget::new());
+        match &self.parsed {
+            Parsed::Protobuf(it) => protobuf::encode(it, message, &value, budget),
+            _ if message.is_some() => invalid("only a Protobuf schema has messages to choose from"),
+            Parsed::Avro(it) => Ok(avro::encode(it, &value, budget)?),
+            Parsed::Json(it) => {
+                json_schema::validate(it, &value, budget)?;
+                Ok(value.to_string().into_bytes())
+            }
+        }
+    }
+
+    pub fn format(&self) -> Format {
+        match self.parsed {
+            Parsed::Avro(_) => Format::Avro,
+            Parsed::Json(_) => Format::Json,
+            Parsed::Protobuf(_) => Format::Protobuf,
         }
     }
 }

@@ -3,10 +3,11 @@
 //! - `model`: the types of a schema.
 //! - `parse`, `print`: from and to text.
 //! - `compare`: whether a reader can read what a writer wrote.
-//! - `decode`: a record as JSON.
+//! - `decode`, `encode`: a record to and from JSON.
 
 mod compare;
 mod decode;
+mod encode;
 mod model;
 mod parse;
 mod print;
@@ -16,6 +17,7 @@ mod avro_test;
 
 pub(crate) use compare::compare;
 pub(crate) use decode::decode;
+pub(crate) use encode::encode;
 pub(crate) use model::Avro;
 pub(crate) use parse::parse;
 pub(crate) use print::{Style, print};

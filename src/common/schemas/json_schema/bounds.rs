@@ -52,11 +52,6 @@ pub(super) fn compare_multiples(
     reader: Option<f64>,
     writer: Option<f64>,
 ) -> Compared {
-    // Decimal fractions are not exact in binary.
-    let divides = |divisor: f64, number: f64| {
-        let quotient = number / divisor;
-        divisor == number || (quotient - quotient.round()).abs() < quotient.abs() * 1e-14
-    };
     let why = "At PATH, the value in READER does not divide that in WRITER";
     let (rule, why) = match (reader, writer) {
         (None, _) => return Ok(()),
@@ -66,4 +61,10 @@ pub(super) fn compare_multiples(
         (Some(_), Some(_)) => ("MULTIPLE_OF_CHANGED", why),
     };
     it.fail_at("multipleOf", rule, why)
+}
+
+/// Decimal fractions are not exact in binary.
+pub(super) fn divides(divisor: f64, number: f64) -> bool {
+    let quotient = number / divisor;
+    divisor == number || (quotient - quotient.round()).abs() < quotient.abs() * 1e-14
 }

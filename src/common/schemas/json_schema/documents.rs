@@ -36,7 +36,7 @@ impl<'a> Documents<'a> {
     /// Also returns the place of `root`.
     pub(super) fn new(
         root: &'a Json,
-        imports: &'a [(&str, Json)],
+        imports: &'a [(String, Json)],
         budget: &'a Budget,
     ) -> Result<(Self, Place<'a>), Invalid> {
         let mut this = Self {
@@ -49,7 +49,7 @@ impl<'a> Documents<'a> {
             let address = this.join(&root.base, name)?;
             let address = address.unwrap_or_else(|| Url::clone(&root.base));
             let place = this.add(json, address, root.draft)?;
-            this.places.insert((*name).to_owned(), place);
+            this.places.insert(name.clone(), place);
         }
         Ok((this, root))
     }

@@ -1,9 +1,10 @@
-//! JSON Schema, from draft 4 to 2020-12. Documents are never validated here.
+//! JSON Schema, from draft 4 to 2020-12.
 //!
 //! - `model`: the parts of a schema that compatibility depends on.
 //! - `parse`: reads them, and `documents` finds the target of a `$ref`.
 //! - `compare`: the rules for types and their combinations; `containers`: those for objects and arrays.
 //! - `bounds`: the rules for lengths, numbers and counts.
+//! - `validate`: whether a document fits a schema.
 
 mod bounds;
 mod compare;
@@ -11,6 +12,7 @@ mod containers;
 mod documents;
 mod model;
 mod parse;
+mod validate;
 
 #[cfg(test)]
 mod json_schema_test;
@@ -18,6 +20,7 @@ mod json_schema_test;
 pub(crate) use compare::compare;
 pub(crate) use model::JsonSchema;
 pub(crate) use parse::parse;
+pub(crate) use validate::validate;
 
 use crate::limits::Invalid;
 

@@ -10,6 +10,8 @@ pub(super) type PartId = usize;
 
 pub(crate) struct JsonSchema {
     pub(crate) source: Json,
+    /// The referenced schemas by their names.
+    pub(super) imports: Vec<(String, Json)>,
     /// The first one is the root.
     pub(super) parts: Vec<Part>,
 }

@@ -52,7 +52,7 @@ pub(crate) fn parse(
     let source = read(text)?;
     let imports = imports.iter().map(|Import { name, text }| {
         let in_import = |why| Invalid(format!("in the reference {}, {why}", shortened(name)));
-        Ok((*name, read(text).map_err(in_import)?))
+        Ok(((*name).to_owned(), read(text).map_err(in_import)?))
     });
     let imports = imports.collect::<Result<Vec<_>, Invalid>>()?;
     let (documents, root) = Documents::new(&source, &imports, budget)?;
@@ -70,7 +70,11 @@ pub(crate) fn parse(
     }
     let mut parts = parser.parts;
     shorten_references(&mut parts, budget)?;
-    Ok(JsonSchema { source, parts })
+    Ok(JsonSchema {
+        source,
+        imports,
+        parts,
+    })
 }
 
 fn shorten_references(parts: &mut [Part], budget: &Budget) -> Result<(), Invalid> {
@@ -393,7 +397,8 @@ fn bounds_of(json: &Json, keywords: &[Keyword]) -> Result<Bounds, Invalid> {
     Ok(bounds)
 }
 
-fn comparable(value: &Json) -> String {
+/// A text that is equal for equal values.
+pub(super) fn comparable(value: &Json) -> String {
     let number = |text: &str| match text.parse::<f64>() {
         Ok(number) if text.contains(['.', 'e', 'E']) && number.abs() < 1e15 => number.to_string(),
         _ => text.to_owned(),

@@ -8,11 +8,12 @@
 //! - `meaning`: what all forms of a file have in common.
 //! - `walk`: visits the parts of a file.
 //! - `compare`: whether a reader can read what a writer wrote.
-//! - `decode`: a record as JSON.
+//! - `decode`, `encode`: a record to and from JSON.
 
 mod binary;
 mod compare;
 mod decode;
+mod encode;
 mod guard;
 mod link;
 mod literal;
@@ -28,6 +29,7 @@ mod protobuf_test;
 
 pub(crate) use compare::compare;
 pub(crate) use decode::decode;
+pub(crate) use encode::encode;
 pub(crate) use link::parse;
 pub use link::{Protobuf, is_built_in, repaired};
 pub use meaning::{KeptOptions, Positions};

@@ -1,0 +1,288 @@
+//! Writes Avro's binary encoding of the JSON that `decode` prints. A union also takes the form
+//! `{"BRANCH": value}` of Avro's own JSON encoding, and a missing field gets its default.
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use indexmap::IndexMap;
+use uuid::Uuid;
+
+use super::model::{Avro, Body, Field, Kind, Type, TypeId};
+use crate::framing::write_zigzag;
+use crate::json::{Json, Object};
+use crate::limits::{Budget, deeper, shortened};
+use crate::mismatch::{Fit, Mismatch, expected, in_field, in_item, mismatch};
+
+/// The most names that a message lists.
+const LISTED_MAX: usize = 12;
+
+pub(crate) fn encode(avro: &Avro, value: &Json, budget: &Budget) -> Fit<Vec<u8>> {
+    let mut encoder = Encoder {
+        avro,
+        budget,
+        out: Vec::new(),
+        is_in_default: false,
+    };
+    let root = &avro.types[avro.root];
+    if root.keyword() == "bytes" {
+        // The serializers write these without a length.
+        return encoder.bytes(root, value, None);
+    }
+    encoder.value(avro.root, value, 0)?;
+    Ok(encoder.out)
+}
+
+struct Encoder<'a> {
+    avro: &'a Avro,
+    budget: &'a Budget,
+    out: Vec<u8>,
+    /// In a default, each byte is a character, and a union takes its first branch that fits.
+    is_in_default: bool,
+}
+
+impl Encoder<'_> {
+    fn count(&mut self, count: usize) {
+        write_zigzag(count as i64, &mut self.out);
+    }
+
+    fn sized(&mut self, bytes: &[u8]) -> Fit {
+        self.budget.spend(bytes.len() / 8)?;
+        self.count(bytes.len());
+        self.out.extend(bytes);
+        Ok(())
+    }
+
+    fn value(&mut self, id: TypeId, value: &Json, depth: usize) -> Fit {
+        self.budget.spend(4)?;
+        if let Json::String(text) | Json::Number(text) = value {
+            self.budget.spend(text.len() / 64)?;
+        }
+        let (of, depth) = (&self.avro.types[id], deeper(depth)?);
+        match (&of.kind, value) {
+            (Kind::Primitive(name), _) => return self.primitive(of, name, value),
+            (Kind::Union(branches), _) => return self.union(branches, value, depth),
+            (Kind::Array(of), Json::Array(items)) => {
+                self.count(items.len());
+                for (index, item) in items.iter().enumerate() {
+                    in_item(index, self.value(*of, item, depth))?;
+                }
+                self.out.extend((!items.is_empty()).then_some(0));
+            }
+            (Kind::Map(of), Json::Object(members)) => {
+                self.count(members.len());
+                for (name, member) in members.iter() {
+                    self.sized(name.as_bytes())?;
+                    in_field(name, self.value(*of, member, depth))?;
+                }
+                self.out.extend((!members.is_empty()).then_some(0));
+            }
+            (Kind::Array(_), _) => return expected("an array", value),
+            (Kind::Map(_), _) => return expected("an object", value),
+            (Kind::Named(named), _) => return self.named(of, &named.body, value, depth),
+        }
+        Ok(())
+    }
+
+    fn named(&mut self, of: &Type, body: &Body, value: &Json, depth: usize) -> Fit {
+        match (body, value) {
+            (Body::Record { fields, .. }, Json::Object(members)) => {
+                self.record(fields, members, depth)?
+            }
+            (Body::Record { .. }, _) => return expected("an object", value),
+            (Body::Enum { symbols, .. }, _) => {
+                match value.as_str().and_then(|it| symbols.get_index_of(it)) {
+                    Some(index) => self.count(index),
+                    None => return expected(one_of(symbols.iter().map(String::as_str)), value),
+                }
+            }
+            (Body::Fixed(size), _) => {
+                let bytes = self.bytes(of, value, Some(size.unsigned_abs() as usize))?;
+                self.out.extend(bytes);
+            }
+        }
+        Ok(())
+    }
+
+    fn record(&mut self, fields: &IndexMap<String, Field>, members: &Object, depth: usize) -> Fit {
+        for name in members.keys().filter(|_| !self.is_in_default) {
+            self.budget.spend_on(name)?;
+            if !fields.contains_key(name) {
+                return in_field(name, mismatch("is not in the schema"));
+            }
+        }
+        for (name, field) in fields {
+            let (given, was_in_default) = (members.get(name), self.is_in_default);
+            let Some(value) = given.or(field.default.as_ref()) else {
+                return in_field(name, mismatch("is missing, and has no default"));
+            };
+            self.is_in_default |= given.is_none();
+            let fit = self.value(field.of, value, depth);
+            self.is_in_default = was_in_default;
+            in_field(name, fit)?;
+        }
+        Ok(())
+    }
+
+    fn union(&mut self, branches: &[TypeId], value: &Json, depth: usize) -> Fit {
+        self.budget.spend(branches.len())?;
+        let types = Vec::from_iter(branches.iter().map(|it| &self.avro.types[*it]));
+        let mut candidates = Vec::from_iter((0..branches.len()).map(|it| (it, value)));
+        if !self.is_in_default {
+            candidates.sort_by_key(|it| rank(types[it.0]));
+        }
+        if let Some((name, inner)) = value
+            .as_object()
+            .filter(|it| it.len() == 1)
+            .and_then(IndexMap::first)
+        {
+            candidates.extend(
+                types
+                    .iter()
+                    .position(|it| it.full_name() == name)
+                    .map(|it| (it, inner)),
+            );
+        }
+        let (start, mut failures) = (self.out.len(), Vec::new());
+        for (index, value) in candidates {
+            self.count(index);
+            match self.value(branches[index], value, depth) {
+                Err(why) if !why.is_fatal => {
+                    failures.extend((types[index].keyword() != "null").then_some(why))
+                }
+                fit => return fit,
+            }
+            self.out.truncate(start);
+        }
+        let is_only = failures.len() == 1;
+        match failures.into_iter().max_by_key(Mismatch::depth) {
+            Some(why) if is_only || why.depth() > 0 => Err(why),
+            _ => expected(one_of(types.iter().map(|it| it.full_name())), value),
+        }
+    }
+
+    fn primitive(&mut self, of: &Type, name: &str, value: &Json) -> Fit {
+        match (name, value) {
+            ("null", Json::Null) => {}
+            ("boolean", Json::Bool(it)) => self.out.push((*it).into()),
+            ("int", _) if let Some(it) = value.as_number::<i32>() => {
+                write_zigzag(it.into(), &mut self.out)
+            }
+            ("long", _) if let Some(it) = value.as_number() => write_zigzag(it, &mut self.out),
+            ("float", _) if let Some(it) = float(value, f32::is_finite) => {
+                self.out.extend(it.to_le_bytes())
+            }
+            ("double", _) if let Some(it) = float(value, f64::is_finite) => {
+                self.out.extend(it.to_le_bytes())
+            }
+            ("string", Json::String(text)) => {
+                let is_uuid = || text.len() == 36 && Uuid::try_parse(text).is_ok();
+                if logical_type(of) == Some("uuid") && !self.is_in_default && !is_uuid() {
+                    return expected("a UUID", value);
+                }
+                self.sized(text.as_bytes())?;
+            }
+            ("bytes", _) => self.sized(&self.bytes(of, value, None)?)?,
+            _ => {
+                let unit = logical_type(of)
+                    .map(|it| format!(" ({})", shortened(it)))
+                    .unwrap_or_default();
+                return expected(format_args!("of the type {name}{unit}"), value);
+            }
+        }
+        Ok(())
+    }
+
+    fn bytes(&self, of: &Type, value: &Json, size: Option<usize>) -> Fit<Vec<u8>> {
+        self.budget.spend(size.unwrap_or(0) / 8)?;
+        let bytes: Option<Vec<u8>> = value.as_str().and_then(|text| {
+            if self.is_in_default {
+                text.chars().map(|it| u8::try_from(it).ok()).collect()
+            } else {
+                BASE64_STANDARD.decode(text).ok()
+            }
+        });
+        let bytes = bytes.filter(|it| size.is_none_or(|size| it.len() == size));
+        if logical_type(of) == Some("decimal") && !self.is_in_default {
+            // `decode` prints a longer one in Base64.
+            let is_long = |it: &Vec<u8>| {
+                it.len() > size_of::<i128>()
+                    && value.as_str().is_some_and(|it| it.parse::<f64>().is_err())
+            };
+            return bytes
+                .filter(is_long)
+                .map_or_else(|| decimal(of, value, size), Ok);
+        }
+        let count = || size.map(|it| format!("{it} ")).unwrap_or_default();
+        bytes.map_or_else(
+            || expected(format_args!("{}bytes in Base64", count()), value),
+            Ok,
+        )
+    }
+}
+
+fn logical_type(of: &Type) -> Option<&str> {
+    of.properties.get("logicalType")?.as_str()
+}
+
+/// Of the branches that fit, a value takes the one that keeps it best.
+fn rank(of: &Type) -> u8 {
+    match of.keyword() {
+        "string" | "map" => 1,
+        "bytes" | "fixed" => 2,
+        "double" => 3,
+        "float" => 4,
+        _ => 0,
+    }
+}
+
+fn one_of<'a>(mut names: impl Iterator<Item = &'a str>) -> String {
+    let listed = Vec::from_iter(names.by_ref().take(LISTED_MAX)).join(", ");
+    format!(
+        "one of {}{}",
+        shortened(&listed),
+        names.next().map_or("", |_| ", ...")
+    )
+}
+
+fn float<T: std::str::FromStr + Copy>(value: &Json, is_finite: fn(T) -> bool) -> Option<T> {
+    match value.as_str() {
+        Some(text @ ("NaN" | "Infinity" | "-Infinity")) => text.parse().ok(),
+        _ => value.as_number().filter(|it| is_finite(*it)),
+    }
+}
+
+/// A decimal is never rounded.
+fn decimal(of: &Type, value: &Json, size: Option<usize>) -> Fit<Vec<u8>> {
+    let attribute = |name| of.properties.get(name).and_then(Json::as_number::<u32>);
+    let (scale, precision) = (
+        attribute("scale").unwrap_or(0),
+        attribute("precision").unwrap_or(38).min(38),
+    );
+    if let Json::Number(text) | Json::String(text) = value
+        && let Some(number) =
+            unscaled(text, scale).filter(|it| it.unsigned_abs() < 10_u128.pow(precision))
+    {
+        let unused = (number.leading_zeros().max(number.leading_ones()) as usize - 1) / 8;
+        let digits = &number.to_be_bytes()[unused..];
+        if let Some(padding) = size.unwrap_or(digits.len()).checked_sub(digits.len()) {
+            return Ok([&vec![if number < 0 { 0xff } else { 0 }; padding], digits].concat());
+        }
+    }
+    expected(
+        format_args!("a decimal of at most {precision} digits, {scale} of them after the point"),
+        value,
+    )
+}
+
+fn unscaled(text: &str, scale: u32) -> Option<i128> {
+    let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let fraction = fraction.trim_end_matches('0');
+    let digits: i128 = [whole, fraction].concat().parse().ok()?;
+    let shift = i64::from(exponent.parse::<i32>().ok()?) + i64::from(scale) - fraction.len() as i64;
+    let factor = 10_i128.checked_pow(shift.unsigned_abs().try_into().ok()?)?;
+    if shift < 0 {
+        (digits % factor == 0).then(|| digits / factor)
+    } else {
+        digits.checked_mul(factor)
+    }
+}

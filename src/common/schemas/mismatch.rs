@@ -1,0 +1,77 @@
+//! Where a value in JSON does not fit its schema, and why.
+
+use std::fmt::Display;
+
+use crate::json::Json;
+use crate::limits::{Invalid, shortened};
+
+pub(crate) struct Mismatch {
+    /// From the value outwards.
+    path: Vec<String>,
+    /// The predicate of a sentence about the value.
+    why: String,
+    /// Whether the check itself has failed, so that no alternative may be tried.
+    pub(crate) is_fatal: bool,
+}
+
+pub(crate) type Fit<T = ()> = Result<T, Mismatch>;
+
+pub(crate) fn mismatch<T>(why: impl Display) -> Fit<T> {
+    Err(Mismatch {
+        path: Vec::new(),
+        why: why.to_string(),
+        is_fatal: false,
+    })
+}
+
+pub(crate) fn expected<T>(what: impl Display, found: &Json) -> Fit<T> {
+    let found = match found {
+        Json::Array(_) => "an array".to_owned(),
+        Json::Object(_) => "an object".to_owned(),
+        Json::String(text) => Json::from(shortened(text)).to_string(),
+        Json::Number(text) => shortened(text),
+        Json::Null | Json::Bool(_) => found.to_string(),
+    };
+    mismatch(format_args!("must be {what}, not {found}"))
+}
+
+pub(crate) fn in_field<T>(name: &str, fit: Fit<T>) -> Fit<T> {
+    fit.map_err(|it| it.within(format!(".{}", shortened(name))))
+}
+
+pub(crate) fn in_item<T>(index: usize, fit: Fit<T>) -> Fit<T> {
+    fit.map_err(|it| it.within(format!("[{index}]")))
+}
+
+impl Mismatch {
+    fn within(mut self, step: String) -> Self {
+        self.path.push(step);
+        self
+    }
+
+    /// Of several alternatives, the user has probably meant the one that fails furthest in.
+    pub(crate) fn depth(&self) -> usize {
+        self.path.len()
+    }
+}
+
+impl From<Invalid> for Mismatch {
+    fn from(why: Invalid) -> Self {
+        Self {
+            path: Vec::new(),
+            why: format!("cannot be checked: {why}"),
+            is_fatal: true,
+        }
+    }
+}
+
+impl From<Mismatch> for Invalid {
+    fn from(Mismatch { path, why, .. }: Mismatch) -> Self {
+        let path = String::from_iter(path.into_iter().rev());
+        Self(match path.strip_prefix('.') {
+            Some(field) => format!("the field {field} {why}"),
+            None if path.is_empty() => format!("it {why}"),
+            None => format!("the item {path} {why}"),
+        })
+    }
+}
