@@ -14,7 +14,6 @@
 //! - `sampling`: reads the state of a whole cluster, with the lag of its groups.
 //! - `declared`: declared resources, and the calls that give them to a cluster.
 //! - `planner`: the plan that balances the replicas of a cluster; without I/O.
-//! - `schema_lookup`: loads the schema of a record from a registry.
 //! - The other modules have the calls and the types of one subject each.
 //!
 //! The path of a call of a tool:
@@ -46,7 +45,6 @@ pub mod records;
 pub mod resets;
 mod retry;
 pub mod sampling;
-pub mod schema_lookup;
 pub mod share_offsets;
 pub mod streams_groups;
 mod subscriptions;

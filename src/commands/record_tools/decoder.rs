@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::io;
 
-use barnabas_admin::schema_lookup::{Found, look_up_schema};
 use barnabas_client::consumer::ReceivedRecord;
+use barnabas_record_text::lookup::{Found, look_up_schema};
 use barnabas_schemas::framing::{self, KEY_HEADER, SchemaId, VALUE_HEADER};
 use barnabas_schemas::json::Json;
 use barnabas_schemas::schema::Schema;

@@ -1,8 +1,10 @@
 //! Kafka's formatters for the records of internal topics, for the console consumer.
 
-use super::decoders::{group_record, share_state_record, transaction_record, version_of};
 use barnabas_coordinator::txn::records::TxnState;
 use barnabas_protocol::codec::Malformed;
+use barnabas_record_text::internal::{
+    group_record, share_state_record, transaction_record, version_of,
+};
 
 #[derive(Clone, Copy, Debug)]
 pub enum InternalFormatter {

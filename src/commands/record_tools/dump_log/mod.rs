@@ -13,7 +13,6 @@
 //! - `decoders`: the text of keys, values and control records.
 //! - `formatters`: the same for the console consumer.
 //! - `remote_segments`: the text of the records of `__remote_log_metadata`.
-//! - `json`: messages in the JSON of Kafka's schemas.
 
 mod batches;
 mod decoders;
@@ -24,7 +23,6 @@ mod file;
 mod findings;
 mod formatters;
 mod indexes;
-mod json;
 mod producers;
 mod remote_segments;
 mod segment;

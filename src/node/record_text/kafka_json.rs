@@ -88,14 +88,14 @@ const OMITTED: &[(&str, &str)] = &[("Transaction", "last_epoch")];
 
 /// A version of a message, which is displayed as JSON.
 #[derive(Clone, Copy)]
-pub(super) struct Json<'a> {
+pub struct Json<'a> {
     value: &'a dyn Inspect,
     version: i16,
     has_consumers: bool,
 }
 
 impl<'a> Json<'a> {
-    pub(super) fn new(value: &'a dyn Inspect, version: i16) -> Self {
+    pub fn new(value: &'a dyn Inspect, version: i16) -> Self {
         Self {
             value,
             version,
@@ -104,7 +104,7 @@ impl<'a> Json<'a> {
     }
 
     /// Also decodes the subscriptions and assignments of the members of a classic group.
-    pub(super) fn with_consumers(mut self, has_consumers: bool) -> Self {
+    pub fn with_consumers(mut self, has_consumers: bool) -> Self {
         self.has_consumers = has_consumers;
         self
     }
