@@ -9,7 +9,7 @@
 //! - `sources`: the ways in which the console consumer finds its records.
 //! - `printer`: prints the records of a consumer until it ends.
 //! - `record_format`: how a record is printed.
-//! - `decoder`: keys and values with a schema as JSON.
+//! - `decoder`: keys and values with a schema as JSON; `encoders`: the reverse.
 //! - `properties`: the properties of a formatter or a reader.
 //! - `signals`: the signals that end a tool.
 //! - `latencies`: the figures of `producer_perf`.
@@ -19,6 +19,7 @@ pub mod consumer_perf;
 mod consumer_settings;
 mod decoder;
 pub mod dump_log;
+mod encoders;
 mod input;
 mod latencies;
 mod line_format;

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
+use crate::encoders::{self, Encoders};
 use crate::input::{self, Lines};
 use crate::line_format::LineFormat;
 use crate::lost_records::LostRecords;
@@ -59,6 +60,9 @@ pub const TOOL: Tool = Tool::with_options(
             )
             .repeatable(),
             COMMAND_CONFIG,
+            encoders::SCHEMA_REGISTRY,
+            encoders::KEY_SERIALIZER,
+            encoders::VALUE_SERIALIZER,
             OptionSpec::with_value(
                 "property",
                 "String: key=value",
@@ -244,13 +248,17 @@ fn client_properties(options: &Options) -> Result<ClientProperties, Exception> {
 async fn produce(options: &Options) -> Result<ExitCode, Exception> {
     let topic = options.value("topic").unwrap_or_default();
     let properties = client_properties(options)?;
-    let reader = Properties::read(
+    let mut reader = Properties::read(
         options.value("reader-config"),
         values(options, READER_PROPERTY),
     )?;
+    let encoders = Encoders::new(options, &mut reader, topic)
+        .await
+        .map_err(Exception::terse)?;
     let format = LineFormat::new(reader)?;
     let servers = options.value(BOOTSTRAP_SERVER.name).unwrap_or_default();
     let mut writer = Writer {
+        encoders,
         producer: new_producer(&properties, servers, "console-producer", topic).await?,
         topic,
         waits_for_each_record: options.has("sync"),
@@ -285,6 +293,7 @@ async fn produce(options: &Options) -> Result<ExitCode, Exception> {
 }
 
 struct Writer<'a> {
+    encoders: Encoders,
     producer: Producer,
     topic: &'a str,
     waits_for_each_record: bool,
@@ -312,7 +321,10 @@ impl Writer<'_> {
         let mut number = 0;
         while let Some(line) = next {
             number += 1;
-            let record = format.parse(&line?, number)?;
+            let mut record = format.parse(&line?, number)?;
+            self.encoders
+                .encode(&mut record, number)
+                .map_err(Exception::terse)?;
             let failed = self.producer.append(&record).await?;
             self.report(failed.as_slice())?;
             self.flush_time

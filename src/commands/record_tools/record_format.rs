@@ -3,11 +3,13 @@
 
 use std::io::{self, Write};
 
-use crate::decoder::{Decoder, Side};
+use crate::decoder::Decoder;
 use crate::dump_log::InternalFormatter;
 use crate::properties::Properties;
 use barnabas_client::consumer::ReceivedRecord;
 use barnabas_protocol::records::batch::TimestampType;
+use barnabas_record_text::scalar::Scalar;
+use barnabas_record_text::schemas::Side;
 use barnabas_tool_support::registry_client::RegistryClient;
 
 /// What to print of a record, in this order.
@@ -34,30 +36,8 @@ const COLUMNS: [(&str, Column); 8] = [
     ("print.value", Column::Value),
 ];
 
-/// How bytes become text. The names are those of Kafka's deserializers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Deserializer {
-    Bytes,
-    String,
-    Short,
-    Integer,
-    Long,
-    Float,
-    Double,
-    Boolean,
-    Uuid,
-}
-
-const DESERIALIZERS: [(&str, Deserializer); 8] = [
-    ("StringDeserializer", Deserializer::String),
-    ("ShortDeserializer", Deserializer::Short),
-    ("IntegerDeserializer", Deserializer::Integer),
-    ("LongDeserializer", Deserializer::Long),
-    ("FloatDeserializer", Deserializer::Float),
-    ("DoubleDeserializer", Deserializer::Double),
-    ("BooleanDeserializer", Deserializer::Boolean),
-    ("UUIDDeserializer", Deserializer::Uuid),
-];
+/// Without one, bytes are printed as they are.
+type Deserializer = Option<Scalar>;
 
 pub(super) struct RecordFormat {
     /// The formatter of an internal topic, which takes the place of the columns.
@@ -129,7 +109,7 @@ impl RecordFormat {
             ];
             let sides = sides
                 .into_iter()
-                .filter(|it| format.columns.contains(&it.1) && it.2 == Deserializer::Bytes);
+                .filter(|it| format.columns.contains(&it.1) && it.2.is_none());
             format.decoder = Some((Decoder::new(client), sides.map(|it| it.0).collect()));
         }
         properties.warn_of_rest("formatter");
@@ -240,49 +220,22 @@ impl RecordFormat {
         bytes: Option<&[u8]>,
         out: &mut impl Write,
     ) -> io::Result<()> {
-        match bytes {
-            Some(bytes) => out.write_all(&deserializer.to_text(bytes)?),
-            None => out.write_all(self.null_literal.as_bytes()),
+        match (bytes, deserializer) {
+            (Some(bytes), Some(it)) => {
+                out.write_all(it.decode(bytes).map_err(io::Error::other)?.as_bytes())
+            }
+            (Some(bytes), None) => out.write_all(bytes),
+            (None, _) => out.write_all(self.null_literal.as_bytes()),
         }
     }
 }
 
 fn deserializer(properties: &mut Properties, name: &str) -> Result<Deserializer, String> {
-    let Some(class) = properties.take(name) else {
-        return Ok(Deserializer::Bytes);
+    let by_name = |class: String| {
+        Scalar::by_name(&class)
+            .ok_or_else(|| format!("the deserializer {class} is not supported by this tool"))
     };
-    let short = class.rsplit('.').next().unwrap_or_default();
-    let known = DESERIALIZERS.iter().find(|(known, _)| *known == short);
-    match known {
-        Some((_, deserializer)) => Ok(*deserializer),
-        None => Err(format!(
-            "the deserializer {class} is not supported by this tool"
-        )),
-    }
-}
-
-impl Deserializer {
-    fn to_text(self, bytes: &[u8]) -> io::Result<Vec<u8>> {
-        let text = match self {
-            Self::Bytes => return Ok(bytes.to_vec()),
-            Self::String => String::from_utf8_lossy(bytes).into_owned(),
-            Self::Short => i16::from_be_bytes(exact(bytes)?).to_string(),
-            Self::Integer => i32::from_be_bytes(exact(bytes)?).to_string(),
-            Self::Long => i64::from_be_bytes(exact(bytes)?).to_string(),
-            Self::Float => format!("{:?}", f32::from_be_bytes(exact(bytes)?)),
-            Self::Double => format!("{:?}", f64::from_be_bytes(exact(bytes)?)),
-            Self::Boolean => (exact::<1>(bytes)? != [0]).to_string(),
-            Self::Uuid => String::from_utf8_lossy(bytes).into_owned(),
-        };
-        Ok(text.into_bytes())
-    }
-}
-
-fn exact<const N: usize>(bytes: &[u8]) -> io::Result<[u8; N]> {
-    bytes.try_into().map_err(|_| {
-        let message = format!("Size of data received is not {N}: {}", bytes.len());
-        io::Error::new(io::ErrorKind::InvalidData, message)
-    })
+    properties.take(name).map(by_name).transpose()
 }
 
 #[cfg(test)]

@@ -15,11 +15,18 @@ const REFERENCES_MAX: usize = 1000;
 /// `None` for what the registry does not have. An error means that the registry cannot be used.
 pub type Found<T> = Result<Option<T>, String>;
 
-/// `get` requests a path. The inner error says why the schema cannot be used.
-pub async fn look_up_schema<'a>(
-    id: SchemaId,
-    get: &(dyn Fn(String) -> BoxFuture<'a, Found<Json>> + Sync),
-) -> Found<Result<Schema, String>> {
+/// Requests a path of a registry.
+pub type Get<'a, 'b> = &'a (dyn Fn(String) -> BoxFuture<'b, Found<Json>> + Sync);
+
+pub fn subject_path(subject: &str) -> String {
+    format!(
+        "/subjects/{}",
+        utf8_percent_encode(subject, NON_ALPHANUMERIC)
+    )
+}
+
+/// The inner error says why the schema cannot be used.
+pub async fn look_up_schema(id: SchemaId, get: Get<'_, '_>) -> Found<Result<Schema, String>> {
     let kind = if matches!(id, SchemaId::Id(_)) {
         "ids"
     } else {
@@ -28,6 +35,11 @@ pub async fn look_up_schema<'a>(
     let Some(root) = get(format!("/schemas/{kind}/{id}")).await? else {
         return Ok(None);
     };
+    with_references(root, get).await
+}
+
+/// Parses a schema in the form of the registry's requests and responses.
+pub async fn with_references(root: Json, get: Get<'_, '_>) -> Found<Result<Schema, String>> {
     // Each open schema has its name and the number of its references that were looked at.
     let (mut open, mut done, mut names) =
         (vec![(String::new(), root, 0)], Vec::new(), HashSet::new());
@@ -43,15 +55,12 @@ pub async fn look_up_schema<'a>(
         open.push((name, json, seen + 1));
         let text = |key| reference.text_at(key).unwrap_or_default();
         if names.len() < REFERENCES_MAX && names.insert(text("name").to_owned()) {
-            let subject = utf8_percent_encode(text("subject"), NON_ALPHANUMERIC);
+            let subject = subject_path(text("subject"));
             let version = reference
                 .get("version")
                 .and_then(Json::as_number)
                 .unwrap_or(-1);
-            let found = get(format!(
-                "/subjects/{subject}/versions/{version}?deleted=true"
-            ))
-            .await?;
+            let found = get(format!("{subject}/versions/{version}?deleted=true")).await?;
             open.extend(found.map(|json| (text("name").to_owned(), json, 0)));
         }
     }

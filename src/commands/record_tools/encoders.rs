@@ -1,0 +1,107 @@
+//! Encodes the keys and values of the console producer: JSON with a schema, or numbers and UUIDs.
+
+use crate::decoder::get;
+use crate::properties::Properties;
+use barnabas_client::producer::NewRecord;
+use barnabas_record_text::encoder::{Encoder, SchemaChoice};
+use barnabas_record_text::scalar::Scalar;
+use barnabas_record_text::schemas::Side;
+use barnabas_tool_support::options::{OptionSpec, Options};
+use barnabas_tool_support::registry_client::RegistryClient;
+
+pub(super) const SCHEMA_REGISTRY: OptionSpec = OptionSpec::with_value(
+    "schema-registry",
+    "String: URL",
+    "Encode JSON with the latest schemas of the topic in this registry. The reader properties \
+     value.subject, value.schema.id and value.message choose others, and so do those for the key. \
+     Not in Kafka.",
+);
+pub(super) const KEY_SERIALIZER: OptionSpec = OptionSpec::with_value(
+    "key-serializer",
+    "String: type",
+    "String, Short, Integer, Long, Float, Double, Boolean, UUID or BinaryUUID. Not in Kafka.",
+);
+pub(super) const VALUE_SERIALIZER: OptionSpec =
+    OptionSpec::with_value("value-serializer", "String: type", "The same for values.");
+
+/// Those of the key and of the value. Without one, the text is written as it is.
+pub(super) struct Encoders([Option<Encoder>; 2]);
+
+impl Encoders {
+    pub(super) async fn new(
+        options: &Options,
+        reader: &mut Properties,
+        topic: &str,
+    ) -> Result<Self, String> {
+        let connect =
+            |url| RegistryClient::new(url, &reader.take_all(RegistryClient::has_property));
+        let registry = options
+            .value(SCHEMA_REGISTRY.name)
+            .map(connect)
+            .transpose()?;
+        let mut encoders = [None, None];
+        for (side, option) in Side::BOTH
+            .into_iter()
+            .zip([KEY_SERIALIZER.name, VALUE_SERIALIZER.name])
+        {
+            let unknown = || format!("--{option} must be one of {}", Scalar::names());
+            encoders[side as usize] = match (options.value(option), &registry) {
+                (Some(name), _) => {
+                    Some(Encoder::Scalar(Scalar::by_name(name).ok_or_else(unknown)?))
+                }
+                (None, Some(registry)) => of_schema(registry, reader, side, topic).await?,
+                (None, None) => None,
+            };
+        }
+        Ok(Self(encoders))
+    }
+
+    pub(super) fn encode(&self, record: &mut NewRecord, line: u64) -> Result<(), String> {
+        for (side, data) in Side::BOTH
+            .into_iter()
+            .zip([&mut record.key, &mut record.value])
+        {
+            if let (Some(encoder), Some(data)) = (&self.0[side as usize], data) {
+                *data = encoder
+                    .encode(data)
+                    .map_err(|why| format!("the {} on line {line} {why}", side.name()))?;
+                record.headers.retain(|it| it.0 != side.header());
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn of_schema(
+    registry: &RegistryClient,
+    reader: &mut Properties,
+    side: Side,
+    topic: &str,
+) -> Result<Option<Encoder>, String> {
+    let name = side.name();
+    let [id, subject, message] =
+        ["schema.id", "subject", "message"].map(|it| reader.take(&format!("{name}.{it}")));
+    // Most topics with a schema have plain keys.
+    let is_optional = side == Side::Key && [&id, &subject, &message].iter().all(|it| it.is_none());
+    let choice = match (id, subject) {
+        (Some(_), Some(_)) => {
+            return Err(format!("give either {name}.schema.id or {name}.subject"));
+        }
+        (Some(id), None) => SchemaChoice::Id(
+            id.trim()
+                .parse()
+                .map_err(|_| format!("{name}.schema.id must be a number"))?,
+        ),
+        (None, subject) => SchemaChoice::Subject(subject.unwrap_or_else(|| side.subject_of(topic))),
+    };
+    match Encoder::load(&choice, message, &|target| {
+        Box::pin(get(registry, target, "reader-property"))
+    })
+    .await?
+    {
+        None if !is_optional => Err(format!(
+            "the registry has no {choice}; register it, or choose another with --reader-property {name}.subject=NAME"
+        )),
+        encoder => Ok(encoder),
+    }
+}
