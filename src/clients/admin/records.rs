@@ -22,6 +22,8 @@ use super::outcome::{Results, check, complete, only, outcome};
 use super::partitions::{Partition, by_topic};
 use super::retry::Role;
 use super::transport::Transport;
+use barnabas_client::consumer::IsolationLevel;
+use barnabas_client::consumer::search::Fetched;
 use barnabas_client::names::topic_name;
 use barnabas_client::{ClientError, Target};
 use barnabas_protocol::newer::list_offsets as newer;
@@ -100,15 +102,40 @@ impl<T: Transport> Admin<T> {
         offsets: &[(Partition, i64)],
         limits: FetchLimits,
     ) -> Result<Results<Bytes>, ClientError> {
-        let request = fetch_request(offsets, limits);
+        let fetched = self
+            .fetch_isolated_at(leader, offsets, limits, IsolationLevel::ReadUncommitted)
+            .await?;
+        Ok(fetched
+            .into_iter()
+            .map(|(key, it)| (key, it.map(|it| it.batches)))
+            .collect())
+    }
+
+    /// The same, with what the leader says about transactions.
+    pub async fn fetch_isolated_at(
+        &mut self,
+        leader: Target,
+        offsets: &[(Partition, i64)],
+        limits: FetchLimits,
+        isolation: IsolationLevel,
+    ) -> Result<Results<Fetched>, ClientError> {
+        let request = fetch_request(offsets, limits)
+            .with_isolation_level((isolation == IsolationLevel::ReadCommitted).into());
         let called = self.call_as(Role::Replica, leader, &request, FETCH_WITH_NAMES, |_| 0);
         let response = called.await?;
         check(response.error_code, None)?;
         let mut results = Results::new();
         for topic in response.responses {
             for it in topic.partitions {
-                let batches = outcome(it.error_code, None).map(|()| it.records.unwrap_or_default());
-                results.insert((topic.topic.to_string(), it.partition_index), batches);
+                let aborted = it.aborted_transactions.iter().flatten();
+                let fetched = outcome(it.error_code, None).map(|()| Fetched {
+                    batches: it.records.unwrap_or_default(),
+                    last_stable_offset: it.last_stable_offset,
+                    aborted: aborted
+                        .map(|it| (it.first_offset, it.producer_id.0))
+                        .collect(),
+                });
+                results.insert((topic.topic.to_string(), it.partition_index), fetched);
             }
         }
         Ok(results)

@@ -5,6 +5,7 @@ use base64::prelude::BASE64_STANDARD;
 use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;
+use barnabas_record_text::scalar::Scalar;
 
 /// The arguments of a call that has none.
 #[derive(Deserialize)]
@@ -52,6 +53,21 @@ impl TryFrom<String> for Base64 {
     fn try_from(text: String) -> Result<Self, Self::Error> {
         let bytes = BASE64_STANDARD.decode(text).map(Self);
         bytes.map_err(|_| "bytes must be in Base64")
+    }
+}
+
+/// The type of a key or a value, such as `long`.
+#[derive(Clone, Copy, Deserialize)]
+#[serde(try_from = "String")]
+pub(crate) struct Type(pub(crate) Scalar);
+
+impl TryFrom<String> for Type {
+    type Error = String;
+
+    fn try_from(name: String) -> Result<Self, String> {
+        Scalar::by_name(&name)
+            .map(Self)
+            .ok_or_else(|| format!("a type must be one of {}", Scalar::names()))
     }
 }
 

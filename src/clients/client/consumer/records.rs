@@ -60,10 +60,12 @@ pub(crate) struct AbortedTransactions {
 impl AbortedTransactions {
     pub(crate) fn of(data: &PartitionData) -> Self {
         let aborted = data.aborted_transactions.iter().flatten();
+        Self::new(aborted.map(|it| (it.first_offset, it.producer_id.0)))
+    }
+
+    pub(crate) fn new(first_offsets_and_producers: impl Iterator<Item = (i64, i64)>) -> Self {
         Self {
-            pending: aborted
-                .map(|it| (it.first_offset, it.producer_id.0))
-                .collect(),
+            pending: first_offsets_and_producers.collect(),
             open: BTreeSet::new(),
         }
     }
@@ -109,7 +111,7 @@ pub(crate) fn decode(
     for batch in AnyBatches::new(bytes) {
         let batch = batch.map_err(|bad| bad.to_string())?;
         visit_batch(&batch, &mut transactions, DECOMPRESSED_BYTES_MAX, |it| {
-            if it.offset >= *next {
+            if it.offset >= *next && !it.is_aborted {
                 let headers = it.headers();
                 let headers = headers.map(|(key, value)| (key.to_vec(), value.map(<[u8]>::to_vec)));
                 out.push_back(ReceivedRecord {
@@ -139,6 +141,8 @@ pub struct RecordView<'a> {
     timestamp_type: Option<TimestampType>,
     pub key: Option<&'a [u8]>,
     pub value: Option<&'a [u8]>,
+    pub is_transactional: bool,
+    pub is_aborted: bool,
     /// `None` before Kafka 0.11, which had no headers.
     record: Option<Record<'a>>,
 }
@@ -155,7 +159,7 @@ impl<'a> RecordView<'a> {
     }
 }
 
-/// Visits the records of a batch, unless it is a control batch or was aborted.
+/// Visits the records of a batch, unless it is a control batch.
 pub(crate) fn visit_batch(
     batch: &AnyBatch<'_>,
     transactions: &mut AbortedTransactions,
@@ -180,7 +184,7 @@ pub(crate) fn visit_batch(
                     {
                         transactions.open.remove(&header.producer_id);
                     }
-                } else if !is_aborted {
+                } else {
                     visit(RecordView {
                         offset: header.base_offset + i64::from(record.offset_delta),
                         leader_epoch: header.partition_leader_epoch,
@@ -188,6 +192,8 @@ pub(crate) fn visit_batch(
                         timestamp_type: Some(header.timestamp_type()),
                         key: record.key,
                         value: record.value,
+                        is_transactional: header.is_transactional(),
+                        is_aborted,
                         record: Some(record),
                     });
                 }
@@ -204,6 +210,8 @@ pub(crate) fn visit_batch(
                     timestamp_type: (message.timestamp >= 0).then(|| batch.timestamp_type()),
                     key: message.key().map_err(|bad| bad.to_string())?,
                     value: message.value().map_err(|bad| bad.to_string())?,
+                    is_transactional: false,
+                    is_aborted: false,
                     record: None,
                 });
             }

@@ -3,10 +3,10 @@
 use std::ops::Range;
 use std::thread;
 
-use memchr::memmem::Finder;
+use bytes::Bytes;
 
 use crate::consumer::records::{AbortedTransactions, RecordView, visit_batch};
-use barnabas_protocol::records::any_batch::AnyBatches;
+use barnabas_protocol::records::any_batch::{AnyBatch, AnyBatches};
 
 /// A batch that is larger after its decompression is skipped, since a search runs within a broker.
 const DECOMPRESSED_BYTES_MAX: u64 = 24 << 20;
@@ -14,51 +14,33 @@ const DECOMPRESSED_BYTES_MAX: u64 = 24 << 20;
 /// scheduler would let the thread of a client wait for a millisecond.
 const BYTES_BETWEEN_YIELDS: u64 = 64 << 10;
 
-/// The conditions that a record must all meet. Each takes time in proportion to the record's size.
+/// The response of a leader for one partition.
 #[derive(Default)]
-pub struct Filter {
-    /// The whole key.
-    pub key: Option<Vec<u8>>,
-    /// A part of the key, the value or a header.
-    pub text: Option<Needle>,
-    /// The whole name of a header.
-    pub header: Option<Vec<u8>>,
-    /// A part of the value of that header, or of any if no name is given.
-    pub header_value: Option<Needle>,
-    /// The lowest and the highest timestamp.
-    pub since: Option<i64>,
-    pub until: Option<i64>,
+pub struct Fetched {
+    pub batches: Bytes,
+    pub last_stable_offset: i64,
+    /// The first offset and the producer id of each aborted transaction. Only `read_committed` lists them.
+    pub aborted: Vec<(i64, i64)>,
 }
 
-pub struct Needle(Finder<'static>);
-
-impl Needle {
-    pub fn new(text: &str) -> Self {
-        Self(Finder::new(text).into_owned())
-    }
-
-    fn is_in(&self, bytes: Option<&[u8]>) -> bool {
-        bytes.is_some_and(|it| self.0.find(it).is_some())
+impl Fetched {
+    pub fn has_ended_transactions(&self) -> bool {
+        AnyBatches::new(&self.batches)
+            .map_while(Result::ok)
+            .any(|batch| {
+                matches!(&batch, AnyBatch::Current(it) if it.header.is_transactional())
+                    && batch.last_offset() < self.last_stable_offset
+            })
     }
 }
 
-impl Filter {
-    fn matches(&self, record: &RecordView<'_>) -> bool {
-        let has_text = |text: &Needle| {
-            let is_in_header = |(name, value)| text.is_in(Some(name)) || text.is_in(value);
-            text.is_in(record.value) || text.is_in(record.key) || record.headers().any(is_in_header)
-        };
-        let is_wanted_header = |(name, value): (&[u8], _)| {
-            self.header.as_ref().is_none_or(|it| it == name)
-                && self.header_value.as_ref().is_none_or(|it| it.is_in(value))
-        };
-        let needs_header = self.header.is_some() || self.header_value.is_some();
-        self.since.is_none_or(|it| it <= record.timestamp)
-            && self.until.is_none_or(|it| record.timestamp <= it)
-            && self.key.as_deref().is_none_or(|it| record.key == Some(it))
-            && self.text.as_ref().is_none_or(has_text)
-            && (!needs_header || record.headers().any(is_wanted_header))
-    }
+/// What a search does after a record.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Step {
+    Continue,
+    Stop,
+    /// It stops, and the next search begins with the same record.
+    Repeat,
 }
 
 /// What a search has looked at.
@@ -70,18 +52,18 @@ pub struct Searched {
     pub skipped: Option<(i64, String)>,
 }
 
-/// Passes the matching records within `offsets` to `found`, until that returns false. Moves the start
+/// Passes the records within `offsets` to `visit`, for as long as that continues. Moves the start
 /// of `offsets` behind what was looked at. Returns early after much work, since batches of few bytes
 /// can be large after their decompression.
 pub fn search(
-    batches: &[u8],
+    fetched: &Fetched,
     offsets: &mut Range<i64>,
-    filter: &Filter,
     searched: &mut Searched,
-    found: &mut dyn FnMut(&RecordView<'_>) -> bool,
+    visit: &mut dyn FnMut(&RecordView<'_>) -> Step,
 ) {
     let (mut unpacked, mut last_yield) = (0, 0);
-    for batch in AnyBatches::new(batches) {
+    let aborted = &mut AbortedTransactions::new(fetched.aborted.iter().copied());
+    for batch in AnyBatches::new(&fetched.batches) {
         let batch = match batch {
             Ok(batch) => batch,
             Err(bad) => {
@@ -93,13 +75,13 @@ pub fn search(
         };
         let (end, mut goes_on) = (batch.last_offset().saturating_add(1), true);
         searched.bytes += batch.bytes().len() as u64;
-        let none = &mut AbortedTransactions::default();
-        let visited = visit_batch(&batch, none, DECOMPRESSED_BYTES_MAX, |record| {
+        let visited = visit_batch(&batch, aborted, DECOMPRESSED_BYTES_MAX, |record| {
             unpacked += record.size() as u64 + 16;
             if goes_on && offsets.contains(&record.offset) {
-                searched.records += 1;
-                offsets.start = record.offset + 1;
-                goes_on = !filter.matches(&record) || found(&record);
+                let step = visit(&record);
+                searched.records += u64::from(step != Step::Repeat);
+                offsets.start = record.offset + i64::from(step != Step::Repeat);
+                goes_on = step == Step::Continue;
             }
         });
         if !goes_on {
@@ -126,55 +108,33 @@ mod tests {
     use barnabas_protocol::records::build::BatchBuilder;
     use barnabas_protocol::records::compress::{Codec, Compression};
 
-    /// Offsets 0 to 2, and after a gap 10 and 11. The timestamp of each is 100 times its offset.
     fn batches() -> Vec<u8> {
-        let (mut first, mut second) = (BatchBuilder::new(0), BatchBuilder::new(10));
-        first.append(0, Some(b"ann"), Some(b"red apple"), &[]);
-        first.append(100, Some(b"anna"), None, &[(b"colour", Some(b"dark red"))]);
-        first.append(200, None, Some(b"pear"), &[(b"colour", None)]);
-        second.append(1000, Some(b"fred"), Some(b""), &[(b"size", Some(b"dark"))]);
-        second.append(1100, Some(b"ann"), Some(b"plum"), &[]);
-        [first.build().unwrap(), second.build().unwrap()].concat()
-    }
-
-    fn found(filter: Filter) -> Vec<i64> {
-        let (mut found, mut offsets) = (Vec::new(), 0..12);
-        let searched = &mut Searched::default();
-        search(&batches(), &mut offsets, &filter, searched, &mut |it| {
-            found.push(it.offset);
-            true
-        });
-        assert_eq!((offsets, searched.records), (12..12, 5));
-        found
-    }
-
-    #[test]
-    fn a_record_must_meet_all_conditions() {
-        let (bytes, needle) = (|it: &str| Some(it.into()), |it| Some(Needle::new(it)));
-        let with = |change: &dyn Fn(&mut Filter)| {
-            let mut filter = Filter::default();
-            change(&mut filter);
-            found(filter)
+        let batch = |first| {
+            let mut batch = BatchBuilder::new(first);
+            for _ in 0..3 {
+                batch.append(0, None, None, &[]);
+            }
+            batch.build().unwrap()
         };
-        assert_eq!(with(&|_| {}), [0, 1, 2, 10, 11]);
-        assert_eq!(with(&|it| it.key = bytes("ann")), [0, 11]);
-        assert_eq!(with(&|it| it.text = needle("red")), [0, 1, 10]);
-        assert_eq!(with(&|it| it.header = bytes("colour")), [1, 2]);
-        assert_eq!(with(&|it| it.header_value = needle("dark")), [1, 10]);
-        let in_size = |it: &mut Filter| (it.header, it.header_value) = (bytes("size"), needle("k"));
-        assert_eq!(with(&in_size), [10]);
-        let between = |it: &mut Filter| (it.since, it.until) = (Some(100), Some(1000));
-        assert_eq!(with(&between), [1, 2, 10]);
+        [0, 10].map(batch).concat()
+    }
+
+    fn fetched(batches: Vec<u8>) -> Fetched {
+        Fetched {
+            batches: batches.into(),
+            ..Fetched::default()
+        }
     }
 
     #[test]
     fn a_search_that_stops_at_each_record_finds_each_once() {
         let (mut found, mut offsets) = (Vec::new(), 1..11);
         while !offsets.is_empty() {
-            let (filter, searched) = (&Filter::default(), &mut Searched::default());
-            search(&batches(), &mut offsets, filter, searched, &mut |it| {
+            let (fetched, searched) = (&fetched(batches()), &mut Searched::default());
+            search(fetched, &mut offsets, searched, &mut |_| Step::Repeat);
+            search(fetched, &mut offsets, searched, &mut |it| {
                 found.push(it.offset);
-                false
+                Step::Stop
             });
         }
         assert_eq!(found, [1, 2, 10]);
@@ -185,8 +145,12 @@ mod tests {
         let mut huge = BatchBuilder::new(5).compression(Compression::from(Codec::Lz4));
         huge.append(0, None, Some(&vec![0; 25 << 20]), &[]);
         let (mut offsets, mut searched) = (5..9, Searched::default());
-        let (bytes, filter) = (huge.build().unwrap(), Filter::default());
-        search(&bytes, &mut offsets, &filter, &mut searched, &mut |_| true);
+        search(
+            &fetched(huge.build().unwrap()),
+            &mut offsets,
+            &mut searched,
+            &mut |_| Step::Continue,
+        );
         assert_eq!((offsets, searched.records), (6..9, 0));
         assert_eq!(searched.skipped.unwrap().0, 5);
     }

@@ -6,15 +6,17 @@
 //! - `groups`: lists, describes and deletes groups.
 //! - `resets`: plans and executes resets of offsets.
 //! - `records`: reads records.
+//! - `paging`: the next matches of a search, in either direction.
 //! - `reader`: fetches their batches.
 //! - `shown`: records as JSON.
 //! - `produce`: writes a record.
-//! - `schemas`: subjects, and the decoding of records.
+//! - `schemas`: subjects, and the schemas of records.
 //! - `activity`: connected clients and refused requests.
 
 mod activity;
 mod cluster;
 mod groups;
+mod paging;
 mod produce;
 mod reader;
 mod records;
@@ -84,6 +86,7 @@ calls! {
     "produce"           Changes produce::produce,           "Write on the topic";
     "subjects"          Reads   schemas::subjects,          "";
     "subject"           Reads   schemas::subject,           "";
+    "producer-schema"   Reads   schemas::for_producer,      "";
     "clients"           Reads   activity::clients,          "";
     "refusals"          Reads   activity::refusals,         "";
 }

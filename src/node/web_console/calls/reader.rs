@@ -3,24 +3,32 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::context::{Context, Shared, describe_topic};
+use super::schemas::{SCHEMAS_MAX, get_schema};
+use super::shown::{Found, Transaction};
+use crate::context::{Context, describe_topic};
 use crate::failure::Failure;
 use barnabas_admin::records::FetchLimits;
 use barnabas_admin::{Admin, Partition, Results};
-use barnabas_client::consumer::RecordView;
-use barnabas_client::consumer::search::{Filter, Searched, search};
+use barnabas_client::consumer::IsolationLevel;
+use barnabas_client::consumer::search::{Fetched, Searched};
 use barnabas_client::{ClientError, EARLIEST, Target};
 use barnabas_os::{clock, random};
 use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_record_text::decoder::Decoder;
+use barnabas_record_text::filter::Filter;
+use barnabas_record_text::scalar::Scalar;
+use barnabas_record_text::scan::Scan;
+use barnabas_record_text::schemas::Schemas;
+use barnabas_schemas::framing::SchemaId;
 
 const LIMITS: FetchLimits = FetchLimits {
     response_bytes: 1 << 20,
     partition_bytes: 1 << 20,
     wait_ms: 300,
 };
+const PARTITION_BYTES_MIN: i32 = 32 << 10;
 const EMPTY_FETCH_PAUSE: Duration = Duration::from_millis(50);
 /// A longer fetch has mostly waited.
 const PAUSE_MAX: Duration = Duration::from_millis(300);
@@ -28,11 +36,23 @@ const WARNINGS_MAX: usize = 5;
 
 /// The offsets that are left to read in each partition.
 pub(super) type Cursor = BTreeMap<i32, Range<i64>>;
-/// Takes a record of a partition, and returns whether it wants more.
-pub(super) type Sink<'a> = &'a mut (dyn FnMut(i32, &RecordView<'_>) -> bool + Send);
+pub(super) type Sink<'a> = &'a mut (dyn FnMut(&Found<'_>) -> Wants + Send);
 
-pub(super) struct Reader {
-    shared: Arc<Shared>,
+/// What a sink wants after a record.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Wants {
+    More,
+    OtherPartitions,
+    Nothing,
+}
+
+pub(super) struct Reader<'a> {
+    ctx: &'a Context,
+    decoder: Decoder,
+    /// The first and the last timestamp that the last read has met in each partition.
+    pub(super) times: BTreeMap<i32, [i64; 2]>,
+    /// The partitions of which the sink has enough.
+    satisfied: BTreeSet<i32>,
     admin: Admin,
     topic: String,
     /// The leader of each partition; `None` if there is none, or if it has failed in this call.
@@ -44,15 +64,23 @@ pub(super) struct Reader {
     pub(super) losses: BTreeSet<String>,
 }
 
-impl Reader {
-    pub(super) async fn new(ctx: &Context, topic: String) -> Result<Self, Failure> {
+impl<'a> Reader<'a> {
+    pub(super) async fn new(
+        ctx: &'a Context,
+        topic: String,
+        types: [Option<Scalar>; 2],
+    ) -> Result<Self, Failure> {
         let mut admin = ctx.reader().await?;
         let mut leaders = BTreeMap::new();
         for it in describe_topic(&mut admin, &topic).await?.partitions {
             leaders.insert(it.index, it.leader);
         }
         Ok(Self {
-            shared: ctx.shared.clone(),
+            ctx,
+            // No schema outlasts the call, since the next user may not read it.
+            decoder: Decoder::new(&topic, types, Schemas::new(SCHEMAS_MAX)),
+            times: BTreeMap::new(),
+            satisfied: BTreeSet::new(),
             admin,
             topic,
             leaders,
@@ -103,9 +131,11 @@ impl Reader {
         deadline: Instant,
         sink: Sink<'_>,
     ) -> Result<(), Failure> {
+        self.times.clear();
         loop {
             let mut unread =
                 Vec::from_iter(cursor.iter().filter(|it| !it.1.is_empty()).map(|it| *it.0));
+            unread.retain(|it| !self.satisfied.contains(it));
             // The first partition of a fetch can fill its response, so each must be first at times.
             let first = random::random_below(unread.len().max(1) as u64);
             unread.rotate_left(usize::try_from(first).unwrap_or(0));
@@ -114,14 +144,14 @@ impl Reader {
                 return Ok(());
             }
             for (leader, partitions) in leaders {
-                let paused_until = *self.shared.paused_until.lock();
+                let paused_until = *self.ctx.shared.paused_until.lock();
                 clock::sleep_until(paused_until).await;
                 let began = clock::now();
                 let goes_on = self
                     .fetch((leader, &partitions), cursor, (filter, deadline), sink)
                     .await?;
                 // The pause leaves half of the time to the clients of the broker.
-                *self.shared.paused_until.lock() =
+                *self.ctx.shared.paused_until.lock() =
                     clock::now() + PAUSE_MAX.min(clock::now() - began);
                 if !goes_on || clock::now() >= deadline {
                     return Ok(());
@@ -147,36 +177,126 @@ impl Reader {
                 .iter()
                 .map(|it| (it.clone(), cursor[&it.1].start)),
         );
-        let fetched = self.admin.fetch_at(leader, &offsets, LIMITS).await;
+        let fetched = self.fetch_with_transactions(leader, offsets).await;
         let mut fetched = self.reached(partitions, fetched)?;
         for key @ (_, index) in partitions {
-            let (Some(batches), Some(range)) = (fetched.remove(key), cursor.get_mut(index)) else {
+            let (Some(fetched), Some(range)) = (fetched.remove(key), cursor.get_mut(index)) else {
                 continue;
             };
-            let (mut wants_more, has_batches) =
-                (true, batches.as_ref().is_ok_and(|it| !it.is_empty()));
-            match batches {
-                Ok(batches) => search(&batches, range, filter, &mut self.searched, &mut |record| {
-                    wants_more = sink(*index, record);
-                    wants_more
-                }),
+            match fetched {
+                Ok(fetched) if fetched.batches.is_empty() => {}
+                Ok(fetched) => {
+                    let wants = loop {
+                        match self.search((*index, &fetched), range, (filter, deadline), sink) {
+                            Ok(wants) => break wants,
+                            Err(ids) => self.load_schemas(&ids).await,
+                        }
+                    };
+                    self.satisfied
+                        .extend((wants == Wants::OtherPartitions).then_some(*index));
+                    if wants == Wants::Nothing || clock::now() >= deadline {
+                        return Ok(false);
+                    }
+                }
                 Err(refusal) if refusal.code == ErrorCode::OffsetOutOfRange => {
                     self.skip_deleted(*index, range).await?;
                 }
                 Err(refusal) => self.refused(*index, refusal)?,
             }
-            if let Some((offset, why)) = self.searched.skipped.take() {
-                self.lose(format!(
-                    "Records of partition {index} at offset {offset} are left out: {why}."
-                ));
-            }
-            if !wants_more || (has_batches && clock::now() >= deadline) {
-                return Ok(false);
-            }
             // Each partition may have taken a while to decompress, and other calls share this thread.
             tokio::task::yield_now().await;
         }
         Ok(true)
+    }
+
+    /// Only `read_committed` names the aborted transactions, and it ends before the open ones. So it
+    /// takes a second request where the first has met a transaction that has ended.
+    async fn fetch_with_transactions(
+        &mut self,
+        leader: Target,
+        mut offsets: Vec<(Partition, i64)>,
+    ) -> Result<Results<Fetched>, ClientError> {
+        let share = LIMITS.partition_bytes / i32::try_from(offsets.len().max(1)).unwrap_or(1);
+        let limits = FetchLimits {
+            partition_bytes: share.max(PARTITION_BYTES_MIN),
+            ..LIMITS
+        };
+        let mut fetched = self
+            .admin
+            .fetch_isolated_at(leader, &offsets, limits, IsolationLevel::ReadUncommitted)
+            .await?;
+        fetched.retain(|_, it| !it.as_ref().is_ok_and(Fetched::has_ended_transactions));
+        offsets.retain(|it| !fetched.contains_key(&it.0));
+        if !offsets.is_empty() {
+            // The first response must not hold memory for which the second would wait.
+            for it in fetched.values_mut().flatten() {
+                it.batches = it.batches.to_vec().into();
+            }
+            fetched.extend(
+                self.admin
+                    .fetch_isolated_at(leader, &offsets, limits, IsolationLevel::ReadCommitted)
+                    .await?,
+            );
+        }
+        Ok(fetched)
+    }
+
+    /// Fails with the schemas that the next record needs.
+    fn search(
+        &mut self,
+        (partition, fetched): (i32, &Fetched),
+        range: &mut Range<i64>,
+        (filter, deadline): (&Filter, Instant),
+        sink: Sink<'_>,
+    ) -> Result<Wants, Vec<SchemaId>> {
+        let mut scan = Scan::new(&self.decoder, filter, deadline);
+        let mut wants = Wants::More;
+        scan.run(
+            fetched,
+            range,
+            &mut self.searched,
+            &mut |record, meanings| {
+                let transaction = Transaction::of(record, fetched.last_stable_offset);
+                wants = sink(&Found {
+                    partition,
+                    record,
+                    meanings,
+                    transaction,
+                });
+                wants == Wants::More
+            },
+        );
+        let Scan {
+            times,
+            unreadable,
+            missing,
+            ..
+        } = scan;
+        if let Some(times) = times {
+            self.times.entry(partition).or_insert(times)[1] = times[1];
+        }
+        if let Some(why) = unreadable {
+            self.lose(format!(
+                "A record could only be searched as it is stored, because {why}"
+            ));
+        }
+        if let Some((offset, why)) = self.searched.skipped.take() {
+            self.lose(format!(
+                "Records of partition {partition} at offset {offset} are left out: {why}."
+            ));
+        }
+        missing.map_or(Ok(wants), Err)
+    }
+
+    async fn load_schemas(&mut self, ids: &[SchemaId]) {
+        let ctx = self.ctx;
+        match (ctx.registry().await, &mut self.decoder.schemas) {
+            // Each record shows the error.
+            (Some(node), Some(schemas)) => {
+                drop(schemas.load(ids, &|it| get_schema(ctx, node, it)).await)
+            }
+            (_, schemas) => *schemas = None,
+        }
     }
 
     async fn skip_deleted(&mut self, index: i32, range: &mut Range<i64>) -> Result<(), Failure> {
@@ -192,6 +312,15 @@ impl Reader {
             };
         }
         Ok(())
+    }
+
+    /// Those of these partitions that have a leader. The others add a warning.
+    pub(super) fn readable(&mut self, indexes: &[i32]) -> Vec<i32> {
+        self.by_leader(indexes)
+            .into_iter()
+            .flat_map(|it| it.1)
+            .map(|it| it.1)
+            .collect()
     }
 
     /// The leaders are in the order of their first partitions.

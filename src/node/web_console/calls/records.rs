@@ -7,23 +7,36 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::reader::{Cursor, Reader, Sink};
-use super::schemas::Decoder;
+use super::paging::Page;
+use super::reader::{Cursor, Reader, Sink, Wants};
 use super::shown::{Extent, ShownRecord};
 use crate::context::Context;
 use crate::failure::{Answer, Failure};
-use crate::values::Exact;
-use barnabas_client::consumer::search::{Filter, Needle};
+use crate::values::{Exact, Type};
 use barnabas_client::{EARLIEST, LATEST};
 use barnabas_os::clock;
+use barnabas_record_text::filter::{Filter, Needle};
+use barnabas_record_text::scalar::Scalar;
 
-/// The time of one call of a search, after which the page shows its progress.
-const SLICE: Duration = Duration::from_millis(300);
 const NEWEST_TIME: Duration = Duration::from_secs(3);
 const NEWEST_MAX: usize = 200;
 const RECORDS_MAX: usize = 500;
-/// A call returns after the record with which its records reach this size.
-const RESPONSE_BYTES: usize = 1 << 20;
+/// It is compared with many parts of a record.
+const EXACT_VALUE_BYTES_MAX: usize = 4 << 10;
+
+/// The types that the user has chosen.
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Types {
+    key: Option<Type>,
+    value: Option<Type>,
+}
+
+impl Types {
+    fn scalars(&self) -> [Option<Scalar>; 2] {
+        [self.key, self.value].map(|it| Some(it?.0))
+    }
+}
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -31,6 +44,8 @@ pub(super) struct Newest {
     topic: String,
     partition: Option<i32>,
     limit: usize,
+    #[serde(default)]
+    types: Types,
 }
 
 /// The timestamps decide between partitions. Markers and compaction leave offsets without a record,
@@ -38,7 +53,7 @@ pub(super) struct Newest {
 pub(super) async fn newest(ctx: &Context, call: Newest) -> Answer {
     let limit = checked_limit(call.limit, NEWEST_MAX)?;
     let _turn = ctx.shared.readers.acquire().await;
-    let mut reader = Reader::new(ctx, call.topic).await?;
+    let mut reader = Reader::new(ctx, call.topic, call.types.scalars()).await?;
     let indexes = reader.select(call.partition)?;
     let mut older = whole_logs(&mut reader, &indexes).await?;
     let at_ends = older.iter().map(|(index, it)| (*index, it.end..it.end));
@@ -55,7 +70,8 @@ pub(super) async fn newest(ctx: &Context, call: Newest) -> Answer {
             cursor.insert(*index, from..std::mem::replace(&mut range.end, from));
         }
         let filter = Filter::default();
-        let keep: Sink<'_> = &mut |index, record| {
+        let keep: Sink<'_> = &mut |found| {
+            let (index, record) = (found.partition, found.record);
             *counts.entry(index).or_default() += 1;
             let time = if indexes.len() > 1 {
                 record.timestamp
@@ -64,12 +80,12 @@ pub(super) async fn newest(ctx: &Context, call: Newest) -> Answer {
             };
             let rank = (time, record.offset, index);
             if kept.len() < limit || kept.first_key_value().is_some_and(|it| *it.0 < rank) {
-                kept.insert(rank, ShownRecord::new(index, record, Extent::Beginning));
+                kept.insert(rank, ShownRecord::new(found, Extent::Beginning));
                 if kept.len() > limit {
                     kept.pop_first();
                 }
             }
-            true
+            Wants::More
         };
         if clock::now() < deadline {
             reader.read(&mut cursor, &filter, deadline, keep).await?;
@@ -85,7 +101,11 @@ pub(super) async fn newest(ctx: &Context, call: Newest) -> Answer {
     }
     let mut answer =
         json!({"cursor": at_ends, "warnings": reader.warnings, "losses": reader.losses});
-    answer["records"] = to_json(ctx, kept.into_values().rev().collect()).await;
+    answer["records"] = kept
+        .into_values()
+        .rev()
+        .map(ShownRecord::into_json)
+        .collect();
     Ok(answer)
 }
 
@@ -117,7 +137,7 @@ pub(super) async fn seek(ctx: &Context, call: Seek) -> Answer {
             return Err(Failure::invalid("Give an offset or a time from 0 on."));
         }
     };
-    let mut reader = Reader::new(ctx, call.topic).await?;
+    let mut reader = Reader::new(ctx, call.topic, [None; 2]).await?;
     let indexes = reader.select(call.partition)?;
     let mut cursor = whole_logs(&mut reader, &indexes).await?;
     let by_time = match call.from == Start::Time {
@@ -151,6 +171,10 @@ pub(super) struct Read {
     partition: Option<i32>,
     #[serde(default)]
     whole: bool,
+    #[serde(default)]
+    types: Types,
+    /// Reads backward from the ends of the cursor, at first in windows of so many offsets.
+    span: Option<u32>,
 }
 
 #[derive(Deserialize)]
@@ -166,6 +190,8 @@ struct Unread {
 struct Conditions {
     key: Option<String>,
     text: Option<String>,
+    field: Option<String>,
+    field_value: Option<String>,
     header: Option<String>,
     header_value: Option<String>,
     since: Option<Exact>,
@@ -175,7 +201,10 @@ struct Conditions {
 pub(super) async fn read(ctx: &Context, call: Read) -> Answer {
     let limit = checked_limit(call.limit, RECORDS_MAX)?;
     let _turn = ctx.shared.readers.acquire().await;
-    let (mut reader, mut cursor) = (Reader::new(ctx, call.topic).await?, Cursor::new());
+    let (mut reader, mut cursor) = (
+        Reader::new(ctx, call.topic, call.types.scalars()).await?,
+        Cursor::new(),
+    );
     for it in call.cursor {
         reader.select(Some(it.index))?;
         cursor.insert(it.index, it.next.0.max(0)..it.end.0);
@@ -188,10 +217,21 @@ pub(super) async fn read(ctx: &Context, call: Read) -> Answer {
             *range = range.start.min(end)..end;
         }
     }
+    if call
+        .filter
+        .field_value
+        .as_ref()
+        .is_some_and(|it| it.len() > EXACT_VALUE_BYTES_MAX || call.filter.field.is_none())
+    {
+        return Err(Failure::invalid(
+            "The value of a field needs the name of the field, and has at most 4 KiB.",
+        ));
+    }
     let filter = Filter {
-        key: call.filter.key.map(String::into_bytes),
+        key: call.filter.key,
+        field: call.filter.field.map(|it| (it, call.filter.field_value)),
         text: call.filter.text.as_deref().map(Needle::new),
-        header: call.filter.header.map(String::into_bytes),
+        header: call.filter.header,
         header_value: call.filter.header_value.as_deref().map(Needle::new),
         since: call.filter.since.map(|it| it.0),
         until: call.filter.until.map(|it| it.0),
@@ -201,24 +241,37 @@ pub(super) async fn read(ctx: &Context, call: Read) -> Answer {
     } else {
         Extent::Beginning
     };
-    let (mut records, mut bytes) = (Vec::new(), 0);
-    let keep: Sink<'_> = &mut |index, record| {
-        let shown = ShownRecord::new(index, record, extent);
-        bytes += shown.size();
-        records.push(shown);
-        records.len() < limit && bytes < RESPONSE_BYTES
+    let mut page = Page {
+        cursor,
+        limit,
+        records: Vec::new(),
+        times: BTreeMap::new(),
     };
-    reader
-        .read(&mut cursor, &filter, clock::now() + SLICE, keep)
-        .await?;
+    let mut span = call.span;
+    match &mut span {
+        Some(span) => {
+            *span = page
+                .read_backward(&mut reader, &filter, i64::from(*span).max(1))
+                .await?
+                .try_into()
+                .unwrap_or(u32::MAX)
+        }
+        None => page.read_forward(&mut reader, &filter, extent).await?,
+    }
     let mut answer = json!({
-        "cursor": cursor_to_json(&mut cursor.into_iter()),
+        "cursor": cursor_to_json(&mut page.cursor.into_iter()),
+        "times": page.times,
+        "span": span,
         "scannedBytes": reader.searched.bytes,
         "scannedRecords": reader.searched.records,
         "warnings": reader.warnings,
         "losses": reader.losses,
     });
-    answer["records"] = to_json(ctx, records).await;
+    answer["records"] = page
+        .records
+        .into_iter()
+        .map(ShownRecord::into_json)
+        .collect();
     Ok(answer)
 }
 
@@ -232,7 +285,7 @@ fn checked_limit(limit: usize, most: usize) -> Result<usize, Failure> {
 }
 
 /// Leaves out the partitions whose offsets cannot be read, for which the reader has a warning.
-async fn whole_logs(reader: &mut Reader, indexes: &[i32]) -> Result<Cursor, Failure> {
+async fn whole_logs(reader: &mut Reader<'_>, indexes: &[i32]) -> Result<Cursor, Failure> {
     let (starts, mut cursor) = (reader.offsets(indexes, EARLIEST).await?, Cursor::new());
     for (index, end) in reader.offsets(indexes, LATEST).await? {
         cursor.extend(
@@ -247,12 +300,4 @@ async fn whole_logs(reader: &mut Reader, indexes: &[i32]) -> Result<Cursor, Fail
 fn cursor_to_json(ranges: &mut dyn Iterator<Item = (i32, Range<i64>)>) -> Value {
     let range = |(index, it): (i32, Range<i64>)| json!({"index": index, "next": Exact(it.start), "end": Exact(it.end)});
     ranges.map(range).collect()
-}
-
-async fn to_json(ctx: &Context, records: Vec<ShownRecord>) -> Value {
-    let (mut decoder, mut shown) = (Decoder::new(ctx), Vec::new());
-    for record in records {
-        shown.push(record.into_json(&mut decoder).await);
-    }
-    shown.into()
 }

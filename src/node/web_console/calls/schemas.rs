@@ -1,39 +1,38 @@
-//! Subjects, and the decoding of records. The registry applies the user's ACLs.
-
-use std::collections::HashMap;
-use std::time::{Duration, Instant};
+//! Subjects, and the schemas of records. The registry applies the user's ACLs.
 
 use bytes::Buf;
+use futures_util::future::BoxFuture;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::sync::OnceCell;
 
 use crate::context::Context;
 use crate::failure::{Answer, Failure};
 use crate::values::Nothing;
 use barnabas_api::console::Task;
 use barnabas_base::NodeId;
-use barnabas_os::clock;
-use barnabas_record_text::lookup::{Found, look_up_schema};
-use barnabas_schemas::framing::SchemaId;
+use barnabas_record_text::encoder::SchemaChoice;
+use barnabas_record_text::lookup::Found;
 use barnabas_schemas::json::Json;
-use barnabas_schemas::schema::Schema;
+use barnabas_schemas::protobuf::Protobuf;
 
-/// The limits for all records of one call. Few bytes can decode to much text.
-const DECODING_TIME: Duration = Duration::from_secs(2);
-const DECODED_BYTES: usize = 4 << 20;
-const SCHEMAS_MAX: usize = 50;
+/// The schemas that one call has in memory.
+pub(super) const SCHEMAS_MAX: usize = 50;
 
-async fn find_registry(ctx: &Context) -> Result<NodeId, Failure> {
+pub(super) async fn find_registry(ctx: &Context) -> Result<NodeId, Failure> {
     let message = "No broker that responds serves a schema registry (schema.registry.address).";
     ctx.registry()
         .await
         .ok_or_else(|| Failure::invalid(message))
 }
 
-async fn get(ctx: &Context, registry: NodeId, target: String) -> Result<Option<String>, Failure> {
-    let response = ctx.ask_for_bytes(registry, Task::Registry(target)).await;
+/// Returns `None` for what the registry does not have.
+pub(super) async fn ask(
+    ctx: &Context,
+    registry: NodeId,
+    request: Task,
+) -> Result<Option<String>, Failure> {
+    let response = ctx.ask_for_bytes(registry, request).await;
     let mut response = response.map_err(|why| {
         Failure::unavailable(format!(
             "The schema registry of broker {registry} cannot be read: {why}. \
@@ -62,7 +61,7 @@ async fn get(ctx: &Context, registry: NodeId, target: String) -> Result<Option<S
 }
 
 async fn get_json(ctx: &Context, registry: NodeId, target: String) -> Answer {
-    let text = get(ctx, registry, target).await?;
+    let text = ask(ctx, registry, Task::Registry(target)).await?;
     let text = text
         .ok_or_else(|| Failure::new("not_found", "The subject or its version does not exist."))?;
     serde_json::from_str(&text).map_err(Failure::unavailable)
@@ -108,61 +107,39 @@ pub(super) async fn subject(ctx: &Context, Subject { name, version }: Subject) -
     }))
 }
 
-/// Decodes the records of one call. No schema is kept longer, since the next user may not read it.
-pub(super) struct Decoder<'a> {
-    ctx: &'a Context,
-    /// Looked for at the first record that needs it.
-    registry: OnceCell<Option<NodeId>>,
-    schemas: HashMap<SchemaId, Result<Schema, String>>,
-    deadline: Instant,
-    decoded_bytes: usize,
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Named {
+    name: String,
 }
 
-impl<'a> Decoder<'a> {
-    pub(super) fn new(ctx: &'a Context) -> Self {
-        Self {
-            ctx,
-            registry: OnceCell::new(),
-            schemas: HashMap::new(),
-            deadline: clock::now() + DECODING_TIME,
-            decoded_bytes: 0,
-        }
-    }
+/// The latest schema of a subject, as a producer needs it; null if there is none.
+pub(super) async fn for_producer(ctx: &Context, Named { name }: Named) -> Answer {
+    let Some(registry) = ctx.registry().await else {
+        return Ok(json!({"schema": null}));
+    };
+    let found = SchemaChoice::Subject(name)
+        .load(&|it| get_schema(ctx, registry, it))
+        .await;
+    let schema = found.map_err(Failure::invalid)?.map(|(id, schema)| {
+        let messages = schema
+            .as_protobuf()
+            .map(Protobuf::message_names)
+            .unwrap_or_default();
+        json!({"id": id, "type": schema.format().name(), "messages": messages})
+    });
+    Ok(json!({"schema": schema}))
+}
 
-    pub(super) async fn registry(&self) -> Option<NodeId> {
-        *self.registry.get_or_init(|| self.ctx.registry()).await
-    }
-
-    /// Returns JSON, or a sentence that says why there is none.
-    pub(super) async fn decode(&mut self, id: SchemaId, data: &[u8]) -> Result<String, String> {
-        let is_new = !self.schemas.contains_key(&id);
-        let has_room =
-            self.decoded_bytes < DECODED_BYTES && !(is_new && self.schemas.len() == SCHEMAS_MAX);
-        if !has_room || clock::now() >= self.deadline {
-            return Err("The list has too much to decode. Open the record alone.".to_owned());
-        }
-        if is_new {
-            let schema = self.load(id).await;
-            self.schemas.insert(id, schema);
-        }
-        let decoded = self.schemas[&id]
-            .as_ref()
-            .map_err(String::clone)?
-            .decode(data);
-        let text = decoded.map_err(|why| format!("It does not fit the schema {id}: {why}."))?;
-        self.decoded_bytes += text.len();
-        Ok(text)
-    }
-
-    async fn load(&self, id: SchemaId) -> Result<Schema, String> {
-        let (ctx, registry) = (self.ctx, self.registry().await);
-        let registry = registry.ok_or("There is no schema registry.")?;
-        let get = async |target| -> Found<Json> {
-            let text = get(ctx, registry, target).await.map_err(|it| it.message)?;
-            Ok(text.and_then(|it| Json::parse(&it).ok()))
-        };
-        let found = look_up_schema(id, &|target| Box::pin(get(target))).await?;
-        let schema = found.ok_or_else(|| format!("The registry has no schema {id}."))?;
-        schema.map_err(|why| format!("The schema {id} cannot be used: {why}."))
-    }
+pub(super) fn get_schema(
+    ctx: &Context,
+    registry: NodeId,
+    target: String,
+) -> BoxFuture<'_, Found<Json>> {
+    Box::pin(async move {
+        let text = ask(ctx, registry, Task::Registry(target))
+            .await
+            .map_err(|it| it.message)?;
+        Ok(text.and_then(|it| Json::parse(&it).ok()))
+    })
 }

@@ -2,12 +2,41 @@
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::schemas::Decoder;
 use crate::values::Exact;
 use barnabas_client::consumer::RecordView;
-use barnabas_schemas::framing::{self, KEY_HEADER, VALUE_HEADER};
+use barnabas_record_text::decoder::Meaning;
+
+/// A record that a search has found, while it is still in its batch.
+pub(super) struct Found<'a> {
+    pub(super) partition: i32,
+    pub(super) record: &'a RecordView<'a>,
+    pub(super) meanings: &'a [Meaning; 2],
+    pub(super) transaction: Option<Transaction>,
+}
+
+#[derive(Clone, Copy, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Transaction {
+    Committed,
+    Aborted,
+    /// It is open or follows one that is, so consumers do not know its outcome.
+    Open,
+}
+
+impl Transaction {
+    pub(super) fn of(record: &RecordView<'_>, last_stable_offset: i64) -> Option<Self> {
+        record.is_transactional.then_some(if record.is_aborted {
+            Self::Aborted
+        } else if record.offset < last_stable_offset {
+            Self::Committed
+        } else {
+            Self::Open
+        })
+    }
+}
 
 /// How much of a record is copied.
 #[derive(Clone, Copy)]
@@ -37,42 +66,91 @@ impl Extent {
 
 pub(super) struct ShownRecord {
     partition: i32,
-    offset: i64,
-    timestamp: i64,
+    pub(super) offset: i64,
+    pub(super) timestamp: i64,
     key: Option<Data>,
     value: Option<Data>,
     headers: Vec<(Data, Option<Data>)>,
     lacks_headers: bool,
+    transaction: Option<Transaction>,
 }
 
 struct Data {
     size: usize,
     /// The first bytes, or all.
     bytes: Vec<u8>,
+    /// Further members of its JSON.
+    notes: Vec<(&'static str, String)>,
+    is_text_cut: bool,
 }
 
 impl Data {
     fn is_cut(&self) -> bool {
-        self.bytes.len() < self.size
+        self.bytes.len() < self.size || self.is_text_cut
+    }
+
+    /// The text is made of all bytes, and cut afterwards.
+    fn with(mut self, meaning: &Meaning, text_bytes_max: usize) -> Self {
+        let (encoding, schema) = match meaning {
+            Meaning::Stored => return self,
+            Meaning::Scalar(scalar, _) => (Some(scalar.name()), None),
+            Meaning::Internal(_) => (Some("internal"), None),
+            Meaning::Schema(id, decoded) => {
+                self.notes
+                    .extend(decoded.message.clone().map(|it| ("message", it)));
+                (Some(decoded.format.name()), Some(*id))
+            }
+            Meaning::Undecoded(id, why) => {
+                self.notes.push(("undecoded", why.clone()));
+                (None, *id)
+            }
+        };
+        self.notes
+            .extend(encoding.map(|it| ("encoding", it.to_owned())));
+        self.notes
+            .extend(schema.map(|it| ("schema", it.to_string())));
+        if let Some(text) = meaning.text() {
+            self.is_text_cut = text.len() > text_bytes_max;
+            self.notes.push((
+                "decoded",
+                text[..text.floor_char_boundary(text_bytes_max)].to_owned(),
+            ));
+        }
+        self
     }
 
     fn to_json(&self) -> Value {
         let mut json = json!({"size": self.size});
         json["base64"] = BASE64_STANDARD.encode(&self.bytes).into();
+        for (name, text) in &self.notes {
+            json[name] = text.as_str().into();
+        }
         json
     }
 }
 
 impl ShownRecord {
-    pub(super) fn new(partition: i32, record: &RecordView<'_>, extent: Extent) -> Self {
+    pub(super) fn new(found: &Found<'_>, extent: Extent) -> Self {
+        let Found {
+            partition,
+            record,
+            meanings,
+            transaction,
+        } = *found;
         let ((mut room, part_max), mut stored) = (extent.bytes(), record.headers());
         let mut copy = |stored: &[u8]| {
             let bytes = stored[..stored.len().min(room).min(part_max)].to_vec();
             room -= bytes.len();
             let size = stored.len();
-            Data { size, bytes }
+            Data {
+                size,
+                bytes,
+                notes: Vec::new(),
+                is_text_cut: false,
+            }
         };
-        let (key, value) = (record.key.map(&mut copy), record.value.map(&mut copy));
+        let key = record.key.map(|it| copy(it).with(&meanings[0], part_max));
+        let value = record.value.map(|it| copy(it).with(&meanings[1], part_max));
         let headers = stored.by_ref().take(extent.headers());
         let headers =
             Vec::from_iter(headers.map(|(name, value)| (copy(name), value.map(&mut copy))));
@@ -87,6 +165,7 @@ impl ShownRecord {
             key,
             value,
             headers,
+            transaction,
             lacks_headers: has_binary_name || stored.next().is_some(),
         }
     }
@@ -102,46 +181,27 @@ impl ShownRecord {
     /// About the bytes that the record takes in memory.
     pub(super) fn size(&self) -> usize {
         const OVERHEAD: usize = 200;
-        self.data().map(|it| it.bytes.len() + OVERHEAD).sum()
+        let notes = self.data().flat_map(|it| &it.notes).map(|it| it.1.len());
+        self.data()
+            .map(|it| it.bytes.len())
+            .chain(notes)
+            .map(|it| it + OVERHEAD)
+            .sum()
     }
 
-    pub(super) async fn into_json(self, decoder: &mut Decoder<'_>) -> Value {
+    pub(super) fn into_json(self) -> Value {
         let mut json = json!({
             "partition": self.partition,
             "offset": Exact(self.offset),
             "timestamp": Exact(self.timestamp),
+            "transaction": self.transaction,
             "cut": self.lacks_headers || self.data().any(Data::is_cut),
         });
         json["headers"] = Value::from_iter(self.headers.iter().map(|(name, value)| {
             json!({"name": String::from_utf8_lossy(&name.bytes), "value": value.as_ref().map(Data::to_json)})
         }));
-        for (side, data, header) in [
-            ("key", &self.key, KEY_HEADER),
-            ("value", &self.value, VALUE_HEADER),
-        ] {
-            json[side] = data.as_ref().map(Data::to_json).into();
-            let Some(data) = data else {
-                continue;
-            };
-            let header = self
-                .headers
-                .iter()
-                .rfind(|it| it.0.bytes == header.as_bytes());
-            let header = header.and_then(|it| Some(&it.1.as_ref()?.bytes[..]));
-            if let Some((id, payload)) = framing::split(header, &data.bytes)
-                && decoder.registry().await.is_some()
-            {
-                json[side]["schema"] = id.to_string().into();
-                let decoded = match data.is_cut() {
-                    true => Err("Only its beginning is loaded.".to_owned()),
-                    false => decoder.decode(id, &payload).await,
-                };
-                match decoded {
-                    Ok(text) => json[side]["decoded"] = text.into(),
-                    Err(why) => json[side]["undecoded"] = why.into(),
-                }
-            }
-        }
+        json["key"] = self.key.as_ref().map(Data::to_json).into();
+        json["value"] = self.value.as_ref().map(Data::to_json).into();
         json
     }
 }

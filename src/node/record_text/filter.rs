@@ -1,0 +1,220 @@
+//! The conditions of a search. They apply to the text that people see, where a record has one.
+
+use memchr::memmem::Finder;
+
+use crate::decoder::Meaning;
+use barnabas_client::consumer::RecordView;
+use barnabas_schemas::json::Json;
+use barnabas_schemas::limits::Invalid;
+
+/// A record must meet all conditions. Each takes time in proportion to the record's size.
+#[derive(Default)]
+pub struct Filter {
+    /// The whole key.
+    pub key: Option<String>,
+    /// A part of the key, the value or a header.
+    pub text: Option<Needle>,
+    /// A path with dots into the JSON of the value or the key, and the whole value that it must have.
+    pub field: Option<(String, Option<String>)>,
+    /// The whole name of a header.
+    pub header: Option<String>,
+    /// A part of the value of that header, or of any if no name is given.
+    pub header_value: Option<Needle>,
+    /// The lowest and the highest timestamp.
+    pub since: Option<i64>,
+    pub until: Option<i64>,
+}
+
+/// A text as it is typed, as JSON escapes it, and without the space that indented JSON has after a name.
+pub struct Needle(Vec<Finder<'static>>);
+
+impl Needle {
+    pub fn new(text: &str) -> Self {
+        let (quoted, compact) = (Json::from(text).to_string(), text.replace("\": ", "\":"));
+        let mut spellings = vec![&quoted[1..quoted.len() - 1], text, &compact];
+        spellings.dedup();
+        Self(
+            spellings
+                .into_iter()
+                .map(|it| Finder::new(it).into_owned())
+                .collect(),
+        )
+    }
+
+    fn is_in(&self, bytes: Option<&[u8]>) -> bool {
+        bytes.is_some_and(|bytes| self.0.iter().any(|it| it.find(bytes).is_some()))
+    }
+}
+
+impl Filter {
+    /// Checks the conditions that need no decoding.
+    pub fn admits(&self, record: &RecordView<'_>) -> bool {
+        let is_wanted_header = |(name, value): (&[u8], _)| {
+            self.header.as_ref().is_none_or(|it| it.as_bytes() == name)
+                && self.header_value.as_ref().is_none_or(|it| it.is_in(value))
+        };
+        let needs_header = self.header.is_some() || self.header_value.is_some();
+        self.since.is_none_or(|it| it <= record.timestamp)
+            && self.until.is_none_or(|it| record.timestamp <= it)
+            && (!needs_header || record.headers().any(is_wanted_header))
+    }
+
+    /// Checks the others. Fails with a clause if the record might match but cannot be read.
+    pub fn matches(
+        &self,
+        record: &RecordView<'_>,
+        meanings: &[Meaning; 2],
+    ) -> Result<bool, String> {
+        let [key, value] = [(&meanings[0], record.key), (&meanings[1], record.value)]
+            .map(|(meaning, stored)| meaning.text().map(str::as_bytes).or(stored));
+        let has_key = |wanted: &str| {
+            let decoded = || Json::parse(meanings[0].text()?).ok();
+            key == Some(wanted.as_bytes()) || decoded().is_some_and(|it| equals(&it, wanted))
+        };
+        let has_text = |text: &Needle| {
+            let is_in_header = |(name, value)| text.is_in(Some(name)) || text.is_in(value);
+            text.is_in(value) || text.is_in(key) || record.headers().any(is_in_header)
+        };
+        let searched = if !self.key.as_deref().is_none_or(has_key) {
+            &meanings[..1]
+        } else if self.text.as_ref().is_none_or(has_text)
+            && (self.has_field(value)? || self.has_field(key)?)
+        {
+            return Ok(true);
+        } else {
+            meanings
+        };
+        match searched {
+            [Meaning::Undecoded(_, why), ..] | [_, Meaning::Undecoded(_, why)] => Err(why.clone()),
+            _ => Ok(false),
+        }
+    }
+
+    fn has_field(&self, text: Option<&[u8]>) -> Result<bool, String> {
+        let Some((path, wanted)) = &self.field else {
+            return Ok(true);
+        };
+        let text = text.filter(|it| matches!(it.trim_ascii_start(), [b'{' | b'[', ..]));
+        match text.and_then(|it| str::from_utf8(it).ok()).map(Json::parse) {
+            Some(Ok(json)) => Ok(has_path(&json, path, wanted.as_deref())),
+            Some(Err(Invalid(why))) => Err(why),
+            None => Ok(false),
+        }
+    }
+}
+
+/// A path goes through any item of an array. A name can contain dots itself.
+fn has_path(json: &Json, path: &str, wanted: Option<&str>) -> bool {
+    if path.is_empty() && wanted.map_or(*json != Json::Null, |it| equals(json, it)) {
+        return true;
+    }
+    let is_on_path = |(name, member): (&String, _)| {
+        let rest = path.strip_prefix(name.as_str());
+        let rest = rest.and_then(|it| {
+            if it.is_empty() {
+                Some(it)
+            } else {
+                it.strip_prefix('.')
+            }
+        });
+        rest.is_some_and(|it| has_path(member, it, wanted))
+    };
+    json.as_object().into_iter().flatten().any(is_on_path)
+        || json
+            .as_array()
+            .into_iter()
+            .flatten()
+            .any(|it| has_path(it, path, wanted))
+}
+
+/// Quotes, spaces and the zeros at the end of a fraction are optional.
+fn equals(json: &Json, typed: &str) -> bool {
+    fn short(number: &str) -> &str {
+        if number.contains('.') && !number.contains(['e', 'E']) {
+            number.trim_end_matches('0').trim_end_matches('.')
+        } else {
+            number
+        }
+    }
+    match json {
+        Json::Number(number) => short(number) == short(typed.trim()),
+        Json::String(text) if text == typed => true,
+        Json::String(_) if !typed.starts_with('"') => false,
+        Json::Null | Json::Bool(_) | Json::String(_) | Json::Array(_) | Json::Object(_) => {
+            Json::parse(typed).is_ok_and(|it| it == *json)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use barnabas_client::consumer::search::{Fetched, Searched, Step, search};
+    use barnabas_protocol::records::build::BatchBuilder;
+
+    /// Offsets 0 to 2, and after a gap 10 and 11. The timestamp of each is 100 times its offset.
+    fn batches() -> Vec<u8> {
+        let (mut first, mut second) = (BatchBuilder::new(0), BatchBuilder::new(10));
+        first.append(0, Some(b"ann"), Some(b"red apple"), &[]);
+        first.append(100, Some(b"anna"), None, &[(b"colour", Some(b"dark red"))]);
+        first.append(200, None, Some(b"pear"), &[(b"colour", None)]);
+        second.append(1000, Some(b"fred"), Some(b""), &[(b"size", Some(b"dark"))]);
+        second.append(1100, Some(b"ann"), Some(b"plum"), &[]);
+        [first.build().unwrap(), second.build().unwrap()].concat()
+    }
+
+    fn found(filter: Filter) -> Vec<i64> {
+        let (mut found, mut offsets) = (Vec::new(), 0..12);
+        let searched = &mut Searched::default();
+        let fetched = Fetched {
+            batches: batches().into(),
+            ..Fetched::default()
+        };
+        search(&fetched, &mut offsets, searched, &mut |it| {
+            let matches = filter.admits(it)
+                && filter
+                    .matches(it, &[Meaning::Stored, Meaning::Stored])
+                    .unwrap();
+            found.extend(matches.then_some(it.offset));
+            Step::Continue
+        });
+        assert_eq!((offsets, searched.records), (12..12, 5));
+        found
+    }
+
+    #[test]
+    fn a_record_must_meet_all_conditions() {
+        let (bytes, needle) = (|it: &str| Some(it.into()), |it| Some(Needle::new(it)));
+        let with = |change: &dyn Fn(&mut Filter)| {
+            let mut filter = Filter::default();
+            change(&mut filter);
+            found(filter)
+        };
+        assert_eq!(with(&|_| {}), [0, 1, 2, 10, 11]);
+        assert_eq!(with(&|it| it.key = bytes("ann")), [0, 11]);
+        assert_eq!(with(&|it| it.text = needle("red")), [0, 1, 10]);
+        assert_eq!(with(&|it| it.header = bytes("colour")), [1, 2]);
+        assert_eq!(with(&|it| it.header_value = needle("dark")), [1, 10]);
+        let in_size = |it: &mut Filter| (it.header, it.header_value) = (bytes("size"), needle("k"));
+        assert_eq!(with(&in_size), [10]);
+        let between = |it: &mut Filter| (it.since, it.until) = (Some(100), Some(1000));
+        assert_eq!(with(&between), [1, 2, 10]);
+    }
+
+    #[test]
+    fn a_field_is_found_through_arrays_and_names_with_dots() {
+        let json = Json::parse(r#"{"a":[{"b":1.50},{"b":"x"}],"c.d":{"e":null},"f":100}"#).unwrap();
+        for (path, wanted) in [
+            ("a.b", Some("1.5")),
+            ("a.b", Some("x")),
+            ("a.b", Some("\"x\"")),
+            ("c.d.e", Some("null")),
+            ("c.d", None),
+        ] {
+            assert!(has_path(&json, path, wanted), "{path} {wanted:?}");
+        }
+        for (path, wanted) in [("b", None), ("ab", None), ("c.d.e", None), ("f", Some("1"))] {
+            assert!(!has_path(&json, path, wanted), "{path} {wanted:?}");
+        }
+    }
+}
