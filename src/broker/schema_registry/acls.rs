@@ -11,15 +11,19 @@ use barnabas_security::subjects::{Inherited, SUBJECT_PREFIX};
 /// The name of the API in the logs of denials and changes.
 pub(crate) const API: &str = "SchemaRegistry";
 
-pub(crate) struct Acls<'a> {
-    pub(crate) authorizer: Option<&'a Authorizer>,
-    pub(crate) image: &'a MetadataImage,
-    pub(crate) caller: &'a Caller,
+pub struct Acls<'a> {
+    pub authorizer: Option<&'a Authorizer>,
+    pub image: &'a MetadataImage,
+    pub caller: &'a Caller,
     /// A denial means nothing on a state that lacks schemas.
-    pub(crate) logs_denials: bool,
+    pub logs_denials: bool,
 }
 
 impl Acls<'_> {
+    pub fn allow(&self, operation: Operation, subject: &str) -> bool {
+        self.on_subject(operation, subject).is_ok()
+    }
+
     fn action<'a>(&'a self, operation: Operation, topic: &'a str) -> Action<'a> {
         Action {
             requester: Requester {

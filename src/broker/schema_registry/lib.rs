@@ -25,6 +25,7 @@ mod routes;
 mod service;
 mod subjects;
 
+pub use self::acls::Acls;
 pub use self::error::Error;
 pub use self::machine::Counts;
 pub use self::routes::{Request, Response};

@@ -38,6 +38,7 @@ pub struct Entry {
     pub value: Option<String>,
     pub source: Option<ConfigSource>,
     pub is_sensitive: bool,
+    pub is_read_only: bool,
     /// The values that apply in this order.
     pub synonyms: Vec<Self>,
 }
@@ -203,6 +204,7 @@ fn entry(described: &DescribeConfigsResourceResult) -> Entry {
         value: it.value.as_deref().map(str::to_owned),
         source: source(it.source),
         is_sensitive: described.is_sensitive,
+        is_read_only: described.read_only,
         synonyms: Vec::new(),
     });
     Entry {
@@ -210,6 +212,7 @@ fn entry(described: &DescribeConfigsResourceResult) -> Entry {
         value: described.value.as_deref().map(str::to_owned),
         source: source(described.config_source),
         is_sensitive: described.is_sensitive,
+        is_read_only: described.read_only,
         synonyms: synonyms.collect(),
     }
 }

@@ -147,14 +147,6 @@ impl Context {
         warnings
     }
 
-    /// The same for a view that shows sizes.
-    pub(crate) fn warnings_with_sizes(&self, sample: &Sample) -> Vec<String> {
-        let restriction = "Sizes and disks need the permission Describe on the cluster.";
-        let mut warnings = self.warnings(sample);
-        warnings.extend(sample.is_restricted.then(|| restriction.to_owned()));
-        warnings
-    }
-
     /// Puts a question to one broker.
     pub(crate) async fn ask(&self, node: NodeId, question: Task) -> Result<Value, String> {
         let answer = self.ask_for_bytes(node, question).await;
@@ -168,8 +160,13 @@ impl Context {
         node: NodeId,
         question: Task,
     ) -> Result<Bytes, String> {
+        let limit = if matches!(question, Task::RegistryPost(..)) {
+            CHANGE_TIMEOUT
+        } else {
+            READ_TIMEOUT
+        };
         let asked = self.shared.brokers.ask(node, &self.caller, question);
-        match clock::timeout(READ_TIMEOUT, asked).await {
+        match clock::timeout(limit, asked).await {
             Ok(answer) => answer.map_err(|why| why.message_or_default().to_owned()),
             Err(_) => Err("it does not respond in time".to_owned()),
         }

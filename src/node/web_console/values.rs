@@ -5,6 +5,7 @@ use base64::prelude::BASE64_STANDARD;
 use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;
+use barnabas_protocol::text::STRING_BYTES_MAX;
 use barnabas_record_text::scalar::Scalar;
 
 /// The arguments of a call that has none.
@@ -21,6 +22,16 @@ pub(crate) fn parse<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Failure
         ))
         .with_status(400)
     })
+}
+
+/// A broker would end the connection at a longer string.
+pub(crate) fn check_length(text: &str) -> Result<(), Failure> {
+    if text.len() > STRING_BYTES_MAX {
+        return Err(Failure::invalid(format_args!(
+            "A name has more than {STRING_BYTES_MAX} bytes."
+        )));
+    }
+    Ok(())
 }
 
 /// An offset or a timestamp. It is a string in JSON, because JavaScript rounds numbers above 2^53.

@@ -33,12 +33,13 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::frame::SIZE_LEN;
 use barnabas_protocol::header::RequestPrefix;
 use barnabas_protocol::private_apis::{ConsoleMessageRequest, PrivateResponse};
+use barnabas_schema_registry::Acls;
 use barnabas_security::acl::{Operation, Resource};
 use barnabas_security::audit::Change;
 use barnabas_security::session::{Caller, ListenerKind, Session};
 
-/// The APIs with which a console reads at other brokers. None of them shows credentials.
-const READS: [i16; 16] = [
+/// The APIs with which a console reads at other brokers. None of them shows a secret.
+const READS: [i16; 18] = [
     ApiKey::Fetch as i16,
     ApiKey::ListOffsets as i16,
     ApiKey::Metadata as i16,
@@ -47,6 +48,8 @@ const READS: [i16; 16] = [
     ApiKey::DescribeGroups as i16,
     ApiKey::ListGroups as i16,
     ApiKey::ApiVersions as i16,
+    ApiKey::DescribeAcls as i16,
+    ApiKey::DescribeUserScramCredentials as i16,
     ApiKey::DescribeConfigs as i16,
     ApiKey::DescribeLogDirs as i16,
     ApiKey::ListPartitionReassignments as i16,
@@ -56,8 +59,9 @@ const READS: [i16; 16] = [
     STREAMS_GROUP_DESCRIBE_KEY,
     ApiKey::DescribeShareGroupOffsets as i16,
 ];
-/// The changes that need a leader or a coordinator. All others go to the controller in an Envelope.
-const CHANGES: [ApiKey; 5] = [
+/// The changes that need a certain broker. All others go to the controller in an Envelope.
+const CHANGES: [ApiKey; 6] = [
+    ApiKey::IncrementalAlterConfigs,
     ApiKey::Produce,
     ApiKey::OffsetCommit,
     ApiKey::DeleteRecords,
@@ -90,7 +94,10 @@ pub fn execute(
                 clock::timeout(CATCH_UP_TIME, applied).await.is_ok().into()
             }
             Task::HasRegistry => has_registry(&ctx.node).into(),
-            Task::Registry(target) => return read_registry(&ctx, &caller, target).await,
+            Task::Registry(target) => return call_registry(&ctx, &caller, target, None).await,
+            Task::RegistryPost(target, body) => {
+                return call_registry(&ctx, &caller, target, Some(body)).await;
+            }
         };
         Ok(answer.to_string().into())
     })
@@ -101,18 +108,19 @@ pub fn has_registry(node: &NodeServices) -> bool {
     node.options.startup_config().registry.is_some()
 }
 
-async fn read_registry(
+async fn call_registry(
     ctx: &RequestContext,
     caller: &Caller,
     target: String,
+    body: Option<String>,
 ) -> Result<Bytes, Refusal> {
     if !has_registry(&ctx.node) {
         return Err(invalid_request("it serves no schema registry"));
     }
     let request = barnabas_schema_registry::Request {
-        method: "GET".to_owned(),
+        method: if body.is_some() { "POST" } else { "GET" }.to_owned(),
         target,
-        body: Bytes::new(),
+        body: body.unwrap_or_default().into(),
     };
     let response = ctx.broker.registry.serve(caller, &request).await;
     let parts = [&response.status.to_be_bytes()[..], &response.body];
@@ -163,6 +171,20 @@ impl Permissions {
 
     pub fn allow(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.0.may_quietly(operation, resource)
+    }
+
+    pub fn allow_on_subject(&self, operation: Operation, subject: &str) -> bool {
+        let caller = Caller {
+            principal: self.0.session.principal.clone(),
+            host: self.0.session.peer.ip(),
+        };
+        let acls = Acls {
+            authorizer: self.0.node.authorizer.as_deref(),
+            image: self.0.image(),
+            caller: &caller,
+            logs_denials: false,
+        };
+        acls.allow(operation, subject)
     }
 }
 
@@ -295,6 +317,9 @@ pub async fn console_message(
     }
     if let Task::Request(frame) = &task {
         admit_request(&ctx, &caller, frame)?;
+    } else if matches!(&task, Task::RegistryPost(target, _) if target.contains("/versions") && !target.starts_with("/compatibility/"))
+    {
+        log_sender(&ctx, &caller, "RegisterSchema".to_owned());
     }
     let executed = execute(apis, Arc::clone(&ctx.broker), &caller, task);
     let executed = ctx.node.shutdown.until_stopped(executed).await;
@@ -307,13 +332,17 @@ pub async fn console_message(
 fn admit_request(ctx: &RequestContext, caller: &Caller, frame: &Bytes) -> Result<(), Refusal> {
     let key = RequestPrefix::parse(frame).map_or(-1, |it| it.api_key);
     if let Some(api) = CHANGES.iter().find(|it| **it as i16 == key) {
-        let user = format!("{} at {}", caller.principal, caller.host);
-        let change = Change::new("sent a request in the name of a user of its console", user);
-        ctx.requester().log([change.with_key(format!("{api:?}"))]);
+        log_sender(ctx, caller, format!("{api:?}"));
     } else if !READS.contains(&key) {
         return Err(invalid_request(
             "a console does not send this request to another broker",
         ));
     }
     Ok(())
+}
+
+fn log_sender(ctx: &RequestContext, caller: &Caller, request: String) {
+    let user = format!("{} at {}", caller.principal, caller.host);
+    let change = Change::new("sent a request in the name of a user of its console", user);
+    ctx.requester().log([change.with_key(request)]);
 }

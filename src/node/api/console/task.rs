@@ -25,11 +25,13 @@ pub enum Task {
     /// A GET of this path at the schema registry. The answer is not JSON, but the HTTP status in two
     /// bytes and then the body.
     Registry(String),
+    /// The same for a POST with this body.
+    RegistryPost(String, String),
 }
 
 /// A message has the id of its receiver, the caller, the kind of the task, and its argument.
 pub fn encode(node: NodeId, caller: &Caller, task: &Task) -> ConsoleMessageRequest {
-    let offset;
+    let (offset, joined);
     let (kind, argument) = match task {
         Task::Request(frame) => (0, &frame[..]),
         Task::Clients => (1, &[][..]),
@@ -38,6 +40,10 @@ pub fn encode(node: NodeId, caller: &Caller, task: &Task) -> ConsoleMessageReque
         Task::RemoteBytes(topic) => (4, topic.as_bytes()),
         Task::HasRegistry => (5, &[][..]),
         Task::Registry(target) => (6, target.as_bytes()),
+        Task::RegistryPost(target, body) => {
+            joined = format!("{target} {body}");
+            (8, joined.as_bytes())
+        }
         Task::CatchUp(end_offset) => {
             offset = end_offset.to_be_bytes();
             (7, &offset[..])
@@ -76,6 +82,10 @@ pub(super) fn decode(mut message: Bytes) -> Option<(NodeId, Caller, Task)> {
         5 => Task::HasRegistry,
         6 => Task::Registry(String::from_utf8(message.into()).ok()?),
         7 => Task::CatchUp(message.try_get_i64().ok()?),
+        8 => {
+            let (target, body) = str::from_utf8(&message).ok()?.split_once(' ')?;
+            Task::RegistryPost(target.to_owned(), body.to_owned())
+        }
         _ => return None,
     };
     let host: IpAddr = host.parse().ok()?;
@@ -103,6 +113,7 @@ mod tests {
             Task::CatchUp(-1),
             Task::HasRegistry,
             Task::Registry("/subjects".to_owned()),
+            Task::RegistryPost("/subjects/a".to_owned(), "{ }".to_owned()),
         ] {
             let message = encode(NodeId(7), &caller, &task).0;
             let (node, read, read_task) = decode(message.clone()).unwrap();

@@ -18,7 +18,7 @@ const TROUBLED_MAX: usize = 200;
 
 pub(super) async fn describe(ctx: &Context, _: Nothing) -> Answer {
     let timed = ctx.sample(GroupScope::None).await?;
-    let warnings = ctx.warnings_with_sizes(&timed.sample);
+    let warnings = ctx.warnings(&timed.sample);
     Ok(to_json(ctx, &timed.sample, timed.time, warnings))
 }
 

@@ -11,16 +11,23 @@
 //! - `shown`: records as JSON.
 //! - `produce`: writes a record.
 //! - `schemas`: subjects, and the schemas of records.
+//! - `registration`: checks and registers a schema.
+//! - `access`: ACLs and users; `rights`: what a user may do.
+//! - `broker_options`: the options of brokers.
 //! - `activity`: connected clients and refused requests.
 
+mod access;
 mod activity;
+mod broker_options;
 mod cluster;
 mod groups;
 mod paging;
 mod produce;
 mod reader;
 mod records;
+mod registration;
 mod resets;
+mod rights;
 mod schemas;
 mod shown;
 mod topic_changes;
@@ -87,6 +94,18 @@ calls! {
     "subjects"          Reads   schemas::subjects,          "";
     "subject"           Reads   schemas::subject,           "";
     "producer-schema"   Reads   schemas::for_producer,      "";
+    "check-schema"      Reads   registration::check,        "";
+    "register-schema"   Changes registration::register,     "";
+    "access"            Reads   access::list,               "Describe on the cluster";
+    "create-acls"       Changes access::create_acls,        "Alter on the cluster";
+    "delete-acl"        Changes access::delete_acl,         "Alter on the cluster";
+    "set-password"      Changes access::set_password,       "Alter on the cluster";
+    "delete-user"       Changes access::delete_user,        "Alter on the cluster";
+    "rights"            Reads   rights::own,                "";
+    "user-rights"       Reads   rights::of_user,            "Describe on the cluster";
+    "add-partitions"    Changes topic_changes::grow,        "Alter on the topic";
+    "broker-options"    Reads   broker_options::describe,   "DescribeConfigs on the cluster";
+    "set-broker-options" Changes broker_options::set,        "AlterConfigs on the cluster";
     "clients"           Reads   activity::clients,          "";
     "refusals"          Reads   activity::refusals,         "";
 }

@@ -10,7 +10,7 @@ use crate::context::{Context, describe_topic};
 use crate::failure::{Answer, Failure};
 use crate::values::Exact;
 use barnabas_admin::configs::{ConfigChange, Resource};
-use barnabas_admin::topics::{NewTopic, OverQuota};
+use barnabas_admin::topics::{NewPartitions, NewTopic, OverQuota};
 use barnabas_admin::{Admin, Attempts, Mode, Outcome, Results};
 use barnabas_base::Uuid;
 
@@ -101,6 +101,29 @@ pub(super) async fn delete(ctx: &Context, Deletion { name, id }: Deletion) -> An
     Ok(json!({}))
 }
 
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Growth {
+    name: String,
+    id: String,
+    total: i32,
+}
+
+pub(super) async fn grow(ctx: &Context, Growth { name, id, total }: Growth) -> Answer {
+    let mut admin = ctx.writer(Attempts::Single).await?;
+    check_id(&mut admin, &name, &id).await?;
+    let topics = [NewPartitions {
+        topic: name,
+        total,
+        assignment: None,
+    }];
+    done(
+        admin
+            .create_partitions(&topics, Mode::Execute, OverQuota::Refuse)
+            .await?,
+    )
+}
+
 async fn check_id(admin: &mut Admin, name: &str, shown: &str) -> Result<Uuid, Failure> {
     let id = Uuid::from(describe_topic(admin, name).await?.id);
     match id.to_string() == shown {
@@ -109,7 +132,7 @@ async fn check_id(admin: &mut Admin, name: &str, shown: &str) -> Result<Uuid, Fa
     }
 }
 
-fn done(outcomes: Vec<Outcome>) -> Answer {
+pub(super) fn done(outcomes: Vec<Outcome>) -> Answer {
     outcomes.into_iter().collect::<Outcome>()?;
     Ok(json!({}))
 }

@@ -46,7 +46,7 @@ pub(super) async fn list(ctx: &Context, _: Nothing) -> Result<String, Failure> {
         .topics
         .iter()
         .filter(|it| ctx.sees(Resource::Topic(it.0)));
-    let answer = json!({"time": timed.time, "warnings": ctx.warnings_with_sizes(&timed.sample)});
+    let answer = json!({"time": timed.time, "warnings": ctx.warnings(&timed.sample)});
     Ok(with_list(
         &answer,
         "topics",
@@ -83,7 +83,7 @@ pub(super) async fn describe(ctx: &Context, Named { name }: Named) -> Result<Str
         ctx.shared.samples.forget(&ctx.caller);
         timed = ctx.sample(GroupScope::All).await?;
     }
-    let (sample, mut warnings) = (&timed.sample, ctx.warnings_with_sizes(&timed.sample));
+    let (sample, mut warnings) = (&timed.sample, ctx.warnings(&timed.sample));
     let topic = sample.topics.get(&name).ok_or_else(missing_topic)?;
     let [policy, tiered] = main_options(ctx, &name).await;
     let is_tiered = tiered.trim().eq_ignore_ascii_case("true");
