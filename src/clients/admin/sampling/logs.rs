@@ -122,6 +122,7 @@ fn add_sizes(sample: &mut Sample, broker: i32, dir: &LogDir) {
             path: dir.path.clone(),
             total_bytes: total as f64,
             occupancy: 1.0 - usable as f64 / total as f64,
+            log_bytes: dir.logs.iter().map(|it| it.bytes as f64).sum(),
         });
     }
     for log in &dir.logs {

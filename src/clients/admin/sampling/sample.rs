@@ -181,6 +181,8 @@ pub struct Disk {
     pub total_bytes: f64,
     /// The share that is not free.
     pub occupancy: f64,
+    /// The size of the logs in the directory.
+    pub log_bytes: f64,
 }
 
 impl Sample {

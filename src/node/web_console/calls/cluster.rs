@@ -4,9 +4,11 @@ use std::collections::HashMap;
 
 use serde_json::{Value, json};
 
+use super::quorum;
 use crate::context::Context;
 use crate::failure::Answer;
 use crate::values::Nothing;
+use barnabas_admin::configs;
 use barnabas_admin::sampling::sample::{BrokerState, Partition, Sample};
 use barnabas_admin::sampling::sampler::GroupScope;
 use barnabas_base::NodeId;
@@ -18,8 +20,14 @@ const TROUBLED_MAX: usize = 200;
 
 pub(super) async fn describe(ctx: &Context, _: Nothing) -> Answer {
     let timed = ctx.sample(GroupScope::None).await?;
-    let warnings = ctx.warnings(&timed.sample);
-    Ok(to_json(ctx, &timed.sample, timed.time, warnings))
+    let mut warnings = ctx.warnings(&timed.sample);
+    // The controller can be lost during the wait for the quorum, and the answer must agree with its warnings.
+    let mut answer = to_json(ctx, &timed.sample, timed.time, warnings.clone());
+    if ctx.sees(Resource::Cluster) && answer["hasController"] == true {
+        answer["voters"] = quorum::describe(ctx, &mut warnings).await;
+        answer["warnings"] = warnings.into();
+    }
+    Ok(answer)
 }
 
 /// Describes what the metadata of this node contains, which lacks disks and groups.
@@ -73,10 +81,14 @@ fn to_json(ctx: &Context, sample: &Sample, time: i64, warnings: Vec<String>) -> 
             }
         }
     }
+    troubled.sort_by_cached_key(|it| !is_below_minimum(ctx, it.0, it.2));
     let (offline, behind): (Vec<_>, Vec<_>) = troubled.iter().partition(|it| it.2.leader.is_none());
     let listed = offline.iter().chain(&behind).take(TROUBLED_MAX);
-    let listed = listed.map(|(topic, index, it): &(_, _, &Partition)| {
-        json!({"topic": topic, "index": index, "leader": it.leader, "replicas": it.replicas, "isr": it.isr})
+    let listed = listed.map(|(topic, index, it): &(&String, _, &Partition)| {
+        json!({
+            "topic": topic, "index": index, "leader": it.leader, "replicas": it.replicas, "isr": it.isr,
+            "belowMinimum": is_below_minimum(ctx, topic, it),
+        })
     });
     let image = ctx.image();
     let addresses = Vec::from_iter(image.all_broker_addresses(&ctx.shared.listener));
@@ -86,8 +98,8 @@ fn to_json(ctx: &Context, sample: &Sample, time: i64, warnings: Vec<String>) -> 
             HttpAddress { host, port }.to_string()
         });
         let disks = sample.disks.iter().filter(|it| it.broker == *id).map(|it| {
-            let used = (it.total_bytes * it.occupancy).round();
-            json!({"path": it.path, "totalBytes": it.total_bytes, "usedBytes": used})
+            let free = (it.total_bytes * (1.0 - it.occupancy)).round();
+            json!({"path": it.path, "totalBytes": it.total_bytes, "freeBytes": free, "logBytes": it.log_bytes})
         });
         let mut broker = broker(sample, *id);
         broker["address"] = address.into();
@@ -111,6 +123,8 @@ fn to_json(ctx: &Context, sample: &Sample, time: i64, warnings: Vec<String>) -> 
         "partitions": partitions,
         "groups": Some(groups.count()).filter(|_| !sample.lacks_groups && sample.omitted_groups == 0),
         "brokers": Value::from_iter(brokers),
+        "voters": ctx.sees(Resource::Cluster).then(|| quorum::unknown_voters(ctx)),
+        "belowMinimum": behind.iter().filter(|it| is_below_minimum(ctx, it.0, it.2)).count(),
         "offline": offline.len(),
         "underReplicated": behind.len(),
         "troubled": Value::from_iter(listed),
@@ -133,4 +147,31 @@ pub(super) fn is_under_replicated(partition: &Partition) -> bool {
         .len()
         .saturating_sub(partition.adding.len());
     partition.leader.is_some() && partition.isr.len() < expected
+}
+
+/// Whether the leader refuses writes with `acks=all`. As in Kafka, it never demands more replicas than exist.
+pub(super) fn is_below_minimum(ctx: &Context, topic: &str, partition: &Partition) -> bool {
+    if !is_under_replicated(partition) {
+        return false;
+    }
+    let image = ctx.image();
+    let of_leader = configs::Resource::new(
+        configs::ResourceType::Broker,
+        partition.leader.unwrap_or(-1).to_string(),
+    );
+    let sources = [
+        configs::Resource::topic(topic),
+        of_leader,
+        configs::Resource::all_brokers(),
+    ];
+    let set = sources.iter().find_map(|it| {
+        image
+            .configs
+            .option_value(it, "min.insync.replicas")?
+            .trim()
+            .parse()
+            .ok()
+    });
+    let minimum = set.unwrap_or_else(|| ctx.node.options.startup_config().min_insync_replicas);
+    partition.isr.len() < usize::try_from(minimum).unwrap_or(0)
 }

@@ -1,6 +1,7 @@
 //! The calls of the page. Each takes and returns a JSON object.
 //!
 //! - `cluster`: brokers, and partitions in trouble.
+//! - `quorum`: the controllers.
 //! - `topics`: lists and describes topics.
 //! - `topic_changes`: creates, changes, empties and deletes topics.
 //! - `groups`: lists, describes and deletes groups.
@@ -23,6 +24,7 @@ mod cluster;
 mod groups;
 mod paging;
 mod produce;
+mod quorum;
 mod reader;
 mod records;
 mod registration;

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::cluster::{broker, is_under_replicated};
+use super::cluster::{broker, is_below_minimum, is_under_replicated};
 use super::groups;
 use crate::context::{Context, describe_topic, missing_topic};
 use crate::failure::{Answer, Failure};
@@ -37,6 +37,7 @@ struct Row<'a> {
     written: Option<f64>,
     offline: usize,
     under_replicated: usize,
+    below_minimum: usize,
 }
 
 pub(super) async fn list(ctx: &Context, _: Nothing) -> Result<String, Failure> {
@@ -50,11 +51,11 @@ pub(super) async fn list(ctx: &Context, _: Nothing) -> Result<String, Failure> {
     Ok(with_list(
         &answer,
         "topics",
-        visible.map(|(name, topic)| json!(row(name, topic))),
+        visible.map(|(name, topic)| json!(row(ctx, name, topic))),
     ))
 }
 
-fn row<'a>(name: &'a str, topic: &Topic) -> Row<'a> {
+fn row<'a>(ctx: &Context, name: &'a str, topic: &Topic) -> Row<'a> {
     let partitions = || topic.partitions.values();
     let sum = |of: fn(Offsets) -> i64| partitions().map(|it| Some(of(it.offsets?) as f64)).sum();
     Row {
@@ -68,6 +69,9 @@ fn row<'a>(name: &'a str, topic: &Topic) -> Row<'a> {
         bytes: topic.size().complete(),
         written: sum(|it| it.end),
         offline: partitions().filter(|it| it.leader.is_none()).count(),
+        below_minimum: partitions()
+            .filter(|it| is_below_minimum(ctx, name, it))
+            .count(),
         under_replicated: partitions().filter(|it| is_under_replicated(it)).count(),
     }
 }
@@ -102,6 +106,7 @@ pub(super) async fn describe(ctx: &Context, Named { name }: Named) -> Result<Str
             "leader": it.leader,
             "replicas": it.replicas,
             "isr": it.isr,
+            "belowMinimum": is_below_minimum(ctx, &name, it),
             "start": it.offsets.map(|it| Exact(it.start)),
             "end": it.offsets.map(|it| Exact(it.end)),
             "bytes": it.size,
