@@ -160,7 +160,7 @@ mod tests {
             .lines()
             .filter(|line| line.starts_with("| `"))
             .collect();
-        assert_eq!(rows.len(), 493);
+        assert_eq!(rows.len(), 494);
         for row in rows {
             assert_eq!(row.matches('|').count(), 7, "{row}");
         }

@@ -15,6 +15,8 @@ use axum::http::request::Parts;
 
 /// Domains that the public DNS does not have, as in `host.docker.internal`.
 const PRIVATE_SUFFIXES: [&str; 2] = [".localhost", ".internal"];
+/// The header in which the page of the console sends its session. A browser lets no other origin send it.
+pub const SESSION_HEADER: &str = "barnabas-session";
 const HOST_BYTES_MAX: usize = 253;
 
 /// The rule for all paths of one port.
@@ -32,8 +34,8 @@ pub struct Guard {
 pub enum Pages {
     None,
     Own,
-    /// The own page, and links on other pages.
-    OwnAndLinks,
+    /// For files that are the same on each node, and change nothing.
+    All,
 }
 
 /// The header for which a request is refused.
@@ -53,10 +55,14 @@ impl Guard {
         if has_two || !self.allows(host) {
             return Err(Forbidden::Host);
         }
+        if pages == Pages::All {
+            return Ok(());
+        }
         // The scheme may differ behind a proxy that ends TLS.
         let is_own = |origin| {
             let (scheme, rest) = text(origin).split_once("://").unwrap_or_default();
-            matches!(scheme, "http" | "https") && rest.eq_ignore_ascii_case(host)
+            matches!(scheme, "http" | "https")
+                && (rest.eq_ignore_ascii_case(host) || self.is_behind_proxy(head, rest, host))
         };
         let mut origins = head.headers.get_all(ORIGIN).iter();
         if origins.any(|it| pages == Pages::None || !is_own(it)) {
@@ -64,26 +70,40 @@ impl Guard {
         }
         // The value "none" stands for an address that the user has typed.
         let mut sites = head.headers.get_all("sec-fetch-site").iter();
-        let is_allowed = sites.all(|site| match pages {
-            Pages::None => site == "none",
-            Pages::Own => site == "none" || site == "same-origin",
-            Pages::OwnAndLinks => true,
-        });
+        let is_allowed =
+            sites.all(|site| site == "none" || (pages == Pages::Own && site == "same-origin"));
         is_allowed.then_some(()).ok_or(Forbidden::FetchSite)
+    }
+
+    /// Many proxies replace `Host`, or drop its port. The page's header shows that the request has stayed
+    /// within its origin, which must then have a name that no stranger can point at the proxy.
+    fn is_behind_proxy(&self, head: &Parts, origin: &str, host: &str) -> bool {
+        // Without the browser's word, a proxy that answers for CORS could admit the page at any address.
+        let is_attested = head
+            .headers
+            .get("sec-fetch-site")
+            .is_some_and(|it| it == "same-origin");
+        let name = without_port(origin);
+        head.headers.contains_key(SESSION_HEADER)
+            && (name.eq_ignore_ascii_case(host)
+                || self.has_name(name)
+                || (is_attested && self.allows(origin)))
+    }
+
+    fn has_name(&self, host: &str) -> bool {
+        !host.is_empty() && self.names.iter().any(|it| it.eq_ignore_ascii_case(host))
     }
 
     /// The port is ignored, because a container's port is published under another number.
     fn allows(&self, authority: &str) -> bool {
-        let with_port = authority.rsplit_once(':');
-        let with_port = with_port.filter(|it| it.1.parse::<u16>().is_ok());
-        let host = with_port.map_or(authority, |it| it.0).to_ascii_lowercase();
+        let host = without_port(authority).to_ascii_lowercase();
         let bracketed = host.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
         let is_private =
             !host.contains('.') || PRIVATE_SUFFIXES.iter().any(|it| host.ends_with(it));
         bracketed.is_some_and(|it| it.parse::<Ipv6Addr>().is_ok())
             || host.parse::<Ipv4Addr>().is_ok()
             || host == "localhost"
-            || (!host.is_empty() && self.names.iter().any(|it| it.eq_ignore_ascii_case(&host)))
+            || self.has_name(&host)
             || (self.allows_private_names && is_private && parse_host(&host).is_ok())
     }
 }
@@ -109,6 +129,19 @@ pub fn parse_host(text: &str) -> Result<String, &'static str> {
         true => Ok(text.to_owned()),
         false => Err("write a host name or an IP address, without a port"),
     }
+}
+
+/// The host in a name that may have a scheme, a port and a path, as people copy it from a browser.
+pub fn host_of_url(url: &str) -> &str {
+    let rest = url.split_once("://").map_or(url, |it| it.1);
+    without_port(rest.split('/').next().unwrap_or_default())
+}
+
+fn without_port(authority: &str) -> &str {
+    let with_port = authority
+        .rsplit_once(':')
+        .filter(|it| it.1.parse::<u16>().is_ok());
+    with_port.map_or(authority, |it| it.0)
 }
 
 fn text(value: &HeaderValue) -> &str {

@@ -66,6 +66,8 @@ macro_rules! node_keys {
     /// The host names by which browsers reach the console, besides `localhost`, the advertised hosts of
     /// this node, and the host in `console.address`.
     "console.allowed.hosts" console_allowed_hosts: Vec<String> = "", Any, ReadOnly, Own;
+    /// The path under which a proxy serves the console, such as `/kafka`.
+    "console.base.path" console_base_path: String = "", Any, ReadOnly, Own;
     /// A YAML file with topics, users, ACLs, quotas and schemas, which a broker creates or adjusts before it
     /// serves clients.
     "declared.resources.file" declared_resources_file: String = "", Any, ReadOnly, Own;

@@ -1,5 +1,6 @@
 //! Admits the requests to the port of the console, and makes their responses.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
@@ -26,7 +27,7 @@ use crate::console::Console;
 use crate::failure::{Answer, Failure};
 use crate::values::parse;
 use barnabas_base::logging::{info, warn};
-use barnabas_http::{Credentials, Forbidden, HttpServer, Pages, Peer};
+use barnabas_http::{Credentials, Forbidden, HttpServer, Pages, Peer, SESSION_HEADER};
 use barnabas_os::log_limit::LogLimit;
 use barnabas_os::net::BoundSocket;
 use barnabas_security::acl::{Operation, Resource};
@@ -103,23 +104,28 @@ impl ConsolePort {
     /// `/api/controls`.
     pub fn routes_with(self: Arc<Self>, controls: Router) -> Router {
         let controls = controls.layer(from_fn_with_state(self.clone(), handle_control));
-        let paths = ["/", "/page/{*file}", "/api/{call}"].into_iter();
-        let router = paths.fold(Router::new(), |router, path| {
-            router.route(path, any(handle))
-        });
-        router.with_state(self).nest("/api/controls", controls)
+        let mut router = Router::new();
+        for base in BTreeSet::from(["", &self.settings.base_path]) {
+            let paths = ["", "/", "/page/{*file}", "/api/{call}"].map(|it| format!("{base}{it}"));
+            for path in paths.iter().filter(|it| !it.is_empty()) {
+                router = router.route(path, any(handle).with_state(self.clone()));
+            }
+            router = router.nest(&format!("{base}/api/controls"), controls.clone());
+        }
+        router
     }
 
     async fn respond(&self, head: &Parts, body: Body) -> Result<Response, Failure> {
         let not_found = || {
             Failure::new(
                 "not_found",
-                "The console has nothing here. Its page is at /.",
+                "The console has nothing here. Its page is at /, and at the path in console.base.path.",
             )
         };
-        let Some(name) = head.uri.path().strip_prefix("/api/") else {
-            self.check_page(head, Pages::OwnAndLinks)?;
-            let file = files::find(head.uri.path())
+        let path = self.own_path(head.uri.path());
+        let Some(name) = path.strip_prefix("/api/") else {
+            self.check_page(head, Pages::All)?;
+            let file = files::find(path, &self.settings.base_path)
                 .filter(|_| [Method::GET, Method::HEAD].contains(&head.method));
             let (content_type, bytes) = file.ok_or_else(|| not_found().with_status(404))?;
             return Ok(response(content_type, bytes.into()));
@@ -151,6 +157,17 @@ impl ConsolePort {
         Ok(response(JSON, self.unsent.admit(answer)?.into()))
     }
 
+    /// A proxy may keep the base path, remove it, or replace it with a second slash.
+    fn own_path<'a>(&self, path: &'a str) -> &'a str {
+        let rest = path
+            .strip_prefix(&self.settings.base_path)
+            .filter(|it| it.is_empty() || it.starts_with('/'));
+        let path = rest.unwrap_or(path);
+        path.strip_prefix('/')
+            .filter(|it| it.starts_with('/'))
+            .unwrap_or(path)
+    }
+
     fn check_page(&self, head: &Parts, pages: Pages) -> Result<(), Failure> {
         self.settings.guard.check(head, pages).map_err(|header| {
             let message = match header {
@@ -159,7 +176,8 @@ impl ConsolePort {
                      to console.allowed.hosts."
                 }
                 Forbidden::Origin | Forbidden::FetchSite => {
-                    "The request comes from another web page. A proxy must pass on the header Host."
+                    "The request comes from another web page. If that is this console behind a proxy, add \
+                     its host name to console.allowed.hosts."
                 }
             };
             Failure::new(header.code(), message).with_status(403)
@@ -311,7 +329,15 @@ impl ConsolePort {
             let request = format!("{:.20} {:.200}", head.method.as_str(), head.uri.path());
             warn!(peer = %peer(head).address, request, reason = failure.message, omitted = line.omitted, "the console refuses a request");
         }
-        let mut response = response(JSON, failure.to_json().to_string().into());
+        let accepted = head
+            .headers
+            .get(header::ACCEPT)
+            .and_then(|it| it.to_str().ok());
+        let mut response = if accepted.is_some_and(|it| it.contains("text/html")) {
+            response("text/plain; charset=utf-8", failure.message.clone().into())
+        } else {
+            response(JSON, failure.to_json().to_string().into())
+        };
         *response.status_mut() =
             StatusCode::from_u16(failure.status).unwrap_or(StatusCode::BAD_REQUEST);
         response
@@ -349,13 +375,11 @@ fn peer(head: &Parts) -> &Peer {
         .expect("the server adds the peer to each request")
 }
 
+/// The page leaves `Authorization` to a proxy with a login of its own. Earlier pages have used that.
 fn session_id(head: &Parts) -> &str {
-    let value = head
-        .headers
-        .get(header::AUTHORIZATION)
-        .and_then(|it| it.to_str().ok());
-    value
-        .and_then(|it| it.strip_prefix("Bearer "))
+    let text = |name: &str| head.headers.get(name)?.to_str().ok();
+    text(SESSION_HEADER)
+        .or_else(|| text("authorization")?.strip_prefix("Bearer "))
         .unwrap_or_default()
 }
 

@@ -2,11 +2,18 @@
 
 use std::net::IpAddr;
 
-use barnabas_config::{BrokerConfig, ConfigError};
-use barnabas_http::Guard;
+use barnabas_base::logging::warn;
+use barnabas_config::{BrokerConfig, ConfigError, ErrorKind};
+use barnabas_http::{Guard, host_of_url, parse_host};
+
+const LOGGER: &str = "barnabas::console";
+/// The port has these paths itself.
+const RESERVED: [&str; 5] = ["api", "page", "test", "livez", "readyz"];
 
 pub struct PortSettings {
     pub guard: Guard,
+    /// Empty, or with a slash at its start and none at its end.
+    pub(super) base_path: String,
     /// Whether the port also has the controls of `barnabas dev`.
     pub(super) has_controls: bool,
     pub(super) is_read_only: bool,
@@ -17,7 +24,18 @@ pub struct PortSettings {
 impl PortSettings {
     /// The settings of a port that listens on the address `bound`.
     pub fn new(config: &BrokerConfig, bound: IpAddr) -> Result<Self, ConfigError> {
-        let mut names = config.console_allowed_hosts.clone();
+        let mut names = Vec::from_iter(
+            config
+                .console_allowed_hosts
+                .iter()
+                .map(|it| host_of_url(it).to_owned()),
+        );
+        for entry in names.iter().filter(|it| parse_host(it).is_err()) {
+            warn!(
+                entry,
+                "an entry of console.allowed.hosts matches no request; list each host name in full"
+            );
+        }
         let endpoints = &config.endpoints;
         let advertised = endpoints.advertised.iter();
         let advertised = advertised.chain(&endpoints.advertised_controllers);
@@ -30,6 +48,7 @@ impl PortSettings {
                 names,
                 allows_private_names: false,
             },
+            base_path: base_path(&config.console_base_path)?,
             has_controls: config.dev_brokers.is_some(),
             is_read_only: config.console_read_only,
             needs_login,
@@ -48,4 +67,26 @@ impl PortSettings {
             false => Ok(()),
         }
     }
+}
+
+fn base_path(text: &str) -> Result<String, ConfigError> {
+    let segments = Vec::from_iter(text.split('/').filter(|it| !it.is_empty()));
+    let is_plain = |it: &&str| {
+        !it.starts_with('.')
+            && it
+                .chars()
+                .all(|it| it.is_ascii_alphanumeric() || "-._~".contains(it))
+    };
+    if !segments.iter().all(is_plain) || segments.first().is_some_and(|it| RESERVED.contains(it)) {
+        let message = format!(
+            "console.base.path={text} must be a path such as /kafka, and not begin with /{}",
+            RESERVED.join(", /")
+        );
+        return Err(ConfigError {
+            kind: ErrorKind::InvalidConfig,
+            message,
+            mistake: None,
+        });
+    }
+    Ok(segments.iter().flat_map(|it| ["/", it]).collect())
 }
