@@ -190,6 +190,7 @@ impl TestBroker {
             .await
             .unwrap();
         let common = Arc::new(NodeServices {
+            console_sessions: Default::default(),
             membership: barnabas_config::Membership::Alone,
             node_id: NODE_ID,
             cluster_id: "test".into(),

@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use kafka_protocol::messages::GroupId;
@@ -41,6 +41,7 @@ use barnabas_security::session::Session;
 use barnabas_share::ShareManager;
 use barnabas_state_machine::request::Request;
 
+use super::console::SessionStore;
 use super::errors::partition_error;
 use super::state::advertised::AdvertisedAddresses;
 use super::state::budgets::Budgets;
@@ -90,6 +91,7 @@ pub struct NodeServices {
     pub request_stats: Option<Arc<RequestStats>>,
     /// What the console shows of clients. That of a controller never records.
     pub activity: Arc<Activity>,
+    pub console_sessions: OnceLock<Weak<dyn SessionStore>>,
 }
 
 impl NodeServices {

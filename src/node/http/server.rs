@@ -88,7 +88,7 @@ impl Settings {
 pub struct Peer {
     pub address: SocketAddr,
     /// That of its certificate, if it has one.
-    pub(super) principal: Principal,
+    pub principal: Principal,
 }
 
 /// One type for streams with and without TLS, so that hyper is compiled once.

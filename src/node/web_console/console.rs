@@ -40,7 +40,7 @@ pub struct ConsoleLinks<'a> {
 
 pub struct Console {
     pub(crate) logins: Logins,
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     worker: Worker,
 }
 

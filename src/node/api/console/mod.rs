@@ -12,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::ApiKey;
+use serde_json::Value;
 
 use self::task::decode;
 pub use self::task::{Task, encode};
@@ -72,6 +73,13 @@ const STREAMS_GROUP_DESCRIBE_KEY: i16 = 89;
 /// Without a quorum, a broker may never learn of the last records.
 const CATCH_UP_TIME: Duration = Duration::from_millis(250);
 
+/// The sessions of this node's console, for the consoles of other nodes behind the same address.
+pub trait SessionStore: Send + Sync {
+    /// Returns null unless the session is valid.
+    fn describe<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Value>;
+    fn end(&self, id: &str);
+}
+
 /// Executes a task on this broker.
 pub fn execute(
     apis: &'static [Api],
@@ -83,6 +91,7 @@ pub fn execute(
     let (broker, caller) = (WorkerRef::new(broker), caller.clone());
     let ctx = RequestContext { broker, common };
     Box::pin(async move {
+        let sessions = || ctx.node.console_sessions.get()?.upgrade();
         let answer = match task {
             Task::Request(frame) => return execute_request(apis, ctx, frame).await,
             Task::Clients => activity::clients(&ctx),
@@ -93,6 +102,11 @@ pub fn execute(
                 let applied = wait_until_applied(&ctx.node.metadata, end_offset);
                 clock::timeout(CATCH_UP_TIME, applied).await.is_ok().into()
             }
+            Task::Session(id) => match sessions() {
+                Some(sessions) => sessions.describe(&id).await,
+                None => Value::Null,
+            },
+            Task::EndSession(id) => sessions().inspect(|it| it.end(&id)).is_some().into(),
             Task::HasRegistry => has_registry(&ctx.node).into(),
             Task::Registry(target) => return call_registry(&ctx, &caller, target, None).await,
             Task::RegistryPost(target, body) => {

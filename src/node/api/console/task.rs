@@ -27,6 +27,9 @@ pub enum Task {
     Registry(String),
     /// The same for a POST with this body.
     RegistryPost(String, String),
+    /// The user of a session that the console of this broker has opened.
+    Session(String),
+    EndSession(String),
 }
 
 /// A message has the id of its receiver, the caller, the kind of the task, and its argument.
@@ -44,6 +47,8 @@ pub fn encode(node: NodeId, caller: &Caller, task: &Task) -> ConsoleMessageReque
             joined = format!("{target} {body}");
             (8, joined.as_bytes())
         }
+        Task::Session(id) => (9, id.as_bytes()),
+        Task::EndSession(id) => (10, id.as_bytes()),
         Task::CatchUp(end_offset) => {
             offset = end_offset.to_be_bytes();
             (7, &offset[..])
@@ -86,6 +91,8 @@ pub(super) fn decode(mut message: Bytes) -> Option<(NodeId, Caller, Task)> {
             let (target, body) = str::from_utf8(&message).ok()?.split_once(' ')?;
             Task::RegistryPost(target.to_owned(), body.to_owned())
         }
+        9 => Task::Session(String::from_utf8(message.into()).ok()?),
+        10 => Task::EndSession(String::from_utf8(message.into()).ok()?),
         _ => return None,
     };
     let host: IpAddr = host.parse().ok()?;
@@ -111,6 +118,8 @@ mod tests {
             Task::Rebalances("a\ngroup".to_owned()),
             Task::RemoteBytes(String::new()),
             Task::CatchUp(-1),
+            Task::Session("1.a".to_owned()),
+            Task::EndSession("1.a".to_owned()),
             Task::HasRegistry,
             Task::Registry("/subjects".to_owned()),
             Task::RegistryPost("/subjects/a".to_owned(), "{ }".to_owned()),

@@ -4,10 +4,12 @@
 //! - `routes`: admits requests, and makes their responses.
 //! - `settings`: what the options say about the port.
 //! - `sessions`: the users who have logged in.
+//! - `other_nodes`: the sessions of other nodes behind the same address.
 //! - `unsent`: limits the responses that browsers have not read yet.
 //! - `files`: the page.
 
 mod files;
+mod other_nodes;
 mod routes;
 mod sessions;
 mod settings;

@@ -18,6 +18,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::files;
+use super::other_nodes::OtherSession;
 use super::sessions::Sessions;
 use super::settings::PortSettings;
 use super::unsent::Unsent;
@@ -61,7 +62,7 @@ pub type ConsoleSource = Box<dyn Fn() -> Option<Arc<Console>> + Send + Sync>;
 pub struct ConsolePort {
     settings: PortSettings,
     source: ConsoleSource,
-    sessions: Sessions,
+    pub(super) sessions: Sessions,
     unsent: Unsent,
     log_limit: LogLimit,
 }
@@ -94,8 +95,12 @@ impl ConsolePort {
         console: Arc<Console>,
         socket: BoundSocket,
     ) -> io::Result<HttpServer> {
-        let tls = console.logins.tls();
+        let (tls, node) = (console.logins.tls(), console.shared.brokers.node());
         let port = Self::new(settings, Box::new(move || Some(console.clone())));
+        if let Ok(node) = node {
+            node.console_sessions
+                .get_or_init(|| Arc::<Self>::downgrade(&port));
+        }
         let router = Router::new().fallback(handle).with_state(port);
         HttpServer::serve_users(socket, router, tls, CONNECTIONS_MAX)
     }
@@ -139,6 +144,11 @@ impl ConsolePort {
             "login" => self.log_in(head, body).await?.to_string(),
             "logout" => {
                 self.sessions.close(session_id(head));
+                if let Some(session) =
+                    self.other_session((self.source)().as_deref(), session_id(head))
+                {
+                    session.end().await.map_err(Failure::unavailable)?;
+                }
                 "{}".to_owned()
             }
             _ => {
@@ -228,7 +238,16 @@ impl ConsolePort {
         }
     }
 
-    fn console(&self) -> Result<Arc<Console>, Failure> {
+    /// Under `barnabas dev`, one port has the sessions of all nodes.
+    fn other_session<'a>(
+        &self,
+        console: Option<&'a Console>,
+        id: &'a str,
+    ) -> Option<OtherSession<'a>> {
+        OtherSession::new(console?, id).filter(|_| !self.settings.has_controls)
+    }
+
+    pub(super) fn console(&self) -> Result<Arc<Console>, Failure> {
         let none = || unavailable("No broker runs. Start one under Controls.").into();
         (self.source)().ok_or_else(none)
     }
@@ -245,18 +264,11 @@ impl ConsolePort {
             None if !self.settings.needs_login => Principal::ANONYMOUS,
             Some(_) | None => {
                 let id = session_id(head);
-                let (principal, due) = self
-                    .sessions
-                    .find(id)
-                    .ok_or_else(|| login_needed("there is no session"))?;
-                if let Some((logins, credentials)) = logins.zip(due) {
-                    let checked = logins.check(credentials, peer).await;
-                    checked
-                        .inspect_err(|_| self.sessions.close(id))
-                        .map_err(login_needed)?;
-                    self.sessions.confirm(id);
-                }
-                principal
+                let checked = match self.other_session(console, id) {
+                    Some(session) => session.check().await,
+                    None => self.sessions.check(id, logins).await,
+                };
+                checked.map_err(login_needed)?
             }
         };
         let host = peer.address.ip().to_canonical();
@@ -265,9 +277,10 @@ impl ConsolePort {
 
     async fn describe_session(&self, head: &Parts) -> Answer {
         let console = (self.source)();
-        let caller = match self.caller(head, console.as_deref()).await {
+        let (caller, refusal) = match self.caller(head, console.as_deref()).await {
             Err(failure) if failure.code != "login_needed" => return Err(failure),
-            caller => caller.ok(),
+            Err(failure) => (None, Some(failure.message)),
+            Ok(caller) => (Some(caller), None),
         };
         let login = match (self.settings.needs_login, &console) {
             (false, _) => "none",
@@ -293,6 +306,7 @@ impl ConsolePort {
             "clusterId": ctx.as_ref().map(|it| &it.node.cluster_id),
             "version": if user.is_some() { env!("CARGO_PKG_VERSION") } else { "" },
             "user": user,
+            "refusal": refusal,
         }))
     }
 
@@ -314,7 +328,10 @@ impl ConsolePort {
             Failure::new("login_failed", format_args!("The login has failed: {why}."))
         })?;
         info!(peer = %peer(head).address, principal = principal.to_string(), "a user has logged in at the console");
-        let id = self.sessions.open(principal.clone(), credentials);
+        let node = self.console()?.shared.brokers.node()?.node_id;
+        let id = self
+            .sessions
+            .open(node, principal.clone(), (credentials, peer(head).clone()));
         let host = peer(head).address.ip().to_canonical();
         let decision = may_control(&*self.console()?, Caller { principal, host });
         self.sessions.may_control(&id, decision.ok());

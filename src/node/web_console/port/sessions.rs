@@ -11,19 +11,24 @@ use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use parking_lot::Mutex;
 
-use barnabas_http::Credentials;
+use barnabas_base::NodeId;
+use barnabas_http::{Credentials, Logins, Peer};
 use barnabas_os::{clock, random};
 use barnabas_security::principal::Principal;
 
+pub(super) const NO_SESSION: &str = "there is no session";
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const UNUSED_MAX: Duration = Duration::from_secs(8 * 3600);
 const SESSIONS_MAX: usize = 1000;
 /// One user cannot push out the sessions of others.
 const OF_ONE_USER_MAX: usize = 20;
 
+/// What a user has logged in with, and from where.
+type Login = (Credentials, Peer);
+
 struct Session {
     principal: Principal,
-    credentials: Credentials,
+    login: Login,
     /// The last decision of a broker about the controls of `barnabas dev`.
     may_control: bool,
     checked: Instant,
@@ -34,8 +39,8 @@ struct Session {
 pub(super) struct Sessions(Mutex<HashMap<String, Session>>);
 
 impl Sessions {
-    /// Returns the id of the new session.
-    pub(super) fn open(&self, principal: Principal, credentials: Credentials) -> String {
+    /// Returns the id of the new session, which begins with that of the node.
+    pub(super) fn open(&self, node: NodeId, principal: Principal, login: Login) -> String {
         let (mut sessions, now) = (self.0.lock(), clock::now());
         sessions.retain(|_, it| now - it.used < UNUSED_MAX);
         let own = sessions
@@ -49,10 +54,13 @@ impl Sessions {
             let oldest = candidates.min_by_key(|it| it.1.used).map(|it| it.0.clone());
             sessions.remove(&oldest.unwrap_or_default());
         }
-        let id = BASE64_URL_SAFE_NO_PAD.encode(random::random_bytes::<32>());
+        let id = format!(
+            "{node}.{}",
+            BASE64_URL_SAFE_NO_PAD.encode(random::random_bytes::<32>())
+        );
         let session = Session {
             principal,
-            credentials,
+            login,
             may_control: false,
             checked: now,
             used: now,
@@ -61,8 +69,25 @@ impl Sessions {
         id
     }
 
+    /// The principal of a session that is still valid. Without `logins`, the last check holds.
+    pub(super) async fn check(
+        &self,
+        id: &str,
+        logins: Option<&Logins>,
+    ) -> Result<Principal, &'static str> {
+        let (principal, due) = self.find(id).ok_or(NO_SESSION)?;
+        if let Some((logins, (credentials, peer))) = logins.zip(due) {
+            logins
+                .check(credentials, &peer)
+                .await
+                .inspect_err(|_| self.close(id))?;
+            self.confirm(id);
+        }
+        Ok(principal)
+    }
+
     /// The principal of a session, and its credentials if they are due for a check.
-    pub(super) fn find(&self, id: &str) -> Option<(Principal, Option<Credentials>)> {
+    fn find(&self, id: &str) -> Option<(Principal, Option<Login>)> {
         let (mut sessions, now) = (self.0.lock(), clock::now());
         let session = sessions
             .get_mut(id)
@@ -71,11 +96,11 @@ impl Sessions {
         let is_due = now - session.checked >= CHECK_INTERVAL;
         Some((
             session.principal.clone(),
-            is_due.then(|| session.credentials.clone()),
+            is_due.then(|| session.login.clone()),
         ))
     }
 
-    pub(super) fn confirm(&self, id: &str) {
+    fn confirm(&self, id: &str) {
         if let Some(session) = self.0.lock().get_mut(id) {
             session.checked = clock::now();
         }
@@ -99,9 +124,14 @@ mod tests {
     use super::*;
 
     fn open(sessions: &Sessions, user: &str) -> String {
+        let peer = Peer {
+            address: ([127, 0, 0, 1], 1).into(),
+            principal: Principal::ANONYMOUS,
+        };
         sessions.open(
+            NodeId(1),
             Principal::user(user.to_owned()),
-            Credentials::Token(String::new()),
+            (Credentials::Token(String::new()), peer),
         )
     }
 
