@@ -46,10 +46,10 @@ export function control(method, path, request) {
 
 /** @param {string} method @param {string} path @param {object} [request] */
 async function send(method, path, request) {
-  const session = stored("session");
-  const headers = { "Content-Type": "application/json", ...(session && { Authorization: `Bearer ${session}` }) };
+  // Even without a session, the header shows that the call comes from this page.
+  const headers = { "Content-Type": "application/json", "Barnabas-Session": stored("session") ?? "none" };
   const options = { method, headers, body: JSON.stringify(request), signal: AbortSignal.timeout(TIMEOUT_MS) };
-  const response = await fetch(`api/${path}`, options).catch(() => {
+  const response = await fetch(new URL(`../api/${path}`, import.meta.url), options).catch(() => {
     throw new Failure("unreachable", "the node that serves this page does not respond");
   });
   const body = await response.json().catch(() => null);

@@ -57,7 +57,7 @@ const Console = component(() => {
   return h("div.frame",
     h("header.side",
       h("button.skip", { onClick: focusMain }, "Skip to the content"),
-      h("a.brand", { href: "#/topics" }, h("img", { src: "page/icon.svg", alt: "" }), "Barnabas"),
+      h("a.brand", { href: "#/topics" }, h("img", { src: new URL("icon.svg", import.meta.url).href, alt: "" }), "Barnabas"),
       isIn && navigation(session, section),
       h("div.about", isIn && about(session), button(`Theme: ${theme}`, switchTheme, { class: "quiet" }))),
     h("main", { tabIndex: -1, key: session?.user },
@@ -123,4 +123,5 @@ function focusFilter(event) {
   filter.focus();
 }
 
+document.getElementById("unloaded")?.remove();
 render(Console({}), /** @type {Element} */ (document.getElementById("console")));

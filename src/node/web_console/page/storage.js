@@ -2,11 +2,13 @@
 
 /** @type {Map<string, string?>} */
 const fallback = new Map();
+// A proxy can serve the consoles of several clusters under different paths.
+const PREFIX = `barnabas${new URL("..", import.meta.url).pathname.slice(0, -1)}.`;
 
 /** @param {"session" | "theme"} name */
 export function stored(name) {
   try {
-    return localStorage.getItem(`barnabas.${name}`);
+    return localStorage.getItem(PREFIX + name);
   } catch {
     return fallback.get(name) ?? null;
   }
@@ -15,8 +17,8 @@ export function stored(name) {
 /** @param {"session" | "theme"} name @param {string?} value */
 export function store(name, value) {
   try {
-    if (value === null) localStorage.removeItem(`barnabas.${name}`);
-    else localStorage.setItem(`barnabas.${name}`, value);
+    if (value === null) localStorage.removeItem(PREFIX + name);
+    else localStorage.setItem(PREFIX + name, value);
   } catch {
     fallback.set(name, value);
   }

@@ -4,7 +4,8 @@
 /** @typedef {{time: number, warnings: string[]}} Sample `time` is monotonic, in milliseconds. */
 /**
  * @typedef {{user: string?, login: "none" | "password" | "certificate", readOnly: boolean, hasControls: boolean,
- *   hasRegistry: boolean, takesTokens: boolean, node: number?, clusterId: string?, version: string}} Session
+ *   hasRegistry: boolean, takesTokens: boolean, node: number?, clusterId: string?, version: string,
+ *   refusal: string?}} Session
  */
 /** @typedef {{id: number, rack: string?, state: "running" | "unreachable" | "fenced"}} Broker */
 /** @typedef {{path: string, totalBytes: number, usedBytes: number}} Disk */

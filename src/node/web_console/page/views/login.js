@@ -22,7 +22,7 @@ export const Login = component((/** @type {{session: Session}} */ { session }) =
   });
   return form("form.card.login.stack", submit,
     h("h1", "Log in"),
-    stored("session") && !action.isBusy && h("p", "Your session has ended."),
+    stored("session") && !action.isBusy && h("p", "Your session has ended. ", session.refusal),
     h("p.muted", "Use the credentials of a Kafka client. The console shows and does what the ACLs allow that user."),
     hasToken ? input("OAuth token", bind("token"), { type: "password", required: true }) : [
       input("User", bind("user"), { autocomplete: "username", required: true, autofocus: true }),
