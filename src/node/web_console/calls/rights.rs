@@ -90,7 +90,9 @@ pub(super) async fn own(ctx: &Context, object: Object) -> Answer {
         Object::Topic(Some(name)) => on(ResourceType::TOPIC, &name),
         Object::Group(id) => on(ResourceType::GROUP, &id),
         Object::Subject(Some(name)) => on(ResourceType::TOPIC, &[SUBJECT_PREFIX, &name].concat()),
-        Object::Topic(None) => on_any_topic(Operation::Create),
+        Object::Topic(None) => [Operation::Create, Operation::Write]
+            .map(on_any_topic)
+            .concat(),
         Object::Subject(None) => on_any_topic(Operation::Write),
     };
     Ok(json!({"allowed": operations}))

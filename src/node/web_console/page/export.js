@@ -5,19 +5,19 @@
 import { fromBase64, toText } from "./bytes.js";
 import { visible } from "./text.js";
 
-export const CSV_HEADER = "topic,partition,offset,timestamp,key,key_encoding,value,value_encoding,headers\r\n";
+export const CSV_HEADER = "topic,partition,offset,timestamp,key,key_encoding,value,value_encoding,headers,transaction\r\n";
 
 /** Returns a line from which the bytes of the record can be restored. @param {string} topic @param {KafkaRecord} record */
 export function jsonLine(topic, record) {
-  const { partition, offset, timestamp } = record;
+  const { partition, offset, timestamp, transaction } = record;
   const data = { ...members("key", record.key), ...members("value", record.value) };
-  return `${escapedJson({ topic, partition, offset, timestamp, ...data, headers: headersOf(record) })}\n`;
+  return `${escapedJson({ topic, partition, offset, timestamp, ...(transaction && { transaction }), ...data, headers: headersOf(record) })}\n`;
 }
 
 /** Returns a line for a spreadsheet. @param {string} topic @param {KafkaRecord} record */
 export function csvLine(topic, record) {
   const { partition, offset, timestamp } = record;
-  const texts = [...cells(record.key), ...cells(record.value), escapedJson(headersOf(record))];
+  const texts = [...cells(record.key), ...cells(record.value), escapedJson(headersOf(record)), record.transaction ?? ""];
   return `${[csvCell(topic), partition, offset, timestamp, ...texts.map(csvCell)].join(",")}\r\n`;
 }
 

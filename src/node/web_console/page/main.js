@@ -9,7 +9,7 @@ import { Boundary, Notice, empty, loaded } from "./parts/states.js";
 import { useCall } from "./polling.js";
 import { QUERY_CHANGED, href, path } from "./route.js";
 import { store, stored } from "./storage.js";
-import { visible } from "./text.js";
+import { ZONE, visible } from "./text.js";
 import { Clients, Refusals } from "./views/clients.js";
 import { ClusterView } from "./views/cluster.js";
 import { Controls } from "./views/controls.js";
@@ -93,6 +93,7 @@ function about(session) {
   return [
     session.readOnly && badge("read-only", "warning"),
     h("span.minor", session.node === null ? "No node runs" : `Node ${session.node}`, ` · ${session.version}`),
+    h("span", `Times in ${ZONE}`),
     session.login !== "none" && h("span", session.user),
     session.login === "password" && button("Log out", logOut, { class: "quiet" }),
   ];

@@ -1,27 +1,21 @@
 // Reads the records of a topic: the newest ones, a search, or those that arrive. The broker reads for a moment in each
 // call, so a reading ends as soon as the page stops calling.
 
+/** @import { Selection, Types } from "./search.js" */
 /** @import { KafkaRecord, Range } from "./types.js" */
 import { Failure, call } from "./api.js";
 import { useEffect, useRef, useState } from "./libraries.js";
+import { remaining } from "./merge.js";
 import { sleep, untilVisible } from "./polling.js";
+import { CALL_RECORDS_MAX, PAUSE_MS, Search } from "./search.js";
 
 /**
- * @typedef {object} Selection
- * @property {string} topic
- * @property {number?} partition
- * @property {string} from "newest", "earliest", "offset" or "time"
- * @property {string?} value the offset or the time
- * @property {{key?: string, text?: string, header?: string, headerValue?: string, since?: string, until?: string}} filter
- * @property {boolean} follows
- */
-/**
  * @typedef {object} Reading
- * @property {"loading" | "newest" | "following" | "searching" | "cancelled" | "full" | "finished" | "failed"} phase
+ * @property {"loading" | "following" | "stopped" | "searching" | "cancelled" | "full" | "finished" | "failed"} phase
  * @property {KafkaRecord[]} records
- * @property {Range[]} cursor
- * @property {number} offsets the number of offsets that a search had before it at its start
- * @property {number} scannedRecords
+ * @property {Range[]} cursor the position of following
+ * @property {Search?} search
+ * @property {boolean} isTurned whether the user has left the first page
  * @property {number} scannedBytes
  * @property {number} skipped the offsets that following has passed over to keep up
  * @property {string[]} warnings what the last call could not read yet
@@ -32,16 +26,15 @@ import { sleep, untilVisible } from "./polling.js";
 
 /** @type {Reading} */
 const START = {
-  phase: "loading", records: [], cursor: [], offsets: 0, scannedRecords: 0, scannedBytes: 0, skipped: 0,
+  phase: "loading", records: [], cursor: [], search: null, isTurned: false,
+  scannedBytes: 0, skipped: 0,
   warnings: [], losses: [], failure: null,
 };
 const NEWEST = 50;
 const FOLLOWED_MAX = 500;
 const FOUND_MAX = 2000;
 const CHARACTERS_MAX = 32 << 20;
-const CALL_RECORDS_MAX = 500;
 const LOSSES_MAX = 10;
-const PAUSE_MS = 500;
 
 /** Starts a reading whenever the selection changes. @param {Selection} selection */
 export function useReading(selection) {
@@ -64,7 +57,7 @@ export function useReading(selection) {
     });
   }
   const stop = () => void (current.current = {});
-  const restart = () => run(START, selection.follows ? follow : selection.from === "newest" ? readNewest : search);
+  const restart = () => run(START, selection.follows ? follow : begin);
   useEffect(() => {
     restart();
     return stop;
@@ -74,10 +67,15 @@ export function useReading(selection) {
     restart,
     cancel() {
       stop();
-      setReading((last) => ({ ...last, phase: "cancelled" }));
+      setReading((last) => ({ ...last, phase: selection.follows ? "stopped" : "cancelled" }));
     },
-    /** Continues a search. If the results are full, the next ones replace them. */
-    resume: () => run({ ...reading, records: reading.phase === "full" ? [] : reading.records }, continueSearch),
+    resume: () => (reading.search ? run(reading, continueSearch) : restart()),
+    /** Replaces the records with the older or the newer ones. @param {boolean} isBackward */
+    turn: (isBackward) => run({ ...START, isTurned: true }, async (selection, update) => {
+      const search = await /** @type {Search} */ (reading.search).beyond(isBackward);
+      update({ search, losses: search.losses });
+      await continueSearch(selection, update);
+    }),
   };
 }
 
@@ -88,12 +86,15 @@ export function requireWhole(record) {
   throw new Failure("invalid", `${place} is too large for the console, or a header's name is not UTF-8; use a consumer`);
 }
 
-/** Returns as much of one record as the console can. @param {string} topic @param {number} partition @param {string} offset */
-export async function readWhole(topic, partition, offset) {
+/**
+ * Returns as much of one record as the console can.
+ * @param {{topic: string, types: Types}} selection @param {{partition: number, offset: string}} place
+ */
+export async function readWhole({ topic, types }, { partition, offset }) {
   const cursor = [{ index: partition, next: offset, end: String(BigInt(offset) + 1n) }];
   // A call makes no progress while a leader moves or a remote segment loads.
   for (let attempt = 1; ; attempt++) {
-    const read = await call("records", { topic, cursor, filter: {}, limit: 1, whole: true });
+    const read = await call("records", { topic, cursor, types, limit: 1, whole: true });
     if (read.records[0]?.offset === offset) return read.records[0];
     if (read.losses.length > 0) throw new Failure("gone", read.losses[0]);
     if (remaining(read.cursor) === 0) {
@@ -104,51 +105,56 @@ export async function readWhole(topic, partition, offset) {
   }
 }
 
-/** @param {Range[]} cursor */
-export function remaining(cursor) {
-  return cursor.reduce((total, { next, end }) => total + Math.max(0, Number(BigInt(end) - BigInt(next))), 0);
+/** Whether the user only looks at the newest records. @param {Selection} selection */
+export function isBrowsing({ from, filter }) {
+  return from === "newest" && Object.keys(filter).length === 0;
 }
 
 /** @param {Selection} selection @param {Update} update */
-async function readNewest({ topic, partition }, update) {
-  update({ phase: "newest", ...(await call("newest", { topic, partition, limit: NEWEST })) });
-}
-
-/** @param {Selection} selection @param {Update} update */
-async function search(selection, update) {
-  const { topic, partition, from, value } = selection;
-  update({ phase: "searching" });
-  const { cursor, warnings } = await call("seek", { topic, partition, from, value });
-  // A partition that cannot be read now is not in the cursor.
-  update({ cursor, losses: warnings.map((why) => `${why} The search leaves it out.`), offsets: remaining(cursor) });
+async function begin(selection, update) {
+  const search = await Search.begin(selection);
+  update({ search, losses: search.losses });
   await continueSearch(selection, update);
 }
 
 /** @param {Selection} selection @param {Update} update */
-async function continueSearch({ topic, filter }, update) {
+async function continueSearch(selection, update) {
   let state = update({ phase: "searching", failure: null });
-  while (remaining(state.cursor) > 0) {
-    const room = FOUND_MAX - state.records.length;
+  const search = /** @type {Search} */ (state.search);
+  // The list keeps its order when the user turns back.
+  const isReversed = search.merge.isBackward !== (selection.from === "newest");
+  while (search.remaining > 0) {
+    const room = (isBrowsing(selection) ? NEWEST : FOUND_MAX) - state.records.length;
     if (room <= 0 || fitting(state.records).length < state.records.length) return void update({ phase: "full" });
-    const before = remaining(state.cursor);
-    const read = await call("records", { topic, cursor: state.cursor, filter, limit: Math.min(room, CALL_RECORDS_MAX) });
+    const read = await search.step(room, () => update({}));
     state = update({
-      records: [...state.records, ...read.records],
-      cursor: read.cursor,
-      scannedRecords: state.scannedRecords + read.scannedRecords,
+      records: isReversed ? [...read.records.reverse(), ...state.records] : [...state.records, ...read.records],
       scannedBytes: state.scannedBytes + read.scannedBytes,
-      warnings: read.warnings,
+      warnings: search.isStalled ? [...new Set([...state.warnings, ...read.warnings])] : read.warnings,
       losses: read.losses,
     });
-    if (remaining(read.cursor) === before) await sleep(PAUSE_MS).then(() => update({}));
   }
   update({ phase: "finished" });
 }
 
+/**
+ * Yields all records of a search, and fails instead of leaving one out.
+ * @param {Selection} selection @param {() => unknown} check throws if they are no longer wanted
+ */
+export async function* allRecords(selection, check) {
+  const search = await Search.begin(selection);
+  for (let gaps = search.losses; gaps.length > 0 || search.remaining > 0;) {
+    if (gaps.length > 0) throw new Failure("gone", `the export would be incomplete. ${gaps[0]}`);
+    const { records, losses, warnings } = await search.step(FOUND_MAX, check);
+    gaps = [...losses, ...warnings];
+    yield* records;
+  }
+}
+
 /** @param {Selection} selection @param {Update} update */
-async function follow({ topic, partition, filter }, update) {
+async function follow({ topic, partition, filter, types }, update) {
   const isFiltered = Object.keys(filter).length > 0;
-  const newest = () => call("newest", { topic, partition, limit: NEWEST });
+  const newest = () => call("newest", { topic, partition, types, limit: NEWEST });
   const start = await (isFiltered ? call("seek", { topic, partition, from: "latest" }) : newest());
   let state = update({ phase: "following", ...start });
   for (;;) {
@@ -161,7 +167,7 @@ async function follow({ topic, partition, filter }, update) {
         state = update({ ...(await newest()), skipped: skipped + remaining(cursor), failure: null });
         continue;
       }
-      const read = await call("records", { topic, cursor, filter, limit: CALL_RECORDS_MAX, follow: true, partition });
+      const read = await call("records", { topic, cursor, filter, types, limit: CALL_RECORDS_MAX, follow: true, partition });
       const arrived = read.records.reverse().sort((a, b) => Number(b.timestamp) - Number(a.timestamp));
       const kept = fitting([...arrived, ...records].slice(0, FOLLOWED_MAX));
       const { warnings, losses } = read;

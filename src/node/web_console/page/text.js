@@ -64,6 +64,9 @@ export function time(ms, hasMilliseconds = false) {
   return local.toISOString().slice(0, hasMilliseconds ? 23 : 19).replace("T", " ");
 }
 
+/** The zone in which the page shows and reads times. */
+export const ZONE = new Intl.DateTimeFormat().resolvedOptions().timeZone;
+
 /** The empty string is a valid id of a group or a client, and a link to it needs a text. @param {string?} id */
 export function named(id) {
   if (id === null) return UNKNOWN;

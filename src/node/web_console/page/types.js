@@ -46,10 +46,14 @@
  */
 /** @typedef {TopicPartition & {from: string?, to: string, start: string, end: string}} OffsetChange */
 /** @typedef {{index: number, next: string, end: string}} Range */
-/** @typedef {{size: number, base64: string, schema?: string, decoded?: string, undecoded?: string}} Data */
+/**
+ * @typedef {{size: number, base64: string, encoding?: string, schema?: string, message?: string, decoded?: string,
+ *   undecoded?: string}} Data
+ */
 /**
  * @typedef {{partition: number, offset: string, timestamp: string, key: Data?, value: Data?,
- *   headers: {name: string, value: Data?}[], cut: boolean}} KafkaRecord
+ *   headers: {name: string, value: Data?}[], cut: boolean,
+ *   transaction: "committed" | "aborted" | "open" | null}} KafkaRecord
  */
 /** @typedef {{cursor: Range[], warnings: string[]}} Position */
 /**
@@ -77,7 +81,9 @@
  *   groups: Sample & {groups: (GroupRow & {protocol: string, topics: number})[]}, group: Group,
  *   "plan-reset": {hasMembers: boolean, changes: OffsetChange[]}, "reset-offsets": {}, "delete-group": {},
  *   newest: Position & {records: KafkaRecord[], losses: string[]}, seek: Position,
- *   records: Position & {records: KafkaRecord[], losses: string[], scannedBytes: number, scannedRecords: number},
+ *   records: Position & {records: KafkaRecord[], losses: string[], scannedBytes: number, scannedRecords: number,
+ *     times: Record<number, number>, span: number?},
+ *   "producer-schema": {schema: {id: number, type: string, messages: string[]}?}, rights: {allowed: string[]},
  *   produce: {partition: number, offset: string}, subjects: {subjects: string[]}, subject: Subject,
  *   clients: {warnings: string[], omitted: number, clients: Client[]},
  *   refusals: {warnings: string[], refusals: Refusal[]},

@@ -9,6 +9,14 @@ import { size } from "../text.js";
 export const FORMATS = [
   ["", "Automatic"], ["text", "Text, as stored"], ["json", "JSON"], ["hex", "Hex"], ["decoded", "Decoded"],
 ];
+export const SCALARS = [
+  ["Integer", "Integer, 4 bytes"], ["Long", "Long, 8 bytes"], ["Short", "Short, 2 bytes"], ["Double"], ["Float"],
+  ["UUID", "UUID, as text"], ["BinaryUUID", "UUID, 16 bytes"],
+];
+
+/** @type {Record<string, string>} */
+export const SCHEMA_TYPES = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };
+
 const PREVIEW_BYTES = 240;
 // A browser needs seconds to lay out more.
 const SHOWN_BYTES_MAX = 1 << 20;
@@ -23,6 +31,15 @@ export function preview(data, format) {
   const bytes = fromBase64(data.base64.slice(0, (PREVIEW_BYTES / 3) * 4));
   if (format === "text") return toLossyText(bytes);
   return (format === "hex" ? null : readable(bytes, bytes.length < data.size)) ?? toHex(bytes.subarray(0, 80));
+}
+
+/** Names how the data is stored. @param {Data?} data */
+export function encodingOf(data) {
+  if (data === null) return "null";
+  if (data.undecoded !== undefined) return "not decoded";
+  if (data.encoding !== undefined) return SCHEMA_TYPES[data.encoding] ?? data.encoding;
+  const bytes = fromBase64(data.base64.slice(0, (PREVIEW_BYTES / 3) * 4));
+  return readable(bytes, bytes.length < data.size) === null ? "bytes" : "text";
 }
 
 /** Returns all of the data, with a note if the format does not fit it. @param {Data} data @param {string} format */

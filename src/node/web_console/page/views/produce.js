@@ -1,40 +1,46 @@
 // Produces a new record, or one that starts as a copy of another.
 
-/** @import { Data, KafkaRecord, Topic } from "../types.js" */
+/** @import { KafkaRecord, Topic } from "../types.js" */
 import { Failure, call } from "../api.js";
-import { fromBase64, fromHex, toBase64, toHex, toText } from "../bytes.js";
 import { component, h, useMemo, useState } from "../libraries.js";
 import { ActionDialog } from "../parts/dialog.js";
 import { button, input, numberOrNull, select } from "../parts/forms.js";
-import { counted, visible } from "../text.js";
+import { failed, warnings } from "../parts/states.js";
+import { usePoll } from "../polling.js";
+import { useRights } from "../rights.js";
+import { counted } from "../text.js";
+import { draftFields, draftOf, encoded, useSide } from "./draft.js";
 
-/** @typedef {{encoding: string, text: string}} Draft */
 /** @typedef {{topic: Topic, original?: KafkaRecord, close: () => void, changed: () => void}} Properties */
 
-const ENCODINGS = [["text", "Text"], ["hex", "Hex"], ["null", "Null"]];
 const EDITED_HEADERS_MAX = 50;
 
-export const Produce = component((/** @type {Properties} */ { topic, original, close, changed }) => {
+export const Produce = component((/** @type {Properties} */ { topic: source, original, close, changed }) => {
   const [record, setRecord] = useState(useMemo(() => ({
     partition: String(original?.partition ?? ""),
-    key: draftOf(original?.key ?? null, false),
-    value: original ? draftOf(original.value, true) : { encoding: "text", text: "" },
+    name: source.name,
     headers: original?.headers.map(({ name, value }) => ({ name, value: draftOf(value, false) })) ?? [],
   }), []));
   const change = (/** @type {Partial<typeof record>} */ changes) => setRecord((last) => ({ ...last, ...changes }));
-  const { headers } = record;
+  const { headers, name } = record;
+  const listed = usePoll(async () => (original ? call("topics") : null), "topics", Infinity).data?.topics ?? [];
+  const names = [...new Set([source.name, ...listed.filter(({ internal }) => !internal).map(({ name }) => name)])];
+  const target = usePoll(async () => (name === source.name ? source : call("topic", { name })), name, Infinity);
+  const topic = target.data;
+  const rights = useRights("topic", name);
+  const [key, value] = [useSide("Key", name, original?.key ?? null), useSide("Value", name, original?.value)];
 
   async function act() {
-    if (topic.compacted && record.key.encoding === "null") throw new Failure("invalid", "a compacted topic needs a key");
+    if (topic?.compacted && key.isNull) throw new Failure("invalid", "a compacted topic needs a key");
     const { partition, offset } = await call("produce", {
-      topic: topic.name,
+      topic: name,
       partition: numberOrNull(record.partition),
-      key: encoded(record.key, "the key"),
-      value: encoded(record.value, "the value"),
+      ...key.encode(),
+      ...value.encode(),
       headers: headers.map(({ name, value }) => ({ name, value: encoded(value, `the header ${name}`) })),
     });
     changed();
-    return `Produced offset ${offset} of partition ${partition}.`;
+    return `Produced offset ${offset} of partition ${partition}${name === source.name ? "" : ` of ${name}`}.`;
   }
   /** @type {(header: (typeof headers)[0], at: number) => import("../libraries.js").Child} */
   const headerFields = (header, at) => {
@@ -46,16 +52,22 @@ export const Produce = component((/** @type {Properties} */ { topic, original, c
       button("Remove", () => change({ headers: headers.filter((other) => other !== header) }),
         { "aria-label": `Remove header ${at + 1}` }));
   };
-  const partitions = [["", "As Java's producer chooses"], ...topic.partitions.map(({ index }) => [String(index)])];
+  const partitions = [["", "As Java's producer chooses"], ...(topic?.partitions ?? []).map(({ index }) => [String(index)])];
   const addHeader = () => change({ headers: [...headers, { name: "", value: { encoding: "text", text: "" } }] });
   return ActionDialog({
-    title: `Produce to ${topic.name}`, verb: "Produce", isWide: true, act, close,
+    title: `Produce to ${name}`, verb: "Produce", isWide: true, act, close,
+    isBlocked: !topic || key.isLoading || value.isLoading || rights.lacks("Write"),
     content: [
       h("div.fields",
-        draftFields("Key", record.key, (key) => change({ key })),
+        original && select("Topic", { value: name, set: (name) => change({ name, partition: "" }) }, names.map((name) => [name])),
         select("Partition", { value: record.partition, set: (partition) => change({ partition }) }, partitions)),
-      h("div.fields.top", draftFields("Value", record.value, (value) => change({ value }), 8)),
-      topic.compacted && record.value.encoding === "null"
+      failed(target.failure, target.reload),
+      rights.note("Write"),
+      warnings(["aborted", "open"].filter((state) => state === original?.transaction)
+        .map((state) => `The original is in an ${state} transaction. All consumers will get the copy.`)),
+      key.fields,
+      value.fields,
+      topic?.compacted && value.isNull
         && h("p", "In this compacted topic, a null value deletes the earlier records of its key."),
       headers.slice(0, EDITED_HEADERS_MAX).map(headerFields),
       headers.length > EDITED_HEADERS_MAX
@@ -64,29 +76,3 @@ export const Produce = component((/** @type {Properties} */ { topic, original, c
     ],
   });
 });
-
-/** @param {string} label @param {Draft} draft @param {(draft: Draft) => void} set @param {number} [rows] */
-function draftFields(label, { encoding, text }, set, rows) {
-  const type = (/** @type {string} */ text) => set({ encoding: encoding === "null" ? "text" : encoding, text });
-  const choose = (/** @type {string} */ encoding) => set({ encoding, text: encoding === "null" ? "" : text });
-  return [
-    input(label, { value: text, set: type }, { rows, class: "mono", placeholder: encoding === "null" ? "null" : "" }),
-    select(`${label} as`, { value: encoding, set: choose }, ENCODINGS),
-  ];
-}
-
-/** A field would hide or change control characters, so such data is edited as hex. @param {Data?} data @param {boolean} hasLines */
-function draftOf(data, hasLines) {
-  if (data === null) return { encoding: "null", text: "" };
-  const bytes = fromBase64(data.base64);
-  const text = toText(bytes);
-  return text !== null && visible(text, hasLines) === text ? { encoding: "text", text } : { encoding: "hex", text: toHex(bytes) };
-}
-
-/** @param {Draft} draft @param {string} what */
-function encoded({ encoding, text }, what) {
-  if (encoding === "null") return null;
-  const bytes = encoding === "hex" ? fromHex(text) : new TextEncoder().encode(text);
-  if (bytes === null) throw new Failure("invalid", `write ${what} as pairs of hexadecimal digits, such as 00 ff`);
-  return toBase64(bytes);
-}

@@ -1,26 +1,29 @@
-// The records of a topic: the search form, the progress, the list and its export.
+// The records of a topic: the progress of a search, the list and its export.
 
+/** @import { Child } from "../libraries.js" */
 /** @import { Column } from "../parts/table.js" */
-/** @import { Selection } from "../reading.js" */
+/** @import { Selection } from "../search.js" */
 /** @import { KafkaRecord, Topic } from "../types.js" */
 import { Failure } from "../api.js";
 import { CSV_HEADER, csvLine, download, jsonLine } from "../export.js";
 import { component, h, useEffect, useRef, useState } from "../libraries.js";
-import { FORMATS, preview } from "../parts/data.js";
-import { DATE, DIGITS, button, form, input, numberOrNull, select, useFields } from "../parts/forms.js";
+import { remaining } from "../merge.js";
+import { FORMATS, SCALARS, encodingOf, preview } from "../parts/data.js";
+import { button, select } from "../parts/forms.js";
 import { badge } from "../parts/layout.js";
 import { empty, failed, loading, warnings } from "../parts/states.js";
 import { Table, numberColumn, offsetColumn } from "../parts/table.js";
 import { useAction } from "../polling.js";
-import { readWhole, remaining, requireWhole, useReading } from "../reading.js";
-import { go, href, hrefWith, parameter, setQuery } from "../route.js";
+import { allRecords, isBrowsing, readWhole, requireWhole, useReading } from "../reading.js";
+import { useRights } from "../rights.js";
+import { hrefWith, parameter, setQuery } from "../route.js";
 import { count, counted, size, time } from "../text.js";
 import { Produce } from "./produce.js";
-import { RecordDialog } from "./record.js";
+import { RecordDialog, transactionBadge } from "./record.js";
+import { SearchForm, selectionOfUrl } from "./search-form.js";
 
 /** @typedef {ReturnType<typeof useReading>} Reading */
 
-const STARTS = [["", "Newest"], ["earliest", "Earliest"], ["offset", "An offset"], ["time", "A time"]];
 const EXPORT_CHARACTERS_MAX = 256 << 20;
 
 export const Records = component(
@@ -29,21 +32,26 @@ export const Records = component(
     const selection = selectionOfUrl(topic.name);
     const reading = useReading(selection);
     // A record that the user has just produced should appear, but should not start a long search again.
-    useEffect(() => void (reading.phase === "newest" && reading.restart()), [changes]);
+    useEffect(() => void (reading.search && isBrowsing(selection) && reading.restart()), [changes]);
     const [resent, setResent] = useState(/** @type {KafkaRecord?} */ (null));
+    const resending = useRights("topic").needs("Write");
     const action = useAction();
     const isShown = useRef(true);
     useEffect(() => () => void (isShown.current = false), []);
 
     const whole = async (/** @type {KafkaRecord} */ record) =>
-      requireWhole(record.cut ? await readWhole(topic.name, record.partition, record.offset) : record);
+      requireWhole(record.cut ? await readWhole(selection, record) : record);
     const resend = (/** @type {KafkaRecord} */ record) => action.run(async () => setResent(await whole(record)));
     /** @type {(extension: string, header: string, line: typeof csvLine) => unknown} */
     const save = (extension, header, line) => action.run(async () => {
       const lines = [header];
       let characters = 0;
-      for (const record of reading.records) {
-        if (!isShown.current) return;
+      const check = () => {
+        if (!isShown.current) throw new Failure("cancelled", "the export was cancelled");
+      };
+      const hasPages = !isBrowsing(selection) && (reading.phase === "full" || reading.isTurned);
+      for await (const record of hasPages ? allRecords(selection, check) : reading.records) {
+        check();
         lines.push(line(topic.name, await whole(record)));
         characters += lines[lines.length - 1].length;
         if (characters > EXPORT_CHARACTERS_MAX) {
@@ -55,23 +63,29 @@ export const Records = component(
 
     const format = parameter("format");
     const opened = /^(\d{1,9}):(\d{1,19})$/.exec(parameter("record"));
+    const types = [["", "Automatic"], ...SCALARS];
+    /** @type {(label: string, name: string, options: string[][]) => Child} */
+    const choice = (label, name, options) =>
+      h("div.inline", select(label, { value: parameter(name), set: (value) => setQuery({ [name]: value }) }, options));
+    const sendAgain = (/** @type {KafkaRecord} */ record) => button("Send again", () => resend(record), { class: "quiet", ...resending });
     const exporting = { disabled: reading.records.length === 0, "aria-busy": action.isBusy };
     return [
-      SearchForm({ topic, follows: selection.follows, restart: reading.restart }),
-      failed(reading.failure, reading.phase === "failed" ? retryOf(reading, selection) : undefined),
+      SearchForm({ topic, follows: reading.phase === "following", restart: reading.restart, stop: reading.cancel }),
+      failed(reading.failure, reading.phase === "failed" ? reading.resume : undefined),
       failed(action.failure),
       warnings([...reading.losses, ...reading.warnings]),
       h("div.tools",
-        h("div.progress", progress(reading)),
-        h("div.inline", select("Show as", { value: format, set: (format) => setQuery({ format }) }, FORMATS)),
+        choice("Keys", "keyType", types), choice("Values", "valueType", types), choice("Show as", "format", FORMATS)),
+      h("div.tools",
+        h("div.progress", progress(reading, selection)),
         button("Export JSON lines", () => save("jsonl", "", jsonLine), exporting),
         button("Export CSV", () => save("csv", CSV_HEADER, csvLine), exporting)),
       Table({
-        label: "Records", rows: reading.records, columns: columns(format, mayWrite ? resend : null), isMain: true,
-        rowKey: ({ partition, offset }) => `${partition}:${offset}`, none: none(reading, mayWrite),
+        label: "Records", rows: reading.records, columns: columns(format, mayWrite ? sendAgain : null), isMain: true,
+        rowKey: ({ partition, offset }) => `${partition}:${offset}`, none: none(reading, selection),
       }),
       opened && RecordDialog({
-        key: opened[0], topic: topic.name, partition: Number(opened[1]), offset: String(BigInt(opened[2])),
+        key: opened[0], selection, resending, partition: Number(opened[1]), offset: String(BigInt(opened[2])),
         close: () => setQuery({ record: null }), resend: mayWrite ? setResent : null,
       }),
       resent && Produce({ topic, original: resent, close: () => setResent(null), changed }),
@@ -79,109 +93,53 @@ export const Records = component(
   },
 );
 
-/** Returns the search in the URL. Its times are milliseconds since 1970, so a link works in every time zone. */
-function searchOfUrl() {
-  const digits = (/** @type {string} */ name) => (/^\d{1,19}$/.test(parameter(name)) ? parameter(name) : "");
-  return {
-    text: parameter("text"), key: parameter("key"), header: parameter("header"), headerValue: parameter("headerValue"),
-    partition: digits("partition"), from: STARTS.find(([from]) => from === parameter("from"))?.[0] ?? "",
-    offset: digits("offset"), since: digits("since"), until: digits("until"),
-  };
-}
-
-/** @param {string} topic @returns {Selection} */
-function selectionOfUrl(topic) {
-  const { partition, from, offset, ...conditions } = searchOfUrl();
-  const filter = Object.fromEntries(Object.entries(conditions).filter(([, value]) => value !== ""));
-  return {
-    topic,
-    partition: numberOrNull(partition),
-    from: from || (Object.keys(filter).length > 0 ? "earliest" : "newest"),
-    value: from === "offset" ? offset || "0" : from === "time" ? conditions.since || "0" : null,
-    filter,
-    follows: parameter("follow") !== "",
-  };
-}
-
-const SearchForm = component((/** @type {{topic: Topic, follows: boolean, restart: () => void}} */ properties) => {
-  const { topic, follows, restart } = properties;
-  const search = searchOfUrl();
-  const local = (/** @type {string} */ ms) => ms && time(ms).replace(" ", "T");
-  const fields = { ...search, since: local(search.since), until: local(search.until) };
-  const { values, bind, setValues } = useFields(fields);
-  useEffect(() => setValues(fields), [JSON.stringify(search)]);
-
-  /** @param {boolean} follow */
-  function submit(follow) {
-    const ms = (/** @type {string} */ local) => (local && !follow ? new Date(local).getTime() : null);
-    const isFiltered = [values.text, values.key, values.header, values.headerValue, values.until].some(Boolean);
-    const from = follow ? "" : values.from || (isFiltered ? "earliest" : "");
-    const url = href(["topics", topic.name, "records"], {
-      ...values, from, offset: from === "offset" ? values.offset : null, since: from === "time" ? ms(values.since) : null,
-      until: ms(values.until), follow: follow ? 1 : null, format: parameter("format"),
-    });
-    const before = JSON.stringify(selectionOfUrl(topic.name));
-    go(url);
-    if (JSON.stringify(selectionOfUrl(topic.name)) === before) restart();
-  }
-  const partitions = [["", "All"], ...topic.partitions.map(({ index }) => [String(index)])];
-  return form("form.card.fields.search", () => submit(false),
-    input("Text anywhere", bind("text"), { type: "search", placeholder: "In key, value or headers  ( / )" }),
-    input("Exact key", bind("key")),
-    input("Header name", bind("header")),
-    input("Text in header", bind("headerValue")),
-    select("Partition", bind("partition"), partitions),
-    select("Start at", bind("from"), STARTS),
-    values.from === "offset" && input("Offset", bind("offset"), { ...DIGITS, required: true }),
-    values.from === "time" && input("Since", bind("since"), { ...DATE, required: true }),
-    values.from !== "" && input("Until", bind("until"), DATE),
-    h("div.actions",
-      h("button.primary", "Search"),
-      button(follows ? "Stop following" : "Follow", () => submit(!follows)),
-      Object.values(search).some(Boolean) && button("Clear", () => go(href(["topics", topic.name, "records"])))));
-});
-
-/** A search that has begun continues where it failed. @param {Reading} reading @param {Selection} selection */
-function retryOf(reading, selection) {
-  return !selection.follows && reading.offsets > 0 ? reading.resume : reading.restart;
-}
-
-/** @param {Reading} reading */
-function progress(reading) {
-  const { phase, records, cursor, offsets, skipped } = reading;
+/** @param {Reading} reading @param {Selection} selection */
+function progress(reading, selection) {
+  const { phase, records, search, skipped, isTurned } = reading;
   const found = counted(records.length, "record");
-  if (phase === "loading" || phase === "failed") return null;
   const newest = records.length === 0 ? "No records" : `The newest ${found}`;
-  if (phase === "newest") return [h("span", newest), button("Refresh", reading.restart, { class: "quiet" })];
-  if (phase === "following") {
-    const passed = skipped > 0 ? `; skipped about ${count(skipped)} to keep up` : "";
-    return [badge("following", "good"), h("span", newest, passed)];
+  const passed = skipped > 0 ? `; skipped about ${count(skipped)} to keep up` : "";
+  if (phase === "following") return [badge("following", "good"), h("span", newest, passed)];
+  if (phase === "stopped") return [badge("stopped"), h("span", found, passed)];
+  if (phase === "loading" || phase === "failed" || !search) return null;
+  const turn = (/** @type {boolean} */ isBackward) => () => {
+    setQuery({ page: null });
+    reading.turn(isBackward);
+  };
+  const hasOlder = search.merge.isBackward ? phase === "full" : isTurned || selection.from !== "earliest";
+  const hasNewer = search.merge.isBackward ? isTurned : phase === "full";
+  const pages = (phase === "full" || phase === "finished") && [
+    button("Newer", turn(false), { disabled: !hasNewer }), button("Older", turn(true), { disabled: !hasOlder }),
+  ];
+  if (pages && isBrowsing(selection)) {
+    return [h("span", isTurned ? found : newest), button(isTurned ? "Newest" : "Refresh", reading.restart, { class: "quiet" }), pages];
   }
-  const share = phase === "finished" ? 1 : offsets && 1 - remaining(cursor) / offsets;
+  const share = phase === "finished" ? 1 : 1 - search.remaining / (remaining(search.cursor) || 1);
   const state = { searching: "Searching", cancelled: "Cancelled", full: "Paused", finished: "Finished" }[phase];
   return [
     h("progress", { value: share, max: 1, "aria-label": "Progress of the search" }),
     h("span", h("strong", { role: "status" }, state), ` at ${Math.floor(share * 100)}%: found ${found}`,
-      h("span.muted", ` among ${count(reading.scannedRecords)} (${size(reading.scannedBytes)})`)),
+      h("span.muted", ` in ${size(reading.scannedBytes)} read`)),
     phase === "searching" && button("Cancel", reading.cancel),
-    phase === "cancelled" && button("Continue", offsets > 0 ? reading.resume : reading.restart),
-    phase === "full" && button("Show the next records", reading.resume),
+    phase === "cancelled" && button("Continue", reading.resume),
+    pages,
   ];
 }
 
-/** @param {Reading} reading @param {boolean} mayWrite */
-function none({ phase, warnings, losses }, mayWrite) {
+/** @param {Reading} reading @param {Selection} selection */
+function none({ phase, warnings, losses, isTurned }, selection) {
   if (phase === "loading" || phase === "searching") return loading();
   if (warnings.length + losses.length > 0) return empty("Not all records could be read.", "The warnings above say why.");
   if (phase === "following") return empty("No record has arrived yet.", "New records appear here at once.");
-  if (phase === "newest") {
-    return empty("There are no records.", `${mayWrite ? "Produce one, or follow" : "Follow"} the topic to see them arrive.`);
-  }
-  return phase === "finished" && empty("No record matches.", "Use fewer conditions, or start earlier.");
+  if (phase !== "finished") return null;
+  if (isTurned) return empty("There are no further records.", "Go back in the other direction.");
+  return isBrowsing(selection)
+    ? empty("There are no records.", "Follow the topic to see them arrive.")
+    : empty("No record matches.", "A search is case-sensitive. For numbers without a schema, choose their type.");
 }
 
-/** @param {string} format @param {((record: KafkaRecord) => unknown)?} resend */
-function columns(format, resend) {
+/** @param {string} format @param {((record: KafkaRecord) => Child)?} action */
+function columns(format, action) {
   /** @type {Column<KafkaRecord>[]} */
   const all = [
     { ...offsetColumn("Offset", ({ offset }) => offset),
@@ -192,12 +150,10 @@ function columns(format, resend) {
     { title: "Time", value: ({ timestamp }) => BigInt(timestamp), cell: ({ timestamp }) => time(timestamp, true),
       style: "minor muted" },
     { title: "Key", cell: ({ key }) => preview(key, format), style: "mono key" },
-    { title: "Value", cell: ({ value }) => preview(value, format), style: "mono value" },
+    { title: "Value", cell: (record) => [transactionBadge(record), preview(record.value, format)], style: "mono value" },
+    { title: "Encoding", value: ({ value }) => encodingOf(value), style: "minor muted" },
     numberColumn("Size", ({ value }) => value?.size ?? null, size, "minor"),
   ];
-  if (resend) {
-    const cell = (/** @type {KafkaRecord} */ record) => button("Send again", () => resend(record), { class: "quiet" });
-    all.push({ title: "Action", cell, style: "minor" });
-  }
+  if (action) all.push({ title: "Action", cell: action, style: "minor" });
   return all;
 }
