@@ -10,12 +10,14 @@ import { useCall } from "./polling.js";
 import { QUERY_CHANGED, href, path } from "./route.js";
 import { store, stored } from "./storage.js";
 import { ZONE, visible } from "./text.js";
+import { AccessView } from "./views/access.js";
 import { Clients, Refusals } from "./views/clients.js";
 import { ClusterView } from "./views/cluster.js";
 import { Controls } from "./views/controls.js";
 import { GroupView } from "./views/group.js";
 import { Groups } from "./views/groups.js";
 import { Login } from "./views/login.js";
+import { BrokerView } from "./views/options.js";
 import { SubjectView, Subjects } from "./views/schemas.js";
 import { TopicView } from "./views/topic.js";
 import { Topics } from "./views/topics.js";
@@ -74,6 +76,7 @@ function navigation(session, current) {
     groups: "Groups",
     ...(session.hasRegistry && { schemas: "Schemas" }),
     cluster: "Cluster",
+    access: "Access",
     clients: "Clients",
     refusals: "Refused requests",
     ...(session.hasControls && !session.readOnly && { controls: "Controls" }),
@@ -103,8 +106,9 @@ function about(session) {
 function view(session, section, name, tab) {
   if (section === "topics") return name ? TopicView({ session, name, tab }) : Topics({ session });
   if (section === "groups") return name === undefined ? Groups({}) : GroupView({ session, id: name, tab });
-  if (section === "schemas") return name === undefined ? Subjects({}) : SubjectView({ name });
-  if (section === "cluster") return ClusterView({ session });
+  if (section === "schemas") return name === undefined ? Subjects({ session }) : SubjectView({ session, name });
+  if (section === "cluster") return name ? BrokerView({ session, id: Number(name) }) : ClusterView({ session });
+  if (section === "access") return AccessView({ session, principal: name || undefined });
   if (section === "clients") return Clients({});
   if (section === "refusals") return Refusals({});
   if (section === "controls" && session.hasControls && !session.readOnly) return Controls({});

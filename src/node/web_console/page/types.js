@@ -8,17 +8,18 @@
  *   refusal: string?}} Session
  */
 /** @typedef {{id: number, rack: string?, state: "running" | "unreachable" | "fenced"}} Broker */
-/** @typedef {{path: string, totalBytes: number, usedBytes: number}} Disk */
-/** @typedef {{index: number, leader: number?, replicas: number[], isr: number[]}} Placement */
+/** @typedef {{path: string, totalBytes: number, freeBytes: number, logBytes: number}} Disk */
+/** @typedef {{id: number, state: string, lag: number?, silentMs: number?}} Voter */
+/** @typedef {{index: number, leader: number?, replicas: number[], isr: number[], belowMinimum: boolean}} Placement */
 /**
- * @typedef {Sample & {controller: number?,
+ * @typedef {Sample & {controller: number?, voters: Voter[] | null, belowMinimum: number,
  *   hasController: boolean, topics: number, partitions: number, groups: number?, offline: number,
  *   underReplicated: number, troubled: (Placement & {topic: string})[],
  *   brokers: (Broker & {address: string?, replicas: number, leaders: number, disks: Disk[]})[]}} Cluster
  */
 /**
  * @typedef {{name: string, internal: boolean, partitions: number, replicas: number, records: number?, bytes: number?,
- *   written: number?, offline: number, underReplicated: number}} TopicRow
+ *   written: number?, offline: number, underReplicated: number, belowMinimum: number}} TopicRow
  */
 /** @typedef {Placement & {start: string?, end: string?, bytes: number?, remoteBytes: number?}} Partition */
 /**
@@ -32,7 +33,16 @@
  *   onlyCompacted: boolean, tiered: boolean,
  *   brokers: Broker[], partitions: Partition[], groups: GroupRow[]}} Topic
  */
-/** @typedef {{name: string, value: string?, own: boolean, sensitive: boolean}} Option */
+/** @typedef {{name: string, value: string?, own: boolean, sensitive: boolean, source?: string, readOnly?: boolean}} Option */
+/**
+ * @typedef {{principal: string, host: string, permission: string, operation: string, kind: string, pattern: string,
+ *   name: string}} Acl
+ */
+/**
+ * @typedef {{hasAuthorizer: boolean, isOpenWithoutAcls: boolean, acls: Acl[],
+ *   users: {name: string, mechanisms: string[]}[]}} Access
+ */
+/** @typedef {{after: number?, old: string?, new: string, existing: number?, compatible: boolean, problems: string[]}} Verdict */
 /** @typedef {{topic: string, index: number}} TopicPartition */
 /** @typedef {{id: string, clientId: string, host: string}} Member */
 /**
@@ -85,6 +95,10 @@
  *     times: Record<number, number>, span: number?},
  *   "producer-schema": {schema: {id: number, type: string, messages: string[]}?}, rights: {allowed: string[]},
  *   produce: {partition: number, offset: string}, subjects: {subjects: string[]}, subject: Subject,
+ *   "check-schema": Verdict, "register-schema": {id: number, version: number}, "add-partitions": {},
+ *   access: Access, "create-acls": {}, "delete-acl": {}, "set-password": {}, "delete-user": {},
+ *   "user-rights": {unrestricted: boolean, rights: {kind: string, name: string, prefix: boolean, allowed: string[]}[]},
+ *   "broker-options": {options: Option[]}, "set-broker-options": {},
  *   clients: {warnings: string[], omitted: number, clients: Client[]},
  *   refusals: {warnings: string[], refusals: Refusal[]},
  * }} Calls

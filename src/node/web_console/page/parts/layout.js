@@ -44,12 +44,12 @@ export function badge(text, tone = "") {
 
 /** Shows the state of a group or a node. @param {string} state */
 export function stateBadge(state) {
-  if (/^(stable|running)$/i.test(state)) return badge(state, "good");
+  if (/^(stable|running|leader|follower)$/i.test(state)) return badge(state, "good");
   if (/^(unreachable|fenced|crashed|failed|dead)$/i.test(state)) return badge(state, "bad");
   return badge(state, /^(empty|stopped)$/i.test(state) ? "" : "warning");
 }
 
-/** @param {"topics" | "groups" | "schemas"} section @param {string} name @param {...string} tab */
+/** @param {"topics" | "groups" | "schemas" | "access"} section @param {string} name @param {...string} tab */
 export function link(section, name, ...tab) {
   return h("a.name", { href: href([section, name, ...tab]) }, named(name));
 }

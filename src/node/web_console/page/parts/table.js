@@ -55,7 +55,7 @@ export const Table = component((/** @type {Properties<any>} */ properties) => {
   };
   const onInput = (/** @type {{currentTarget: HTMLInputElement}} */ event) =>
     change({ filter: event.currentTarget.value, page: "" });
-  const filterName = `Filter ${label.toLowerCase()}`;
+  const filterName = `Filter ${label.replace(/^[A-Z](?=[a-z])/, (letter) => letter.toLowerCase())}`;
   return h("div.table",
     hasFilter && h("div.tools",
       h("input", {

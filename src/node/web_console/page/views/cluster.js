@@ -6,13 +6,14 @@ import { badge, bar, heading, largest, legend, link, stateBadge, stats } from ".
 import { empty, loaded } from "../parts/states.js";
 import { Table, numberColumn } from "../parts/table.js";
 import { useCall } from "../polling.js";
-import { UNKNOWN, count, counted, size } from "../text.js";
+import { href } from "../route.js";
+import { UNKNOWN, count, counted, duration, size } from "../text.js";
 import { byRack, replicaBadges } from "./partitions.js";
 
 export const ClusterView = component((/** @type {{session: Session}} */ { session }) => [
   heading("Cluster", { badges: h("span.muted.mono", session.clusterId) }),
   loaded(useCall("cluster"), (cluster) => {
-    const { brokers, controller, offline, underReplicated, troubled } = cluster;
+    const { brokers, controller, offline, underReplicated, belowMinimum, troubled, voters } = cluster;
     const running = brokers.filter(({ state }) => state === "running").length;
     return [
       stats([
@@ -23,13 +24,24 @@ export const ClusterView = component((/** @type {{session: Session}} */ { sessio
         ["Partitions", count(cluster.partitions)],
         ["Groups", count(cluster.groups)],
         ["Without a leader", count(offline), offline > 0 ? "bad" : ""],
-        ["Online, but out of sync", count(underReplicated), underReplicated > 0 ? "warning" : ""],
+        ["Below minimum", count(belowMinimum), belowMinimum > 0 ? "bad" : ""],
+        ["Online, but out of sync", count(underReplicated - belowMinimum), underReplicated > belowMinimum ? "warning" : ""],
       ]),
       h("h2", "Brokers"),
       h("div.racks", byRack(brokers).map(({ title, brokers }) => h("div", { style: { flexGrow: brokers.length } },
         title && h("h3", title),
         h("div.brokers", brokers.map((broker) => brokerCard(broker, cluster)))))),
-      legend(["leader", "leaders"], ["follower", "followers"], ["remote", "used disk space"]),
+      legend(["leader", "leaders"], ["follower", "followers"], ["remote", "disk space that is not free"]),
+      h("h2", "Controller quorum"),
+      voters === null ? h("p.muted", "The quorum and the disks need Describe on the cluster.") : Table({
+        label: "Controller quorum", rows: voters, order: "Node",
+        columns: [
+          { title: "Node", value: ({ id }) => id },
+          { title: "State", value: ({ state }) => state, cell: ({ state }) => stateBadge(state), style: "wide" },
+          numberColumn("Records behind", ({ lag }) => lag),
+          numberColumn("Silent for", ({ silentMs }) => silentMs, duration),
+        ],
+      }),
       h("h2", "Partitions that need attention"),
       troubled.length < Math.max(offline, underReplicated)
         && h("p.muted", `These are the first ${troubled.length}. The list of topics marks all.`),
@@ -51,7 +63,8 @@ export const ClusterView = component((/** @type {{session: Session}} */ { sessio
 /** @param {Cluster["brokers"][0]} broker @param {Cluster} cluster */
 function brokerCard({ id, state, address, replicas, leaders, disks }, { brokers, controller }) {
   return h("section.card.broker", { "aria-label": `Broker ${id}` },
-    h("div.tools", h("strong", `Broker ${id}`), stateBadge(state), id === controller && badge("controller", "accent")),
+    h("div.tools", h("strong", `Broker ${id}`), stateBadge(state), id === controller && badge("controller", "accent"),
+      h("a.total", { href: href(["cluster", String(id)]), "aria-label": `Options of broker ${id}` }, "Options")),
     h("p.muted.mono", address ?? UNKNOWN),
     h("div",
       h("p", `Leads ${count(leaders)} of its ${counted(replicas, "replica")}`),
@@ -60,10 +73,11 @@ function brokerCard({ id, state, address, replicas, leaders, disks }, { brokers,
 }
 
 /** @param {Disk} disk */
-function disk({ path, totalBytes, usedBytes }) {
+function disk({ path, totalBytes, freeBytes, logBytes }) {
+  const usedBytes = totalBytes - freeBytes;
   const isNearlyFull = usedBytes > 0.9 * totalBytes;
   return h("div",
-    h("p", `${size(usedBytes)} of ${size(totalBytes)} used `, isNearlyFull && badge("nearly full", "warning")),
+    h("p", `${size(logBytes)} of logs, ${size(freeBytes)} free `, isNearlyFull && badge("nearly full", "warning")),
     bar(totalBytes, [usedBytes, isNearlyFull ? "hot" : "remote"]),
     h("p.muted.mono.path", { title: path }, path));
 }

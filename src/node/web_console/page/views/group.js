@@ -13,6 +13,7 @@ import { empty, loaded, sentence, warnings } from "../parts/states.js";
 import { Table, numberColumn, offsetColumn } from "../parts/table.js";
 import { useCall, useHistory } from "../polling.js";
 import { lagTrend } from "../rates.js";
+import { useRights } from "../rights.js";
 import { go, href } from "../route.js";
 import { UNKNOWN, count, counted, duration, named, rate, time } from "../text.js";
 import { kindOf, knownLag, lagText } from "./groups.js";
@@ -24,6 +25,7 @@ export const GroupView = component((/** @type {{session: Session, id: string, ta
   const { session, id } = properties;
   const tab = Object.keys(TABS).find((tab) => tab === properties.tab) ?? "lag";
   const polled = useCall("group", { id });
+  const rights = useRights("group", id);
   const points = useHistory(polled.data, ({ lag }) => lag, POINTS_MAX);
   const bounds = useHistory(polled.data, knownLag, POINTS_MAX);
   const chartTitle = polled.data?.lagAtLeast ? "Lower bound of the lag over time" : "Lag over time";
@@ -41,8 +43,9 @@ export const GroupView = component((/** @type {{session: Session, id: string, ta
       parent: ["groups", "Groups"],
       badges: group && [stateBadge(group.state), badge(kindOf(group))],
       actions: group && !session.readOnly && [
-        group.partitions.length > 0 && button("Reset offsets", () => setDialog("reset")),
-        button("Delete", () => setDialog("delete")),
+        rights.note("Read", "Delete"),
+        group.partitions.length > 0 && button("Reset offsets", () => setDialog("reset"), rights.needs("Read")),
+        button("Delete", () => setDialog("delete"), rights.needs("Delete")),
       ],
     }),
     loaded(polled, (group) => [

@@ -1,36 +1,56 @@
-// The options of a topic, and the change of one.
+// The options of a topic or a broker, and the change of one.
 
 /** @import { Column } from "../parts/table.js" */
-/** @import { Option } from "../types.js" */
+/** @import { Rights } from "../rights.js" */
+/** @import { Option, Session } from "../types.js" */
 import { call } from "../api.js";
 import { component, h, useState } from "../libraries.js";
 import { ActionDialog } from "../parts/dialog.js";
 import { button, checkbox, input } from "../parts/forms.js";
-import { badge } from "../parts/layout.js";
-import { loaded, warnings } from "../parts/states.js";
+import { badge, heading } from "../parts/layout.js";
+import { loaded, loading, warnings } from "../parts/states.js";
 import { Table } from "../parts/table.js";
 import { useCall } from "../polling.js";
+import { useRights } from "../rights.js";
 import { duration, size } from "../text.js";
 
 /** The options that people look for most come first. */
 const FIRST = ["retention.ms", "retention.bytes", "cleanup.policy"];
-const RETENTION = /^(local\.)?retention\.(ms|bytes)$/;
+const RETENTION = /^(log\.)?(local\.)?retention\.(ms|bytes)$/;
 
-export const Options = component((/** @type {{name: string, mayWrite: boolean}} */ { name, mayWrite }) => {
-  const polled = useCall("topic-options", { name });
+/** @typedef {{name: string} | {id: number}} Owner a topic or a broker */
+/** @typedef {{owner: Owner, rights: Rights, mayWrite: boolean}} Properties */
+
+export const BrokerView = component((/** @type {{session: Session, id: number}} */ { session, id }) => [
+  heading(`Broker ${id}`, { parent: ["cluster", "Cluster"] }),
+  optionsOf({ owner: { id }, rights: useRights("cluster"), mayWrite: !session.readOnly }),
+]);
+
+/** @param {Properties} properties */
+export function optionsOf(properties) {
+  const { rights, mayWrite } = properties;
+  if (rights.isLoading) return loading();
+  return rights.note("DescribeConfigs") || [mayWrite && rights.note("AlterConfigs"), Options(properties)];
+}
+
+const Options = component((/** @type {Properties} */ { owner, rights, mayWrite }) => {
+  const polled = useCall("name" in owner ? "topic-options" : "broker-options", owner);
+  const sourceOf = (/** @type {Option} */ { source, own }) => source ?? (own ? "this topic" : "default");
   const [edited, setEdited] = useState(/** @type {Option?} */ (null));
   const rank = (/** @type {Option} */ option) =>
-    FIRST.includes(option.name) ? FIRST.indexOf(option.name) : FIRST.length + Number(!option.own);
+    FIRST.includes(option.name) ? FIRST.indexOf(option.name) : FIRST.length + Number(!option.own) + Number(sourceOf(option) === "default");
   /** @type {Column<Option>[]} */
   const columns = [
     { title: "Option", value: (option) => option.name, style: "mono wraps" },
     { title: "Value", value: (option) => option.value, cell: shownValue, style: "wide" },
-    { title: "Source", value: ({ own }) => (own ? "this topic" : "default"), style: "minor",
-      cell: ({ own }) => (own ? badge("this topic", "accent") : h("span.muted", "default")) },
+    { title: "Source", value: sourceOf, style: "minor",
+      cell: (option) => (option.own ? badge(sourceOf(option), "accent") : h("span.muted", sourceOf(option))) },
   ];
   if (mayWrite) {
     const attributes = (/** @type {Option} */ option) => ({ class: "quiet", "aria-label": `Change ${option.name}` });
-    columns.push({ title: "Action", cell: (option) => button("Change", () => setEdited(option), attributes(option)) });
+    columns.push({ title: "Action", cell: (option) => option.readOnly
+      ? h("span.muted", "needs a restart")
+      : button("Change", () => setEdited(option), { ...attributes(option), ...rights.needs("AlterConfigs") }) });
   }
   return [
     // The topic around this tab shows the notice that brokers are behind.
@@ -38,28 +58,34 @@ export const Options = component((/** @type {{name: string, mayWrite: boolean}} 
       label: "Options", columns, isMain: true, hasFilter: true, pageRows: 100, rowKey: (option) => option.name,
       rows: [...options].sort((a, b) => rank(a) - rank(b) || a.name.localeCompare(b.name)),
     })),
-    edited && ChangeOption({ topic: name, option: edited, close: () => setEdited(null), changed: polled.reload }),
+    edited && ChangeOption({ owner, option: edited, close: () => setEdited(null), changed: polled.reload }),
   ];
 });
 
 const ChangeOption = component(
-  (/** @type {{topic: string, option: Option, close: () => void, changed: () => void}} */ properties) => {
-    const { topic, option, close, changed } = properties;
+  (/** @type {{owner: Owner, option: Option, close: () => void, changed: () => void}} */ properties) => {
+    const { owner, option, close, changed } = properties;
     const [text, setText] = useState(option.value ?? "");
     const [isDefault, setIsDefault] = useState(false);
+    const [isForAll, setIsForAll] = useState(option.source !== "this broker");
     const value = isDefault ? null : text.trim();
     const loss = lossOfRecords(option, value);
     async function act() {
-      await call("set-topic-options", { name: topic, values: { [option.name]: value } });
+      const values = { [option.name]: value };
+      // A value is removed where it is set.
+      const id = "id" in owner && !(isDefault ? option.source === "all brokers" : isForAll) ? owner.id : null;
+      await ("name" in owner ? call("set-topic-options", { ...owner, values }) : call("set-broker-options", { id, values }));
       changed();
-      return `Changed ${option.name} of ${topic}.`;
+      return `Changed ${option.name} of ${"name" in owner ? owner.name : id === null ? "all brokers" : `broker ${id}`}.`;
     }
     return ActionDialog({
       title: `Change ${option.name}`, verb: loss ? "Change and allow the deletion" : "Change", destroys: loss !== null,
-      isBlocked: value === option.value, act, close,
+      isBlocked: !isDefault && value === (option.value ?? ""), act, close,
       content: [
-        input("New value", { value: text, set: setText }, { disabled: isDefault }),
-        option.own && checkbox("Return to the default of the cluster", isDefault, setIsDefault),
+        input("New value", { value: text, set: setText }, { disabled: isDefault, type: option.sensitive ? "password" : "text" }),
+        "id" in owner && !isDefault && option.source !== "this broker"
+          && checkbox("For all brokers without a value of their own", isForAll, setIsForAll),
+        option.own && checkbox(option.source ? `Remove the value for ${option.source}` : "Return to the default of the cluster", isDefault, setIsDefault),
         h("dl.pairs",
           h("dt", "Now"), h("dd", shownValue(option)),
           h("dt", "Afterwards"), h("dd", value === null ? "the default" : shownValue({ ...option, value }))),
@@ -72,7 +98,7 @@ const ChangeOption = component(
 /** Describes which records a new value deletes, if any. @param {Option} option @param {string?} value */
 function lossOfRecords({ name, value: old }, value) {
   if (value === old) return null;
-  if (name === "cleanup.policy") {
+  if (name.endsWith("cleanup.policy")) {
     return "With compact, only the last record of each key stays. With delete, records beyond the retention are deleted.";
   }
   if (name === "remote.storage.enable" && old?.toLowerCase() === "true") {
@@ -81,12 +107,12 @@ function lossOfRecords({ name, value: old }, value) {
   if (!RETENTION.test(name)) return null;
   if (value === null) return "If the default is lower than the present value, the records beyond it are deleted.";
   // -1 is no limit. -2 is the limit of the whole topic, beyond which no record exists.
-  const limit = (/** @type {string?} */ text) => (Number(text) < 0 ? Infinity : Number(text));
+  const limit = (/** @type {string?} */ text) => (text === null || Number(text) < 0 ? Infinity : Number(text));
   if (value === "" || !(limit(value) < limit(old))) return null;
   const records = name.endsWith(".ms")
     ? `Records older than ${duration(Number(value))}`
     : `The oldest records beyond ${size(Number(value))} in each partition`;
-  return `${records} are deleted ${name.startsWith("local.") ? "from the disks, once they are in the remote store" : "for good"}.`;
+  return `${records} are deleted ${name.includes("local.") ? "from the disks, once they are in the remote store" : "for good"}.`;
 }
 
 /** @param {Option} option */

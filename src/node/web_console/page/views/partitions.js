@@ -55,10 +55,11 @@ export function partitionsTab(topic, { rates, points }) {
 }
 
 /** @param {Placement} partition */
-export function replicaBadges({ leader, replicas, isr }) {
-  return h("span.badges", leader === null && badge("no leader", "bad"), replicas.map((id) => {
+export function replicaBadges({ leader, replicas, isr, belowMinimum }) {
+  return h("span.badges", leader === null && badge("no leader", "bad"),
+    belowMinimum && badge("below minimum: refuses writes with acks=all", "bad"), replicas.map((id) => {
     if (id === leader) return badge(`leader ${id}`, "accent");
-    return isr.includes(id) ? badge(String(id)) : badge(`${id} out of sync`, "warning");
+    return isr.includes(id) ? badge(String(id)) : badge(`broker ${id} out of sync`, "warning");
   }));
 }
 

@@ -1,19 +1,20 @@
-// One topic: its figures, its tabs, and the dialogs that empty and delete it.
+// One topic: its figures, its tabs, and the dialogs that extend, empty and delete it.
 
 /** @import { Partition, Session, Topic } from "../types.js" */
 import { call } from "../api.js";
 import { component, h, useState } from "../libraries.js";
 import { ActionDialog } from "../parts/dialog.js";
-import { button } from "../parts/forms.js";
+import { DIGITS, button, input } from "../parts/forms.js";
 import { badge, heading, stats, tabs } from "../parts/layout.js";
-import { empty, loaded } from "../parts/states.js";
+import { empty, loaded, warnings } from "../parts/states.js";
 import { Table, numberColumn, offsetColumn } from "../parts/table.js";
 import { useCall } from "../polling.js";
 import { sum } from "../rates.js";
+import { useRights } from "../rights.js";
 import { go, href } from "../route.js";
 import { count, counted, named, rate, size } from "../text.js";
 import { groupColumns, lagText } from "./groups.js";
-import { Options } from "./options.js";
+import { optionsOf } from "./options.js";
 import { partitionsTab, recordsOf, useTraffic } from "./partitions.js";
 import { Produce } from "./produce.js";
 import { Records } from "./records.js";
@@ -26,6 +27,7 @@ export const TopicView = component((/** @type {{session: Session, name: string, 
   const { session, name } = properties;
   const tab = Object.keys(TABS).find((tab) => tab === properties.tab) ?? "records";
   const polled = useCall("topic", { name });
+  const rights = useRights("topic", name);
   const traffic = useTraffic(polled.data);
   const [dialog, setDialog] = useState("");
   const [changes, setChanges] = useState(0);
@@ -41,9 +43,11 @@ export const TopicView = component((/** @type {{session: Session, name: string, 
       parent: ["topics", "Topics"],
       badges: topic && badges(topic),
       actions: mayWrite && [
-        button("Produce", () => setDialog("produce"), { class: "primary" }),
-        button("Empty", () => setDialog("empty")),
-        button("Delete", () => setDialog("delete")),
+        rights.note("Write", "Alter", "Delete"),
+        button("Produce", () => setDialog("produce"), { class: "primary", ...rights.needs("Write") }),
+        button("Add partitions", () => setDialog("grow"), rights.needs("Alter")),
+        button("Empty", () => setDialog("empty"), rights.needs("Delete")),
+        button("Delete", () => setDialog("delete"), rights.needs("Delete")),
       ],
     }),
     loaded(polled, (topic) => [
@@ -55,13 +59,14 @@ export const TopicView = component((/** @type {{session: Session, name: string, 
         ["Written", rate(sum([...traffic.rates.values()]))],
       ]),
       tabs(["topics", name], TABS, tab),
-      tab === "records" && Records({ topic, mayWrite, changes, changed }),
+      tab === "records" && !rights.isLoading && (rights.note("Read") || Records({ topic, mayWrite, changes, changed })),
       tab === "partitions" && partitionsTab(topic, traffic),
-      tab === "options" && Options({ name, mayWrite: !session.readOnly }),
+      tab === "options" && optionsOf({ owner: { name }, rights, mayWrite: !session.readOnly }),
       tab === "groups" && Table({
         label: "Groups", rows: topic.groups, columns: groupColumns(), isMain: true, order: "-Lag",
         none: empty("No group reads this topic.", "A group appears here when it subscribes to the topic or commits in it."),
       }),
+      dialog === "grow" && AddPartitions({ topic, close, changed }),
       dialog === "produce" && Produce({ topic, close, changed }),
     ]),
     dialog === "empty" && EmptyTopic({ name, close, changed }),
@@ -72,12 +77,31 @@ export const TopicView = component((/** @type {{session: Session, name: string, 
 /** @param {Topic} topic */
 function badges({ internal, compacted, tiered, partitions }) {
   const offline = partitions.filter(({ leader }) => leader === null).length;
-  const underReplicated = partitions.filter(({ isr, replicas }) => isr.length < replicas.length).length;
+  const underReplicated = partitions.filter(({ leader, isr, replicas }) => leader !== null && isr.length < replicas.length).length;
   return [
     internal && badge("internal"), compacted && badge("compacted"), tiered && badge("tiered"),
-    health({ offline, underReplicated }),
+    health({ offline, underReplicated, belowMinimum: partitions.filter(({ belowMinimum }) => belowMinimum).length }),
   ];
 }
+
+const AddPartitions = component((/** @type {{topic: Topic, close: () => void, changed: () => void}} */ properties) => {
+  const { topic: { name, id, partitions }, close, changed } = properties;
+  const [text, setText] = useState(String(partitions.length + 1));
+  const total = Number(text);
+  async function act() {
+    await call("add-partitions", { name, id, total });
+    changed();
+    return `${name} has ${counted(total, "partition")}.`;
+  }
+  return ActionDialog({
+    title: `Add partitions to ${name}`, verb: "Add the partitions", isBlocked: !(total > partitions.length), act, close,
+    content: [
+      h("p", `The topic has ${counted(partitions.length, "partition")}. Their number can never be lowered.`),
+      input("Partitions afterwards", { value: text, set: setText }, { ...DIGITS, pattern: "[0-9]{1,9}" }),
+      warnings(["Most keys go to another partition afterwards, so their new records can be read before their old ones."]),
+    ],
+  });
+});
 
 // Both dialogs load the topic once, so that the effect on the screen is the one that the button has.
 

@@ -10,15 +10,18 @@ import { empty, loaded } from "../parts/states.js";
 import { Table, numberColumn } from "../parts/table.js";
 import { useCall, useHistory } from "../polling.js";
 import { perSecond } from "../rates.js";
+import { useRights } from "../rights.js";
 import { go, href, parameter, setQuery } from "../route.js";
-import { count, rate, size } from "../text.js";
+import { count, counted, rate, size } from "../text.js";
 
 export const Topics = component((/** @type {{session: Session}} */ { session }) => {
   const polled = useCall("topics");
   const history = useHistory(polled.data, ({ topics }) => new Map(topics.map(({ name, written }) => [name, written])), 5);
   const [isCreating, setIsCreating] = useState(false);
   const showsInternal = parameter("internal") !== "";
-  const create = button("Create topic", () => setIsCreating(true), { class: "primary" });
+  const [onCluster, onTopics] = [useRights("cluster"), useRights("topic")];
+  const needs = onCluster.lacks("Create") ? onTopics.needs("Create") : {};
+  const create = [needs.disabled && onTopics.note("Create"), button("Create topic", () => setIsCreating(true), { class: "primary", ...needs })];
   return [
     heading("Topics", { actions: !session.readOnly && create }),
     loaded(polled, ({ topics, time }) => Table({
@@ -42,15 +45,17 @@ export const Topics = component((/** @type {{session: Session}} */ { session }) 
           perSecond(history[0].value.get(name), written, time - history[0].time), rate, "minor"),
       ],
     })),
+    onCluster.lacks("Describe") && h("p.muted", "Sizes need Describe on the cluster."),
     isCreating && CreateTopic({ close: () => setIsCreating(false) }),
   ];
 });
 
-/** @param {{offline: number, underReplicated: number}} counts */
-export function health({ offline, underReplicated }) {
+/** @param {{offline: number, underReplicated: number, belowMinimum: number}} counts */
+export function health({ offline, underReplicated, belowMinimum }) {
   return [
-    offline > 0 && badge(`${count(offline)} without a leader`, "bad"),
-    underReplicated > 0 && badge(`${count(underReplicated)} out of sync`, "warning"),
+    offline > 0 && badge(`${counted(offline, "partition")} without a leader`, "bad"),
+    belowMinimum > 0 && badge(`${counted(belowMinimum, "partition")} below minimum`, "bad"),
+    underReplicated > belowMinimum && badge(`${counted(underReplicated - belowMinimum, "partition")} out of sync`, "warning"),
   ];
 }
 
