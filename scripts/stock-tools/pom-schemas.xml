@@ -36,11 +36,5 @@
       <artifactId>opentelemetry-proto</artifactId>
       <version>1.9.0-alpha</version>
     </dependency>
-    <dependency>
-      <groupId>build.buf</groupId>
-      <artifactId>protovalidate</artifactId>
-      <version>1.0.1</version>
-      <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
-    </dependency>
   </dependencies>
 </project>

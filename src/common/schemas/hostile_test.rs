@@ -234,7 +234,7 @@ fn mutated_schemas_are_refused_or_printed_correctly() {
         ),
         (
             Protobuf,
-            r#"package p; message A { optional double d = 1 [default = 1e30]; map<int32, A> m = 2; oneof o { bytes b = 3 [default = "\1"]; group G = 4 { } } extensions 9 to max; enum E { X = -1; } } extend A { optional A.E e = 9; } service S { rpc R (stream A) returns (A); }"#,
+            r#"package p; message A { optional double d = 1 [default = 1e30, (e).x = { a: [-1.5, <[p.e]: "\1">] }]; map<int32, A> m = 2; oneof o { bytes b = 3 [default = "\1"]; group G = 4 { } } extensions 9 to max; enum E { X = -1; } } extend A { optional A.E e = 9; } service S { rpc R (stream A) returns (A); }"#,
         ),
     ];
     let (mut random, mut accepted) = (TestRng(52), 0);

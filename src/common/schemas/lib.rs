@@ -25,6 +25,8 @@ pub mod protobuf;
 pub mod schema;
 
 #[cfg(test)]
+mod encode_test;
+#[cfg(test)]
 mod hostile_test;
 #[cfg(test)]
 mod testkit;

@@ -1,4 +1,4 @@
-//! Avro against Java's library, and Protobuf against `protoc`.
+//! Avro against Java's library, and Protobuf against `protoc` and Wire.
 
 use std::fs;
 use std::path::Path;
@@ -6,11 +6,13 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
+use protocol_tests::installation::tools_dir;
+use protocol_tests::log_dirs::utf8;
 use protocol_tests::process::run;
 use protocol_tests::random::SeededRandom;
 use protocol_tests::registry::{Registry, schema_file};
 use protocol_tests::skip_unless_barnabas;
-use protocol_tests::tools::run_java_source_without_broker;
+use protocol_tests::tools::{run_java_source_without_broker, start_python_script};
 use protocol_tests::wait::LIMIT;
 
 fn compare_avro_pairs(count: usize) {
@@ -96,4 +98,32 @@ fn printed_protobuf_has_the_descriptor_of_its_source() {
             );
         }
     }
+}
+
+fn look_up_public_files(pattern: &str) {
+    skip_unless_barnabas!();
+    let (broker, registry) = Registry::start(&[]);
+    let script = start_python_script(
+        "public_protos.py",
+        &broker,
+        &[&registry.url(), utf8(&tools_dir()), pattern],
+    );
+    assert!(
+        script.wait_for_exit(20 * LIMIT).success(),
+        "{}",
+        script.output()
+    );
+    println!("{}", script.output());
+}
+
+#[test]
+fn a_hundred_public_files_are_found_in_all_their_forms() {
+    look_up_public_files(
+        "google/(api/[^/]*$|rpc|type|lo|geo|apps)|opentelemetry|envoy/type/(v3|matcher/v3|tracing/v3)",
+    );
+}
+
+#[test]
+fn all_public_files_are() {
+    look_up_public_files("");
 }

@@ -5,6 +5,7 @@ mod acknowledged_ids_keep_their_schemas;
 mod formats_match_their_libraries;
 pub(crate) mod logins_and_acls_apply;
 mod only_brokers_forward_requests;
+mod protobuf_is_found_by_its_meaning;
 mod reads_survive_hanging_brokers;
 mod records;
 mod schemas_are_backed_up_and_restored;

@@ -5,8 +5,10 @@ use std::process::Command;
 use serde_json::Value;
 
 use protocol_tests::broker::binary;
+use protocol_tests::installation::tools_dir;
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::process::run;
+use protocol_tests::random::SeededRandom;
 use protocol_tests::registry::{Registry, schema_file};
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::tools::{run_go_client, run_node_script, run_python_script};
@@ -88,4 +90,27 @@ fn in_json() {
 #[test]
 fn in_protobuf() {
     exchange("proto", &["python", "javascript", "go"]);
+}
+
+#[test]
+fn and_the_records_that_the_console_producer_encodes() {
+    skip_unless_barnabas!();
+    let seed = SeededRandom::with_printed_seed("records")
+        .next_u64()
+        .to_string();
+    for format in ["avsc", "proto", "json"] {
+        let (broker, registry) = Registry::start(&[]);
+        Connection::open(&broker).create_topic_with_leaders("t", 1);
+        run_python_script(
+            "encoded_records.py",
+            &broker,
+            &[
+                &registry.url(),
+                utf8(&tools_dir()),
+                utf8(&binary()),
+                format,
+                &seed,
+            ],
+        );
+    }
 }

@@ -1,0 +1,112 @@
+//! Stories of records that are written from JSON. Apostrophes stand for quotes.
+
+use barnabas_os::random::TestRng;
+
+use crate::schema::Format::{self, Avro, Json, Protobuf};
+use crate::schema::Schema;
+use crate::testkit::parse;
+
+const OF_AVRO: &str = "{'type':'record','name':'R','fields':[
+    {'name':'n','type':['null','float','double','int'],'default':null},
+    {'name':'d','type':{'type':'bytes','logicalType':'decimal','precision':4,'scale':2},'default':'\\u00ff'},
+    {'name':'r','type':{'type':'array','items':['null','R']},'default':[]}]}";
+const OF_PROTOBUF: &str =
+    "message R { required int32 the_n = 1; repeated R r = 2; oneof o { bool a = 3; bool b = 4; } }";
+const OF_JSON: &str = "{'$schema':'https://json-schema.org/draft/2020-12/schema','unevaluatedProperties':false,
+    'allOf':[{'properties':{'n':{'maximum':9007199254740992}}}],
+    'properties':{'r':{'items':{'$ref':'#'}},'s':{'pattern':'(?!a)'}},'if':{'required':['r']},'then':{'required':['n']}}";
+
+fn schema(format: Format, text: &str) -> Schema {
+    parse(format, &text.replace('\'', "\""), &[]).unwrap()
+}
+
+/// What a reader sees, or the refusal.
+fn written(schema: &Schema, json: &str) -> String {
+    let encoded = schema.encode(&json.replace('\'', "\""), None);
+    encoded
+        .map_or_else(|why| why.0, |it| schema.decode(&it).unwrap())
+        .replace('"', "'")
+}
+
+#[rustfmt::skip]
+const STORIES: &[(Format, &str, &str, &str)] = &[
+    (Avro, OF_AVRO, "{}", "{'n':null,'d':-0.01,'r':[]}"),
+    (Avro, OF_AVRO, "{'n':0.123456789012,'d':128e-2}", "{'n':0.123456789012,'d':1.28,"),
+    (Avro, OF_AVRO, "{'n':{'float':5},'r':[{'n':5}]}", "{'n':5.0,'d':-0.01,'r':[{'n':5,"),
+    (Avro, OF_AVRO, "{'r':[null,{'x':1}]}", "the field r[1].x is not in the schema"),
+    (Avro, OF_AVRO, "{'n':'5'}", "the field n must be one of null, float, double, int, not '5'"),
+    (Avro, OF_AVRO, "{'d':0.001}", "the field d must be a decimal"),
+    (Avro, OF_AVRO, "{'d':100}", "the field d must be a decimal"),
+    (Protobuf, OF_PROTOBUF, "{'the_n':1,'r':[{'theN':2}]}", "{'theN':1,'r':[{'theN':2,"),
+    (Protobuf, OF_PROTOBUF, "{'theN':1,'r':[{'theN':1.5}]}", "the field r[0].theN is invalid"),
+    (Protobuf, OF_PROTOBUF, "{'theN':1,'r':[{}]}", "the field r[0].the_n is required"),
+    (Protobuf, OF_PROTOBUF, "{'theN':1,'the_n':2}", "the field the_n is also given"),
+    (Protobuf, OF_PROTOBUF, "{'theN':1,'a':true,'b':true}", "it is invalid: multiple fields provided for oneof 'o'"),
+    (Json, OF_JSON, "{'n': 1.50, 'r': [{}]}", "{'n':1.50,'r':[{}]}"),
+    (Json, OF_JSON, "{'n':9007199254740993}", "the field n must be at most"),
+    (Json, OF_JSON, "{'n':1,'r':[{'x':1}]}", "the field r[0].x is not allowed"),
+    (Json, OF_JSON, "{'r':[]}", "the field n is required"),
+    (Json, OF_JSON, "{'s':'b'}", "the field s cannot be checked"),
+];
+
+#[test]
+fn a_value_is_kept_exactly_or_its_field_is_named() {
+    for (format, text, json, expected) in STORIES {
+        let result = written(&schema(*format, text), json);
+        assert!(result.starts_with(expected), "{json}: {result}");
+    }
+}
+
+#[test]
+fn what_is_written_can_be_read_and_written_again() {
+    let (mut random, mut accepted) = (TestRng(75), 0);
+    for (format, text, json, _) in STORIES {
+        let schema = schema(*format, text);
+        for _ in 0..300 {
+            let mut mutated = (*json).to_owned();
+            let [at, from] = [(); 2].map(|()| random.next_below(json.len()));
+            mutated.replace_range(at..at + random.next_below(2), &json[from..=from]);
+            let result = written(&schema, &mutated);
+            if result.starts_with('{') {
+                assert_eq!(written(&schema, &result), result);
+                accepted += 1;
+            }
+        }
+    }
+    assert!(accepted > 100, "{accepted}");
+}
+
+#[test]
+fn no_value_takes_unlimited_time_or_stack() {
+    let twins = "{'type':'record','name':'A','fields':[{'name':'r','type':['A',{'type':'map','values':['A',{'type':'map','values':'A'}]}]}]}";
+    let doubling = "{'properties':{'r':{'allOf':[{'$ref':'#'},{'$ref':'#'}]}}}";
+    for (format, text, depth, why) in [
+        (Avro, twins, 60, "too complex"),
+        (Avro, twins, 290, "nested"),
+        (Json, doubling, 60, "too complex"),
+        (Json, "{'anyOf':[{'$ref':'#'}]}", 1, "nested"),
+        (
+            Protobuf,
+            "message R { optional R r = 1; }",
+            64,
+            "must be an object",
+        ),
+        (Protobuf, "message R { optional R r = 1; }", 290, "nested"),
+    ] {
+        let result = written(
+            &schema(format, text),
+            &format!("{}1{}", "{'r':".repeat(depth), "}".repeat(depth)),
+        );
+        assert!(result.contains(why), "{text}: {result}");
+    }
+}
+
+#[test]
+fn an_index_that_two_messages_can_have_is_decided_by_the_data() {
+    let text = "syntax = 'proto3'; message A { map<bool, bool> m = 1; message N { int32 n = 1; } message O { int32 o = 2; } }";
+    let schema = schema(Protobuf, text);
+    let decoded = |data: &[u8]| schema.decode(&[b"\x04\0\x02", data].concat());
+    assert_eq!(decoded(b"\x08\x01").unwrap(), r#"{"n":1}"#);
+    assert_eq!(decoded(b"\x10\x01").unwrap(), r#"{"o":1}"#);
+    assert!(decoded(b"").unwrap_err().0.contains("A.N or A.O"));
+}
