@@ -12,17 +12,17 @@ const { chromium } = require("playwright-core");
 const LIMIT_MS = 40_000;
 
 /** Runs `use` with a new tab, and ends the process. Any error in the browser's console is a failure. */
-async function withTab(use) {
+async function withTab(use, options = {}) {
   const executablePath = process.env.PATH.split(delimiter).map((directory) => join(directory, "chromium")).find(existsSync);
   assert(executablePath, "chromium is not on the PATH; scripts/install-test-tools installs it");
   const browser = await chromium.launch({
     executablePath,
     args: [
       "--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-quic",
-      "--no-first-run", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+      "--no-first-run", "--no-proxy-server", "--host-resolver-rules=MAP *.example.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
     ],
   });
-  const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, timezoneId: "Asia/Kolkata" });
+  const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, timezoneId: "Asia/Kolkata", ...options });
   context.setDefaultTimeout(LIMIT_MS);
   const tab = new Tab(await context.newPage());
   let status = 0;
@@ -124,6 +124,8 @@ class Tab {
   /** Fails for serious findings of axe-core in either theme, and for a view that is wider than a narrow window. */
   async audit() {
     const { page } = this;
+    const directory = process.env.PROTOCOL_TESTS_SCREENSHOTS;
+    if (directory) await page.screenshot({ path: join(directory, `${Date.now()}.png`) });
     if (!(await page.evaluate("'axe' in window"))) await page.evaluate(axe.source);
     // The themes differ only in their colours.
     for (const [colorScheme, runOnly] of [["dark", ["color-contrast"]], ["light", undefined]]) {

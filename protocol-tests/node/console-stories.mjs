@@ -4,8 +4,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { fromBase64, fromHex, toBase64, toText } from "../../src/node/web_console/page/bytes.js";
+import { diff } from "../../src/node/web_console/page/diff.js";
 import { csvCell, jsonLine } from "../../src/node/web_console/page/export.js";
 import { indentedTokens } from "../../src/node/web_console/page/json.js";
+import { Merge } from "../../src/node/web_console/page/merge.js";
 import { hotRate, lagTrend, perSecond, sum } from "../../src/node/web_console/page/rates.js";
 import { time, visible } from "../../src/node/web_console/page/text.js";
 
@@ -65,4 +67,19 @@ test("the trend of a lag ignores the jumps of commits", () => {
   assert.deepEqual(trendOf(100, 200, 300), { kind: "grows", perSecond: 50 });
   const kinds = [[10, 50, 90, 10, 50, 90, 10, 50], [7, 7, 7], [9, 8], [9, 0], [9, null]].map((lags) => trendOf(...lags).kind);
   assert.deepEqual(kinds, ["steady", "steady", "measuring", "none", "unknown"]);
+});
+
+test("a difference keeps the lines between two changes", () => {
+  assert.deepEqual(diff([..."abcde"], [..."axcdye"]), ["  a", "- b", "+ x", "  c", "  d", "+ y", "  e"]);
+  assert.deepEqual([diff([], ["a"]), diff(["a", "a"], ["a"])], [["+ a"], ["  a", "- a"]]);
+});
+
+test("a record waits for each partition that may have a newer one, unless that has no leader", () => {
+  const range = (index, end) => ({ index, next: "0", end: String(end) });
+  const merge = new Merge([range(0, 9), range(1, 9)], true);
+  const records = [[8, 50], [3, 20]].map(([offset, time]) => ({ partition: 0, offset: String(offset), timestamp: String(time) }));
+  merge.add({ cursor: [range(0, 0), range(1, 5)], records, times: { 1: 30 }, warnings: [] });
+  assert.deepEqual([merge.take(9), merge.needed(), merge.rest()], [[records[0]], [range(1, 5)], [range(0, 4), range(1, 5)]]);
+  merge.add({ cursor: [range(1, 5)], records: [], times: {}, warnings: ["no leader"] });
+  assert.deepEqual([merge.take(9), merge.needed()], [[records[1]], [range(1, 5)]]);
 });

@@ -93,6 +93,10 @@ async function writeLoad() {
 async function showsTheNewestRecords(tab, { topic, audit }) {
   await tab.open("Topics", topic);
   await tab.seesRows("Records", ["Key"], Array.from({ length: 50 }, (_, age) => [`order-${ORDERS - 1 - age}`]));
+  for (const [direction, skipped] of [["Older", 50], ["Older", 100], ["Newer", 50], ["Newer", 0]]) {
+    await tab.press(direction);
+    await tab.seesRows("Records", ["Key"], Array.from({ length: 50 }, (_, age) => [`order-${ORDERS - 1 - skipped - age}`]));
+  }
   await audit();
   await tab.follow("Open offset 399 of partition 2");
   const value = tab.dialog.getByRole("region", { name: "Value" }).locator("pre");
@@ -148,14 +152,14 @@ async function searchesRecords(tab, { topic, audit }) {
     await tab.fill(fields);
     await tab.press("Search");
     await tab.sees(`Finished at 100%: found ${orders.length} record`);
-    assert.deepEqual((await tab.rows("Records", "Key")).flat().sort(), orders.map((n) => `order-${n}`).sort());
+    assert.deepEqual((await tab.rows("Records", "Key")).flat(), orders.map((n) => `order-${n}`));
     await tab.press("Clear");
     await tab.sees("The newest 50 records");
   }
   await tab.open("Topics", topic);
   // The browser is five and a half hours ahead of UTC. A field drops seconds that are zero.
   const local = (n) => new Date(Number(order(n).timestamp) + 19_800_000).toISOString().slice(0, 19).replace(/:00$/, "");
-  await finds({ "Text anywhere": "umbrella" }, [7, 507, 1007]);
+  await finds({ "Text anywhere": "umbrella" }, [1007, 507, 7]);
   await finds({ "Exact key": "order-11" }, [11]);
   await finds({ "Header name": "trace", "Text in header": "-42." }, [42]);
   await finds({ "Partition": "1", "Start at": "An offset", "Offset": "398" }, [1195, 1198]);
@@ -167,6 +171,7 @@ async function searchesRecords(tab, { topic, audit }) {
 
 async function cancelsAndExportsASearch(tab, { topic }) {
   await tab.open("Topics", topic);
+  await tab.sees("The newest 50 records");
   // The second call waits here, so the search is under way for as long as the test needs.
   let calls = 0;
   let release;
@@ -189,7 +194,6 @@ async function cancelsAndExportsASearch(tab, { topic }) {
   await tab.press("Continue");
   await tab.sees("Finished at 100%: found 1,200 records");
   const exported = (await tab.download("Export JSON lines")).toString().trimEnd().split("\n").map((line) => JSON.parse(line));
-  exported.sort((a, b) => a.timestamp - b.timestamp);
   assert.deepEqual(exported.map(({ key, value }) => [key, value]), Array.from({ length: ORDERS }, (_, n) => [order(n).key, order(n).value]));
 }
 
@@ -221,6 +225,8 @@ async function followsATopic(tab, { topic }) {
   // A tab keeps only the newest records.
   await producer.send({ topic, messages: Array(600).fill({ partition: 0, value: "burst" }) });
   await tab.sees("The newest 500 records");
+  await tab.press("Stop following");
+  await tab.sees(/^500 records$/);
 }
 
 async function resetsOffsets(tab, { topic, group, audit }) {
@@ -300,7 +306,7 @@ async function checksTheCluster(tab, { topic, lostNode }) {
   assert.match(await tab.figure("Controller"), /^Node [123]$/);
   for (const { nodeId, host, port } of brokers) {
     const card = tab.page.getByRole("region", { name: `Broker ${nodeId}` });
-    for (const text of ["running", `${host}:${port}`, /iB used/]) await tab.sees(text, card);
+    for (const text of ["running", `${host}:${port}`, /iB free/]) await tab.sees(text, card);
   }
   if (lostNode) {
     await tab.seesRow("Partitions that need attention", { Topic: topic, Replicas: new RegExp(`${lostNode} out of sync`) });
@@ -353,6 +359,17 @@ async function nothingIsLeftOutSilently(tab) {
   await tab.sees("Records of partition 0 at offset 0 are left out");
   await tab.press("Export CSV");
   await tab.sees("is too large for the console");
+}
+
+async function anExportHasAllPages(tab) {
+  await createTopic("many");
+  await producer.send({ topic: "many", messages: Array.from({ length: 2100 }, (_, n) => order(n)) });
+  await tab.open("Topics", "many");
+  await tab.fill({ Field: "item" });
+  await tab.press("Search");
+  await tab.sees("Paused at 95%: found 2,000 records");
+  const lines = (await tab.download("Export JSON lines")).toString().trimEnd().split("\n");
+  assert.deepEqual(lines.map((line) => JSON.parse(line).key), Array.from({ length: 2100 }, (_, n) => `order-${2099 - n}`));
 }
 
 async function hostileIdsStayText(tab) {
@@ -411,7 +428,7 @@ withTab(async (tab) => {
   await pollQuickly(tab);
   await tab.page.goto(firstUrl);
   await runSteps(TASKS, tab, { ...first, audit: () => tab.audit() });
-  await runSteps([hostileRecordsStayText, nothingIsLeftOutSilently, hostileIdsStayText], tab);
+  await runSteps([hostileRecordsStayText, nothingIsLeftOutSilently, anExportHasAllPages, hostileIdsStayText], tab);
 
   console.log("waiting for the kill");
   await once(process.stdin, "data");

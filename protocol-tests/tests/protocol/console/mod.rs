@@ -3,7 +3,9 @@
 mod a_controller_serves_it_too;
 mod calls_show_and_change_the_cluster;
 mod only_brokers_act_for_users;
+mod operators_need_no_other_console;
 mod other_pages_are_refused;
+mod records_are_as_people_see_them;
 mod the_broker_reports_its_activity;
 mod the_console_is_quick;
 mod unknown_lag_is_shown_as_unknown;

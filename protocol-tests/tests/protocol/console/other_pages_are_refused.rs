@@ -97,6 +97,34 @@ fn a_call_needs_the_own_host_and_origin() {
 }
 
 #[test]
+fn a_proxy_may_change_the_host_but_admits_no_other_page() {
+    skip_unless_barnabas!();
+    const PAGE: &str = "Barnabas-Session: none";
+    const SAME: &str = "Sec-Fetch-Site: same-origin";
+    let (broker, console) =
+        Console::start(&[("console.allowed.hosts", "https://a.test:8443/,*.b.test")]);
+    for (status, origin, further) in [
+        (200, "a.test:1", &[PAGE][..]),
+        (200, "localhost:1", &[PAGE, SAME]),
+        (200, "10.0.0.1:1", &[PAGE]),
+        (403, "a.test:1", &[SAME]),
+        (403, "a.test:1", &[PAGE, "Sec-Fetch-Site: same-site"]),
+        (403, "rebound.b.test", &[PAGE, SAME]),
+        (403, "10.0.0.2", &[PAGE]),
+    ] {
+        let origin = format!("Origin: http://{origin}");
+        let headers = [&["Host: 10.0.0.1", JSON, &origin], further].concat();
+        assert_eq!(console.send("GET /page/main.js", &headers, "").status, 200);
+        assert_eq!(
+            console.send("POST /api/topics", &headers, "{}").status,
+            status,
+            "{headers:?}"
+        );
+    }
+    broker.wait_for_log("matches no request");
+}
+
+#[test]
 fn all_paths_of_a_port_accept_the_same_hosts() {
     skip_unless_barnabas!();
     let (_broker, of_node) = Console::start(&[("console.allowed.hosts", "a.test")]);
@@ -162,7 +190,8 @@ fn a_read_only_console_changes_nothing() {
     skip_unless_barnabas!();
     let dev = DevCluster::start_with(1, &["--override", "console.read.only=true"]);
     let console = Console::of_dev(&dev);
-    let changes = "set-topic-options create-topic empty-topic delete-topic delete-group reset-offsets produce controls/reset";
+    let changes = "set-topic-options create-topic empty-topic delete-topic delete-group reset-offsets produce controls/reset \
+        add-partitions register-schema create-acls delete-acl set-password delete-user set-broker-options";
     for name in changes.split(' ') {
         assert_eq!(console.failure(name, json!({})), "read_only", "{name}");
     }
@@ -199,6 +228,14 @@ fn no_argument_harms_the_broker() {
             "records",
             json!({"topic": "t", "cursor": [range], "limit": 1, "filter": {"text": "r"}}),
         ),
+        (
+            "records",
+            json!({"topic": "t", "cursor": [range], "limit": 1, "span": 1, "filter": {"field": "a"}}),
+        ),
+        ("rights", json!({"kind": "subject", "name": "s"})),
+        ("user-rights", json!({"principal": "User:a", "host": "::1"})),
+        ("delete-user", json!({"name": "a"})),
+        ("broker-options", json!({"id": 1})),
         (
             "produce",
             json!({"topic": "t", "partition": 0, "key": "", "headers": [{"name": "h"}]}),

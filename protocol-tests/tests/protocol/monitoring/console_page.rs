@@ -125,7 +125,7 @@ fn wait_for_steps(browser: &RunningProgram, last: &str) {
 }
 
 #[track_caller]
-fn expect_success(browser: &RunningProgram) {
+pub(crate) fn expect_success(browser: &RunningProgram) {
     wait_for_steps(browser, "all steps have passed");
     assert!(browser.wait_for_exit(LIMIT).success());
     println!("{}", browser.output());

@@ -2,7 +2,7 @@
 
 mod alerts_fire_for_their_faults;
 mod clients;
-mod console_page;
+pub(crate) mod console_page;
 mod dashboard;
 mod monitoring_files_agree;
 mod prometheus_shows_a_known_load;

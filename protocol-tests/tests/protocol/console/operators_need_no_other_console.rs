@@ -1,0 +1,86 @@
+//! Rights, the quorum and the options of brokers. A browser makes the changes in the tests of the shop.
+
+use serde_json::json;
+
+use protocol_tests::broker::BrokerKind::Barnabas;
+use protocol_tests::cluster::{Cluster, Roles};
+use protocol_tests::console::{Console, column, rows};
+use protocol_tests::skip_unless_barnabas;
+use protocol_tests::timeouts::SHORT_SESSION;
+
+use super::users_see_what_acls_allow::{ann, grant_ann, start_with_ann};
+
+#[test]
+fn rights_follow_the_authorizer_and_changes_need_them() {
+    skip_unless_barnabas!();
+    let (_broker, mut client, stranger) = start_with_ann();
+    grant_ann(
+        &mut client,
+        &["Allow Read Topic a...", "Deny Read Topic ab"],
+    );
+    let (console, user) = (stranger.log_in(ann()), json!({"principal": "User:ann"}));
+    assert_eq!(console.call("topics", json!({}))["warnings"], json!([]));
+    assert_eq!(
+        console.call("rights", json!({"kind": "topic", "name": "ax"}))["allowed"],
+        json!(["Read", "Describe"])
+    );
+    let acl = json!({
+        "principal": "User:ann", "host": "*", "permission": "DENY", "operation": "READ",
+        "kind": "TOPIC", "pattern": "LITERAL", "name": "ab",
+    });
+    for (name, arguments) in [
+        ("access", json!({})),
+        ("user-rights", user.clone()),
+        ("create-acls", json!({"acls": [acl]})),
+        ("delete-acl", acl),
+        ("set-password", json!({"name": "admin", "password": "mine"})),
+        ("delete-user", json!({"name": "ann"})),
+        ("broker-options", json!({"id": 1})),
+        (
+            "set-broker-options",
+            json!({"values": {"log.retention.ms": "1"}}),
+        ),
+    ] {
+        assert_eq!(
+            console.failure(name, arguments),
+            "CLUSTER_AUTHORIZATION_FAILED",
+            "{name}"
+        );
+    }
+    grant_ann(&mut client, &["Allow Describe Cluster kafka-cluster"]);
+    let rights = console.call("user-rights", user)["rights"].take();
+    assert_eq!(column(&rights, "name")[..3], ["", "a", "ab"]);
+    assert_eq!(
+        column(&rights, "allowed")[..3],
+        ["[]", r#"["Read","Describe"]"#, r#"["Describe"]"#]
+    );
+}
+
+#[test]
+fn a_lost_controller_and_a_partition_below_its_minimum_are_named() {
+    skip_unless_barnabas!();
+    let mut cluster = Cluster::prepare(&[(Barnabas, Roles::Both); 3], &[SHORT_SESSION]);
+    let console = Console::enable(cluster.node_mut(1));
+    cluster.start_all();
+    console.wait_until_open();
+    for (name, minimum) in [("harmless", "2"), ("strict", "3")] {
+        console.call(
+            "create-topic",
+            json!({"name": name, "replicas": 3, "options": {"min.insync.replicas": minimum}}),
+        );
+    }
+    console.wait_for("cluster", json!({}), |it| it["warnings"] == json!([]));
+    cluster.kill(3);
+    let state = console.wait_for("cluster", json!({}), |it| {
+        it["underReplicated"] == 2
+            && it["warnings"]
+                .to_string()
+                .contains("Controller 3 is unreachable")
+    });
+    assert_eq!(rows(&state["voters"]).len(), 3);
+    assert_eq!(column(&state["troubled"], "topic"), ["strict", "harmless"]);
+    assert_eq!(
+        column(&state["troubled"], "belowMinimum"),
+        ["true", "false"]
+    );
+}
