@@ -36,6 +36,8 @@ errors! {
     pub(crate) no_subject(subject) = 40401 "Subject '{subject}' not found.";
     pub(crate) no_version(version) = 40402 "Version {version} not found.";
     pub(crate) no_equal_schema() = 40403 "Schema not found";
+    pub(crate) other_positions(version) = 40403
+        "Schema not found. Version {version} differs only in the positions of the nested messages after a map; let the serializer register this form, or declare the messages before the map";
     pub(crate) no_schema(id) = 40403 "Schema {id} not found";
     pub(crate) subject_is_deleted(subject) = 40404
         "Subject '{subject}' was soft deleted. Set permanent=true to delete permanently";

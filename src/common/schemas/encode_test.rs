@@ -108,5 +108,6 @@ fn an_index_that_two_messages_can_have_is_decided_by_the_data() {
     let decoded = |data: &[u8]| schema.decode(&[b"\x04\0\x02", data].concat());
     assert_eq!(decoded(b"\x08\x01").unwrap(), r#"{"n":1}"#);
     assert_eq!(decoded(b"\x10\x01").unwrap(), r#"{"o":1}"#);
-    assert!(decoded(b"").unwrap_err().0.contains("A.N or A.O"));
+    let own = schema.encode("{}", Some("A.O")).unwrap();
+    assert_eq!(schema.decode(&own).unwrap(), r#"{"o":0}"#);
 }

@@ -227,3 +227,22 @@ fn small_rules_are_confluents() {
         );
     }
 }
+
+#[test]
+fn a_descriptor_with_a_new_option_is_a_new_version() {
+    skip_unless_barnabas!();
+    let (_broker, registry) = Registry::start(&[]);
+    for (version, options) in [(1, ""), (2, "[(rules).min = 1]")] {
+        let id = post(
+            &registry,
+            "files/versions",
+            &format!("{RULES} message A {{ int32 a = 1 {options}; }}"),
+        )["id"]
+            .take();
+        let descriptor = registry.get(&format!("/schemas/ids/{id}?format=serialized"));
+        assert_eq!(
+            registry.call("POST /subjects/s/versions", &descriptor).body["version"],
+            version
+        );
+    }
+}

@@ -10,6 +10,7 @@ use crate::subjects::annotations::Annotations;
 use crate::subjects::content::{ANNOTATION_KEYS, Content, Printed, Reference};
 use barnabas_schemas::json::Json;
 use barnabas_schemas::limits::{Budget, Invalid, shortened};
+use barnabas_schemas::protobuf::MISSING_IMPORT;
 use barnabas_schemas::schema::{Age, Format, Schema};
 use barnabas_security::acl::Operation;
 
@@ -34,7 +35,7 @@ pub(super) struct Parsed {
     format: Format,
     references: Vec<Reference>,
     printed: Option<Printed>,
-    forms: Forms,
+    pub(super) forms: Forms,
     /// Why only a version that exists already may have this schema.
     pub(super) flaw: Option<Error>,
 }
@@ -115,7 +116,8 @@ impl Draft {
         // The parsers of Protobuf differ in what they accept.
         let is_importable = is_import
             && self.format == Format::Protobuf
-            && self.text.contains(';')
+            && self.text.contains('{')
+            && !why.0.ends_with(MISSING_IMPORT)
             && stored::imports(call.state, &self.references).is_ok();
         Parsed {
             schema: Err(self.refusal(why)),

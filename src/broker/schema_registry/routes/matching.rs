@@ -9,6 +9,9 @@ use barnabas_schemas::limits::Invalid;
 use barnabas_schemas::protobuf::{KeptOptions, Positions, is_built_in};
 use barnabas_schemas::schema::{Format, Schema};
 
+/// A member of the record of a version that was made of a descriptor, and has all its options.
+pub(super) const HAS_ALL_OPTIONS: &str = "hasAllOptions";
+
 /// How close a version is to a request, the closest first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Match {
@@ -18,6 +21,8 @@ pub(super) enum Match {
     /// A serializer can use its id. It has options that the serializer drops, or Java's readers get an
     /// error for a record whose type is a nested message after a map.
     Usable,
+    /// Readers would take one nested message for another.
+    Misleading,
 }
 
 /// What the schema of a request is compared by.
@@ -28,6 +33,8 @@ pub(super) struct Forms {
     may_be_generated: bool,
     /// The ways in which the sender may count its messages.
     positions: [Positions; 2],
+    /// Those before a normalization.
+    sent_positions: Positions,
 }
 
 impl Forms {
@@ -58,16 +65,25 @@ impl Forms {
                     .push(hash(&it.meaning(KeptOptions::OfRegistry)?));
             }
         }
-        forms.may_be_generated = sent.may_be_generated();
+        forms.sent_positions = sent.written_positions();
+        forms.may_be_generated = !sent.is_descriptor() && sent.may_be_generated();
         forms.positions = [schema.written_positions(), schema.compiled_positions()];
         Ok(forms)
     }
 
-    fn compare(&self, stored: &Printed) -> Option<Match> {
+    pub(super) fn is_descriptor(&self) -> bool {
+        !self.abridged.is_empty()
+    }
+
+    fn compare(&self, stored: &Printed, has_all_options: bool) -> Option<Match> {
         let by_meaning = if self.essences.contains(&stored.essence) {
             Match::Equal
-        } else if self.abridged.contains(&stored.essence) {
-            Match::Abridged
+        } else if !has_all_options && self.abridged.contains(&stored.essence) {
+            if stored.may_be_generated {
+                Match::Abridged
+            } else {
+                Match::Usable
+            }
         } else if self.may_be_generated && self.essences.contains(&stored.of_serializer) {
             Match::Usable
         } else {
@@ -80,7 +96,14 @@ impl Forms {
         {
             return Some(by_meaning);
         }
-        (!self.positions[0].mislead(&stored.positions)).then_some(Match::Usable)
+        // A producer that begins to normalize must still find the text that it has registered.
+        let is_usable = self.sent_positions.agree_with(&stored.positions)
+            || !self.positions[0].mislead(&stored.positions);
+        Some(if is_usable {
+            Match::Usable
+        } else {
+            Match::Misleading
+        })
     }
 }
 
@@ -111,9 +134,15 @@ impl Wanted<'_> {
                 .find(|it| self.compare(state, it) == Some(wanted))
         };
         same.max_by_key(|it| it.number).or_else(|| {
-            [Match::Equal, Match::Abridged, Match::Usable]
-                .into_iter()
-                .find_map(newest)
+            [
+                Match::Equal,
+                Match::Abridged,
+                Match::Usable,
+                Match::Misleading,
+            ]
+            .into_iter()
+            .filter(|it| *it <= self.limit)
+            .find_map(newest)
         })
     }
 
@@ -137,8 +166,12 @@ impl Wanted<'_> {
         if self.forms.essences.is_empty() {
             return None;
         }
+        let has_all_options = version
+            .other_fields
+            .iter()
+            .any(|it| it.0 == HAS_ALL_OPTIONS);
         self.forms
-            .compare(stored::printed(state, stored)?)
+            .compare(stored::printed(state, stored)?, has_all_options)
             .filter(|it| *it <= self.limit)
     }
 }

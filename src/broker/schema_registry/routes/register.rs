@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::call::{Call, Done};
 use super::draft::{Draft, Parsed};
-use super::matching::{Match, Wanted};
+use super::matching::{HAS_ALL_OPTIONS, Match, Wanted};
 use super::mode::Mode;
 use super::settings::Config;
 use super::{compatibility, reads, stored};
@@ -13,6 +13,7 @@ use crate::subjects::annotations::Annotations;
 use crate::subjects::content::Content;
 use crate::subjects::record::Key;
 use crate::subjects::state::{State, Version};
+use barnabas_schemas::json::Json;
 use barnabas_security::acl::Operation;
 use barnabas_security::audit::Change;
 
@@ -32,12 +33,25 @@ pub(super) fn look_up(call: &Call<'_>, subject: &str) -> Result<Done> {
         draft.annotations.clone(),
         inherited(state, subject, &draft, &config),
     ];
-    let found = candidates.into_iter().find_map(|it| {
-        parsed
-            .wanted(it, Match::Usable)
-            .find_in(state, subject, with_deleted)
-    });
-    let found = found.ok_or_else(|| parsed.schema.err().unwrap_or_else(Error::no_equal_schema))?;
+    let find = |limit| {
+        candidates.iter().find_map(|it| {
+            parsed
+                .wanted(it.clone(), limit)
+                .find_in(state, subject, with_deleted)
+        })
+    };
+    // `apply` and the console ask whether a registration would change anything.
+    let Some(found) = find(if call.flag("exact") {
+        Match::Abridged
+    } else {
+        Match::Usable
+    }) else {
+        let close = find(Match::Misleading).filter(|_| !call.flag("exact"));
+        parsed.schema?;
+        return Err(close.map_or_else(Error::no_equal_schema, |it| {
+            Error::other_positions(it.number)
+        }));
+    };
     Ok(Done::from(reads::describe(call, Some(subject), found)?).showing((subject, found)))
 }
 
@@ -116,7 +130,17 @@ pub(super) fn register(call: &Call<'_>, subject: &str) -> Result<Done> {
         ));
     }
     let content = checked(call, subject, &parsed, annotations, (&config, is_import))?;
-    add(call, subject, (number, draft.id), content)
+    let mark = parsed
+        .forms
+        .is_descriptor()
+        .then(|| (HAS_ALL_OPTIONS.to_owned(), true.into()));
+    add(
+        call,
+        subject,
+        (number, draft.id),
+        content,
+        Vec::from_iter(mark),
+    )
 }
 
 fn existing<'a>(
@@ -181,6 +205,7 @@ fn add(
     subject: &str,
     (number, id): (i32, Option<i32>),
     content: Content,
+    other_fields: Vec<(String, Json)>,
 ) -> Result<Done> {
     let state = call.state;
     let id = id
@@ -209,7 +234,7 @@ fn add(
         id,
         content,
         is_deleted: false,
-        other_fields: Vec::new(),
+        other_fields,
     };
     let mut records = vec![version.to_record(subject)];
     // A schema that returns replaces its soft-deleted versions.

@@ -85,6 +85,7 @@ pub(super) fn printed_of(schema: &Schema, budget: &Budget) -> Result<Printed, In
         canonical: hash(schema.canonical()),
         essence,
         of_serializer: of_serializer.map_or(essence, |it| hash(&it)),
+        may_be_generated: protobuf.is_some_and(Protobuf::may_be_generated),
         positions: protobuf
             .map(Protobuf::written_positions)
             .unwrap_or_default(),

@@ -41,6 +41,7 @@ pub(crate) struct Printed {
     /// The essence of the text that Java's serializer makes of a Protobuf schema.
     pub of_serializer: Hash,
     pub positions: Positions,
+    pub may_be_generated: bool,
 }
 
 pub(crate) fn hash(text: &str) -> Hash {

@@ -126,14 +126,14 @@ impl<'a> Run<'a> {
             ];
             let body = Json::object(body);
             let mut found = self
-                .call("POST", format!("/subjects/{path}"), &body)
+                .call("POST", format!("/subjects/{path}?exact=true"), &body)
                 .await?;
             if found.is_none() && !self.is_dry_run {
                 self.call("POST", format!("/subjects/{path}/versions"), &body)
                     .await?;
                 self.outcome.changes.push(change);
                 found = self
-                    .call("POST", format!("/subjects/{path}"), &body)
+                    .call("POST", format!("/subjects/{path}?exact=true"), &body)
                     .await?;
             } else if found.is_none() {
                 let is_first_change = self.outcome.changes.len() == changes_before;

@@ -2,11 +2,12 @@
 
 use std::io;
 
-use prost_reflect::{DynamicMessage, MessageDescriptor, ReflectMessage, SerializeOptions};
+use prost_reflect::{DynamicMessage, MessageDescriptor, ReflectMessage, SerializeOptions, Value};
 use prost_types::DescriptorProto;
 use serde_json::ser::Formatter;
 
 use super::link::{Protobuf, without_panic};
+use super::normalize::is_entry;
 use super::print::is_map_entry;
 use crate::framing::read_zigzag;
 use crate::limits::{Invalid, invalid, output_bytes_max, shortened};
@@ -41,33 +42,40 @@ fn read_path(data: &mut &[u8]) -> Option<Vec<usize>> {
     }
 }
 
-/// Some serializers count the entry of a `map` as a message, and others do not. Where that leaves two
-/// messages, only one of them may fit the data.
+/// The index counts the messages in the stored text. Serializers that count the entries of maps in another
+/// way get their message only if the data does not fit that one.
 fn read_message(schema: &Protobuf, path: &[usize], data: &[u8]) -> Result<DynamicMessage, Invalid> {
-    let read =
-        |it| DynamicMessage::decode(it, data).map_err(|why| Invalid(shortened(&why.to_string())));
-    match (
-        find(schema, path, |_| true),
-        find(schema, path, |it| !is_map_entry(it)),
-    ) {
-        (Some(one), Some(other)) if one != other => {
-            let why = format!(
-                "its index stands for {} or {}, depending on its serializer",
-                one.full_name(),
-                other.full_name()
-            );
-            match [one, other].map(|it| {
-                read(it)
-                    .ok()
-                    .filter(|it| it.unknown_fields().next().is_none())
-            }) {
-                [Some(only), None] | [None, Some(only)] => Ok(only),
-                _ => invalid(why),
-            }
-        }
-        (Some(only), _) | (_, Some(only)) => read(only),
-        (None, None) => invalid("it names no message of the schema"),
+    let read = |it: &MessageDescriptor| {
+        DynamicMessage::decode(it.clone(), data).map_err(|why| Invalid(shortened(&why.to_string())))
+    };
+    let countings: [fn(&DescriptorProto) -> bool; 3] =
+        [|it| !is_map_entry(it), |_| true, |it| !is_entry(it)];
+    let mut candidates = Vec::from_iter(
+        countings
+            .into_iter()
+            .filter_map(|it| find(schema, path, it)),
+    );
+    candidates.dedup();
+    match &candidates[..] {
+        [] => invalid("it names no message of the schema"),
+        [only] => read(only),
+        [first, ..] => candidates
+            .iter()
+            .flat_map(read)
+            .find(|it| !has_unknown_fields(it))
+            .map_or_else(|| read(first), Ok),
     }
+}
+
+fn has_unknown_fields(message: &DynamicMessage) -> bool {
+    let has_any = |value: &Value| {
+        let entries = value.as_map().into_iter().flat_map(|it| it.values());
+        let all = entries
+            .chain(value.as_list().unwrap_or_default())
+            .chain([value]);
+        all.filter_map(Value::as_message).any(has_unknown_fields)
+    };
+    message.unknown_fields().next().is_some() || message.fields().any(|it| has_any(it.1))
 }
 
 fn find(

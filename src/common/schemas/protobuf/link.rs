@@ -11,7 +11,7 @@ use prost_reflect::{DescriptorPool, FileDescriptor};
 use prost_types::FileDescriptorProto;
 
 use super::literal::Literal;
-use super::print::{Style, option_name, print};
+use super::print::{Style, is_map_entry, option_name, print};
 use super::walk::{for_each_message, for_each_options};
 use super::{binary, guard, names, normalize};
 use crate::context::{Age, Import};
@@ -21,6 +21,8 @@ use crate::limits::{Budget, Invalid, invalid, shortened};
 /// The name that Confluent's registry gives to the file of a schema.
 const ROOT: &str = "default";
 const BUILT_IN: &str = include_str!("built_in.txt");
+/// The end of the message for a mistake that every parser finds.
+pub const MISSING_IMPORT: &str = "is not among the references";
 const IMPORT_DEPTH_MAX: usize = 100;
 
 pub struct Protobuf {
@@ -130,6 +132,10 @@ impl Protobuf {
     pub(crate) fn serialized(&self) -> String {
         // Without its syntax, the file is linked with the names that its fields have.
         let mut file = self.written.clone();
+        // As in Confluent's registry, each message has the index that Java's client counts in the text.
+        for_each_message(&mut file.message_type, &mut |it| {
+            it.nested_type.sort_by_key(is_map_entry)
+        });
         let syntax = FileDescriptorProto {
             syntax: file.syntax.take(),
             ..FileDescriptorProto::default()
@@ -191,7 +197,7 @@ impl Linker<'_> {
         } else if let Some(text) = self.texts.get(name).copied().or_else(|| built_in(name)) {
             without_options(&self.read(name, text)?.0)
         } else {
-            return invalid(format!("the import {quoted} is not among the references"));
+            return invalid(format!("the import {quoted} {MISSING_IMPORT}"));
         };
         self.importing.pop();
         let in_import = |why| Invalid(format!("in the reference {quoted}, {why}"));

@@ -10,6 +10,7 @@ use prost_types::{
 };
 
 use super::link::Protobuf;
+use super::names::separate_json_names;
 use super::normalize::{self, is_entry};
 use super::options::{self, Defaults};
 use super::print::{Style, is_map_entry, option_name, print};
@@ -74,6 +75,7 @@ impl Protobuf {
         sort_extensions(&mut file.extension);
         for_each_message(&mut file.message_type, &mut |it| {
             it.nested_type.sort_by_key(is_entry);
+            separate_json_names(it);
             sort_extensions(&mut it.extension);
             it.field.iter_mut().for_each(round_default);
         });
@@ -84,7 +86,7 @@ impl Protobuf {
     }
 
     /// With `is_requested`, the client has asked for this. Java's serializer then skips the entries of
-    /// maps when it counts messages, and the serializers that send descriptors do not.
+    /// maps when it counts messages, and Python's, which sends a descriptor, does not.
     pub fn normalized(&self, is_requested: bool, budget: &Budget) -> Result<String, Invalid> {
         let mut file = self.resolved(Defaults::Kept, budget)?;
         normalize::sort_members(&mut file);
@@ -124,7 +126,7 @@ impl Protobuf {
 
     /// Whether a serializer may have made the text. People seldom begin all names of types with a dot.
     pub fn may_be_generated(&self) -> bool {
-        let mut are_full = !self.is_descriptor;
+        let mut are_full = true;
         for_each_type_name(&mut self.written.clone(), &mut |it| {
             are_full &= it.starts_with('.') || it.ends_with("Entry")
         });

@@ -31,5 +31,5 @@ pub(crate) use compare::compare;
 pub(crate) use decode::decode;
 pub(crate) use encode::encode;
 pub(crate) use link::parse;
-pub use link::{Protobuf, is_built_in, repaired};
+pub use link::{MISSING_IMPORT, Protobuf, is_built_in, repaired};
 pub use meaning::{KeptOptions, Positions};

@@ -228,6 +228,15 @@ fn typed(kind: &Kind, word: &str) -> Option<String> {
                 .or_else(|| word.parse().ok());
             Some(it.get_value(number?)?.name().to_owned())
         }
+        // Java prints large unsigned numbers as negative ones.
+        (Kind::Uint32 | Kind::Fixed32, _) => word
+            .parse::<i32>()
+            .ok()
+            .map(|it| it.cast_unsigned().to_string()),
+        (Kind::Uint64 | Kind::Fixed64, _) => word
+            .parse::<i64>()
+            .ok()
+            .map(|it| it.cast_unsigned().to_string()),
         (Kind::String | Kind::Bytes | Kind::Message(_), _) => None,
         _ => word.parse::<i128>().ok().map(|it| it.to_string()),
     }

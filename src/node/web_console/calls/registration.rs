@@ -62,7 +62,7 @@ pub(super) async fn check(ctx: &Context, draft: Draft) -> Answer {
         Task::Registry(format!("{path}/versions/latest")),
     )
     .await?;
-    let existing = post(path.clone()).await?;
+    let existing = post(format!("{path}?exact=true")).await?;
     let verdict = post(format!("/compatibility{path}/versions?verbose=true")).await?;
     // In the layout of the stored text, only real changes differ.
     let root = Json::parse(&draft.body()).map_err(Failure::invalid)?;
