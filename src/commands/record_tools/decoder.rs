@@ -7,6 +7,7 @@ use barnabas_record_text::lookup::Found;
 use barnabas_record_text::schemas::{Schemas, Side};
 use barnabas_schemas::framing::SchemaId;
 use barnabas_schemas::json::Json;
+use barnabas_schemas::schema::Purpose;
 use barnabas_tool_support::registry_client::RegistryClient;
 
 const SCHEMAS_MAX: usize = 1000;
@@ -74,7 +75,7 @@ impl Decoder {
         let failure = |why| io::Error::other(format!("{place} cannot be decoded, because {why}"));
         Some(
             self.schemas
-                .decode(id, &data)
+                .decode(id, &data, Purpose::Reading)
                 .map(|it| it.text)
                 .map_err(failure),
         )

@@ -1,4 +1,4 @@
-//! What a parser needs beside the text of a schema.
+//! What a parser needs beside the text of a schema, and a decoder beside the data.
 
 /// A schema that another one refers to by this name.
 #[derive(Clone, Copy, Debug)]
@@ -12,4 +12,12 @@ pub struct Import<'a> {
 pub enum Age {
     New,
     Stored,
+}
+
+/// What the JSON of a record is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    Reading,
+    /// Its encoding must give the same record: a union names its branch, and unknown fields are an error.
+    Editing,
 }

@@ -3,7 +3,7 @@
 use barnabas_os::random::TestRng;
 
 use crate::schema::Format::{self, Avro, Json, Protobuf};
-use crate::schema::Schema;
+use crate::schema::{Purpose, Schema};
 use crate::testkit::parse;
 
 const OF_AVRO: &str = "{'type':'record','name':'R','fields':[
@@ -12,6 +12,7 @@ const OF_AVRO: &str = "{'type':'record','name':'R','fields':[
     {'name':'r','type':{'type':'array','items':['null','R']},'default':[]}]}";
 const OF_PROTOBUF: &str =
     "message R { required int32 the_n = 1; repeated R r = 2; oneof o { bool a = 3; bool b = 4; } }";
+const NUMBERS: &str = "message R { optional double d = 1; repeated int64 l = 2; }";
 const OF_JSON: &str = "{'$schema':'https://json-schema.org/draft/2020-12/schema','unevaluatedProperties':false,
     'allOf':[{'properties':{'n':{'maximum':9007199254740992}}}],
     'properties':{'r':{'items':{'$ref':'#'}},'s':{'pattern':'(?!a)'}},'if':{'required':['r']},'then':{'required':['n']}}";
@@ -37,11 +38,15 @@ const STORIES: &[(Format, &str, &str, &str)] = &[
     (Avro, OF_AVRO, "{'n':'5'}", "the field n must be one of null, float, double, int, not '5'"),
     (Avro, OF_AVRO, "{'d':0.001}", "the field d must be a decimal"),
     (Avro, OF_AVRO, "{'d':100}", "the field d must be a decimal"),
+    (Avro, "{'type':'int','logicalType':'time-millis'}", "86400000", "it must be a time of day"),
     (Protobuf, OF_PROTOBUF, "{'the_n':1,'r':[{'theN':2}]}", "{'theN':1,'r':[{'theN':2,"),
     (Protobuf, OF_PROTOBUF, "{'theN':1,'r':[{'theN':1.5}]}", "the field r[0].theN is invalid"),
     (Protobuf, OF_PROTOBUF, "{'theN':1,'r':[{}]}", "the field r[0].the_n is required"),
     (Protobuf, OF_PROTOBUF, "{'theN':1,'the_n':2}", "the field the_n is also given"),
     (Protobuf, OF_PROTOBUF, "{'theN':1,'a':true,'b':true}", "it is invalid: multiple fields provided for oneof 'o'"),
+    (Protobuf, NUMBERS, "{'d':0.9999999999999999,'l':[9007199254740993]}", "{'d':0.9999999999999999,'l':['9007199254740993']}"),
+    (Protobuf, NUMBERS, "{'l':[9007199254740993.0]}", "the field l must be a number that"),
+    (Protobuf, NUMBERS, "{'d':'1e999'}", "the field d must be a number that"),
     (Json, OF_JSON, "{'n': 1.50, 'r': [{}]}", "{'n':1.50,'r':[{}]}"),
     (Json, OF_JSON, "{'n':9007199254740993}", "the field n must be at most"),
     (Json, OF_JSON, "{'n':1,'r':[{'x':1}]}", "the field r[0].x is not allowed"),
@@ -110,4 +115,22 @@ fn an_index_that_two_messages_can_have_is_decided_by_the_data() {
     assert_eq!(decoded(b"\x10\x01").unwrap(), r#"{"o":1}"#);
     let own = schema.encode("{}", Some("A.O")).unwrap();
     assert_eq!(schema.decode(&own).unwrap(), r#"{"o":0}"#);
+}
+
+#[test]
+fn no_branch_of_a_union_becomes_another_one() {
+    let record = |name| format!("{{'type':'record','name':'{name}','fields':[]}}");
+    let schema = schema(
+        Avro,
+        &format!(
+            "[{},{},'string','bytes']",
+            record("Created"),
+            record("Deleted")
+        ),
+    );
+    assert!(written(&schema, "{}").starts_with("it fits both Created and Deleted"));
+    for data in [&b"\x02"[..], b"\x06\x02a"] {
+        let (text, _) = schema.decode_named(data, Purpose::Editing).unwrap();
+        assert_eq!(schema.encode(&text, None).unwrap(), data);
+    }
 }

@@ -6,7 +6,7 @@ use foldhash::quality::FixedState;
 
 use crate::avro::{self, Avro};
 use crate::comparison::Comparison;
-pub use crate::context::{Age, Import};
+pub use crate::context::{Age, Import, Purpose};
 use crate::json::Json;
 use crate::json_schema::{self, JsonSchema};
 use crate::level::{Level, Policy};
@@ -191,16 +191,20 @@ impl Schema {
 
     /// The data of a record after its schema id, as one line of JSON.
     pub fn decode(&self, data: &[u8]) -> Result<String, Invalid> {
-        Ok(self.decode_named(data)?.0)
+        Ok(self.decode_named(data, Purpose::Reading)?.0)
     }
 
     /// Also returns the full name of a Protobuf message.
-    pub fn decode_named(&self, data: &[u8]) -> Result<(String, Option<String>), Invalid> {
+    pub fn decode_named(
+        &self,
+        data: &[u8],
+        purpose: Purpose,
+    ) -> Result<(String, Option<String>), Invalid> {
         match &self.parsed {
-            Parsed::Avro(it) => Ok((avro::decode(it, data)?, None)),
+            Parsed::Avro(it) => Ok((avro::decode(it, data, purpose)?, None)),
             Parsed::Json(_) => Ok((json_schema::decode(data)?, None)),
             Parsed::Protobuf(it) => {
-                protobuf::decode(it, data).map(|(text, name)| (text, Some(name)))
+                protobuf::decode(it, data, purpose).map(|(text, name)| (text, Some(name)))
             }
         }
     }

@@ -8,6 +8,7 @@ use barnabas_metadata::names::{
     GROUP_METADATA_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC,
 };
 use barnabas_schemas::framing::SchemaId;
+use barnabas_schemas::schema::Purpose;
 
 /// Few bytes can decode to a hundred times as much text.
 const DECODED_BYTES_MAX: usize = 8 << 20;
@@ -43,6 +44,7 @@ pub struct Decoder {
     internal: Option<DecodeInternal>,
     /// `None` without a registry.
     pub schemas: Option<Schemas>,
+    pub purpose: Purpose,
 }
 
 impl Decoder {
@@ -56,6 +58,7 @@ impl Decoder {
         Self {
             scalars,
             internal,
+            purpose: Purpose::Reading,
             schemas: internal.is_none().then_some(schemas),
         }
     }
@@ -112,7 +115,7 @@ impl Decoder {
         }
         schemas
             .has_loaded(id)
-            .then(|| match schemas.decode(id, &payload) {
+            .then(|| match schemas.decode(id, &payload, self.purpose) {
                 Ok(decoded) => Meaning::Schema(id, decoded),
                 // Most numbers of this size begin with a zero byte too.
                 Err(_) if data.len() == size_of::<i64>() && schemas.is_unknown(id) => {

@@ -75,11 +75,14 @@ impl Scalar {
         ) -> Option<Vec<u8>> {
             text.trim().parse().ok().map(|it| bytes(it).into())
         }
+        let has_digits = text.contains(|it: char| it.is_ascii_digit());
         let bytes = match self {
             Self::String => Some(text.into()),
             Self::Short => parsed(text, i16::to_be_bytes),
             Self::Integer => parsed(text, i32::to_be_bytes),
             Self::Long => parsed(text, i64::to_be_bytes),
+            Self::Float if has_digits && text.trim().parse().is_ok_and(f32::is_infinite) => None,
+            Self::Double if has_digits && text.trim().parse().is_ok_and(f64::is_infinite) => None,
             Self::Float => parsed(text, f32::to_be_bytes),
             Self::Double => parsed(text, f64::to_be_bytes),
             Self::Boolean => parsed(text, |it: bool| [u8::from(it)]),

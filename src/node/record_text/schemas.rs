@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use crate::lookup::{Get, look_up_schema};
 use barnabas_schemas::framing::{self, KEY_HEADER, SchemaId, VALUE_HEADER};
-use barnabas_schemas::schema::{Format, Schema};
+use barnabas_schemas::schema::{Format, Purpose, Schema};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Side {
@@ -94,9 +94,9 @@ impl Schemas {
     }
 
     /// Fails with a clause.
-    pub fn decode(&self, id: SchemaId, data: &[u8]) -> Result<Decoded, String> {
+    pub fn decode(&self, id: SchemaId, data: &[u8], purpose: Purpose) -> Result<Decoded, String> {
         match self.loaded.get(&id) {
-            Some(Some(Ok(schema))) => match schema.decode_named(data) {
+            Some(Some(Ok(schema))) => match schema.decode_named(data, purpose) {
                 Ok((text, message)) => Ok(Decoded {
                     text,
                     format: schema.format(),

@@ -8,14 +8,16 @@ use base64::prelude::BASE64_STANDARD;
 
 use super::model::{Avro, Body, Kind, Type, TypeId};
 use super::parse::double;
+use crate::context::Purpose;
 use crate::framing::read_zigzag;
 use crate::json::Quoted;
 use crate::limits::{Invalid, deeper, invalid, output_bytes_max};
 
-pub(crate) fn decode(avro: &Avro, data: &[u8]) -> Result<String, Invalid> {
+pub(crate) fn decode(avro: &Avro, data: &[u8], purpose: Purpose) -> Result<String, Invalid> {
     let mut decoder = Decoder {
         avro,
         data,
+        purpose,
         out: String::new(),
         out_bytes_max: output_bytes_max(data),
     };
@@ -34,6 +36,7 @@ pub(crate) fn decode(avro: &Avro, data: &[u8]) -> Result<String, Invalid> {
 struct Decoder<'a> {
     avro: &'a Avro,
     data: &'a [u8],
+    purpose: Purpose,
     out: String,
     out_bytes_max: usize,
 }
@@ -78,6 +81,18 @@ impl<'a> Decoder<'a> {
                 it.value(*values, depth)
             }),
             Kind::Union(branches) => match branches.get(self.count()?) {
+                Some(branch)
+                    if self.purpose == Purpose::Editing
+                        && self.avro.has_choice(branches)
+                        && self.avro.types[*branch].keyword() != "null" =>
+                {
+                    self.write(format_args!(
+                        "{{{}:",
+                        Quoted(self.avro.types[*branch].full_name())
+                    ))?;
+                    self.value(*branch, depth)?;
+                    self.write('}')
+                }
                 Some(branch) => self.value(*branch, depth),
                 None => invalid("a union has no branch with this index"),
             },

@@ -125,32 +125,63 @@ impl Encoder<'_> {
     fn union(&mut self, branches: &[TypeId], value: &Json, depth: usize) -> Fit {
         self.budget.spend(branches.len())?;
         let types = Vec::from_iter(branches.iter().map(|it| &self.avro.types[*it]));
-        let mut candidates = Vec::from_iter((0..branches.len()).map(|it| (it, value)));
-        if !self.is_in_default {
-            candidates.sort_by_key(|it| rank(types[it.0]));
-        }
+        let rank_of = |it| {
+            if self.is_in_default {
+                0
+            } else {
+                rank(it, value)
+            }
+        };
+        let mut candidates = Vec::from_iter(
+            types
+                .iter()
+                .enumerate()
+                .map(|(at, it)| (rank_of(it), at, value)),
+        );
         if let Some((name, inner)) = value
             .as_object()
             .filter(|it| it.len() == 1)
             .and_then(IndexMap::first)
         {
+            let rank = if self.avro.has_choice(branches) {
+                0
+            } else {
+                u8::MAX
+            };
             candidates.extend(
                 types
                     .iter()
                     .position(|it| it.full_name() == name)
-                    .map(|it| (it, inner)),
+                    .map(|at| (rank, at, inner)),
             );
         }
-        let (start, mut failures) = (self.out.len(), Vec::new());
-        for (index, value) in candidates {
-            self.count(index);
-            match self.value(branches[index], value, depth) {
-                Err(why) if !why.is_fatal => {
-                    failures.extend((types[index].keyword() != "null").then_some(why))
-                }
-                fit => return fit,
+        candidates.sort_by_key(|it| it.0);
+        let (mut chosen, mut failures) = (None, Vec::new());
+        for (rank, index, value) in candidates {
+            // Two records or enums can have the same form and opposite meanings.
+            if chosen.is_some_and(|(best, _)| {
+                best != rank || self.is_in_default || types[index].named().is_none()
+            }) {
+                break;
             }
-            self.out.truncate(start);
+            let (start, name) = (self.out.len(), types[index].full_name());
+            self.count(index);
+            match (self.value(branches[index], value, depth), chosen) {
+                (Ok(()), None) => chosen = Some((rank, name)),
+                (Ok(()), Some((_, first))) => {
+                    return mismatch(format_args!(
+                        r#"fits both {first} and {name}; choose one, as in {{"{name}": ...}}"#
+                    ));
+                }
+                (Err(why), _) if why.is_fatal => return Err(why),
+                (Err(why), _) => {
+                    failures.extend((name != "null").then_some(why));
+                    self.out.truncate(start);
+                }
+            }
+        }
+        if chosen.is_some() {
+            return Ok(());
         }
         let is_only = failures.len() == 1;
         match failures.into_iter().max_by_key(Mismatch::depth) {
@@ -160,6 +191,18 @@ impl Encoder<'_> {
     }
 
     fn primitive(&mut self, of: &Type, name: &str, value: &Json) -> Fit {
+        let units_a_day = match (name, logical_type(of)) {
+            ("int", Some("time-millis")) => Some(86_400_000),
+            ("long", Some("time-micros")) => Some(86_400_000_000_i64),
+            _ => None,
+        };
+        if let Some(end) = units_a_day.filter(|_| !self.is_in_default)
+            && value
+                .as_number()
+                .is_some_and(|it: i64| !(0..end).contains(&it))
+        {
+            return expected(format_args!("a time of day, from 0 to {}", end - 1), value);
+        }
         match (name, value) {
             ("null", Json::Null) => {}
             ("boolean", Json::Bool(it)) => self.out.push((*it).into()),
@@ -224,13 +267,19 @@ fn logical_type(of: &Type) -> Option<&str> {
 }
 
 /// Of the branches that fit, a value takes the one that keeps it best.
-fn rank(of: &Type) -> u8 {
+fn rank(of: &Type, value: &Json) -> u8 {
+    let needs_defaults = matches!(
+        (of.named().map(|it| &it.body), value),
+        (Some(Body::Record { fields, .. }), Json::Object(members)) if members.len() < fields.len()
+    );
     match of.keyword() {
-        "string" | "map" => 1,
-        "bytes" | "fixed" => 2,
-        "double" => 3,
-        "float" => 4,
-        _ => 0,
+        "record" | "enum" => 2 + u8::from(needs_defaults),
+        "string" | "map" => 4,
+        "bytes" => 5,
+        "fixed" => 6,
+        "double" => 7,
+        "float" => 8,
+        _ => 1,
     }
 }
 
@@ -276,7 +325,7 @@ fn decimal(of: &Type, value: &Json, size: Option<usize>) -> Fit<Vec<u8>> {
 fn unscaled(text: &str, scale: u32) -> Option<i128> {
     let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    let fraction = fraction.trim_end_matches('0');
+    let fraction = Some(fraction.trim_end_matches('0')).filter(|it| !it.starts_with(['+', '-']))?;
     let digits: i128 = [whole, fraction].concat().parse().ok()?;
     let shift = i64::from(exponent.parse::<i32>().ok()?) + i64::from(scale) - fraction.len() as i64;
     let factor = 10_i128.checked_pow(shift.unsigned_abs().try_into().ok()?)?;

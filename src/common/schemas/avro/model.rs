@@ -65,6 +65,15 @@ pub(super) const PRIMITIVES: [&str; 8] = [
 ];
 
 impl Avro {
+    /// Whether a union has several branches besides null.
+    pub(super) fn has_choice(&self, branches: &[TypeId]) -> bool {
+        branches
+            .iter()
+            .filter(|it| self.types[**it].keyword() != "null")
+            .nth(1)
+            .is_some()
+    }
+
     pub(crate) fn root_name(&self) -> Option<&str> {
         self.types[self.root].named().map(|it| it.name.0.as_str())
     }

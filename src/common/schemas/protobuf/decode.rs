@@ -9,6 +9,7 @@ use serde_json::ser::Formatter;
 use super::link::{Protobuf, without_panic};
 use super::normalize::is_entry;
 use super::print::is_map_entry;
+use crate::context::Purpose;
 use crate::framing::read_zigzag;
 use crate::limits::{Invalid, invalid, output_bytes_max, shortened};
 
@@ -16,10 +17,17 @@ use crate::limits::{Invalid, invalid, output_bytes_max, shortened};
 const DEPTH_MAX: usize = 100;
 
 /// Returns the JSON and the full name of the message.
-pub(crate) fn decode(schema: &Protobuf, mut data: &[u8]) -> Result<(String, String), Invalid> {
+pub(crate) fn decode(
+    schema: &Protobuf,
+    mut data: &[u8],
+    purpose: Purpose,
+) -> Result<(String, String), Invalid> {
     let path = read_path(&mut data).unwrap_or_default();
     without_panic(|| {
         let message = read_message(schema, &path, data)?;
+        if purpose == Purpose::Editing && has_unknown_fields(&message) {
+            return invalid("it has fields that the schema lacks");
+        }
         let mut out = Bounded(Vec::new(), output_bytes_max(data));
         let mut serializer = serde_json::Serializer::with_formatter(&mut out, Depth(0));
         let options = SerializeOptions::new().skip_default_fields(false);

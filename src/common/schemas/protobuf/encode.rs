@@ -1,7 +1,7 @@
 //! Writes a record from the JSON mapping of Protobuf.
 
 use prost::Message;
-use prost_reflect::{Cardinality, DynamicMessage, FieldDescriptor, MessageDescriptor};
+use prost_reflect::{Cardinality, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 use prost_types::DescriptorProto;
 
 use super::link::{Protobuf, without_panic};
@@ -115,6 +115,42 @@ fn deserialize(descriptor: &MessageDescriptor, value: &Json) -> Fit<DynamicMessa
     })
 }
 
+/// The deserializer would round a large integer, and make a large float infinite.
+fn check_numbers(field: &FieldDescriptor, value: &Json) -> Fit {
+    const EXACT_MAX: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
+    let is_kept = match (field.kind(), value) {
+        (_, Json::Array(items)) => return items.iter().try_for_each(|it| check_numbers(field, it)),
+        (Kind::Message(entry), Json::Object(members)) if field.is_map() => {
+            return members
+                .values()
+                .try_for_each(|it| check_numbers(&entry.map_entry_value_field(), it));
+        }
+        (Kind::Message(wrapper), _) if wrapper.package_name() == "google.protobuf" => {
+            let inner = wrapper
+                .get_field_by_name("value")
+                .filter(|it| it.kind().as_message().is_none());
+            return inner.map_or(Ok(()), |it| check_numbers(&it, value));
+        }
+        (Kind::Float | Kind::Double, Json::String(text)) if text.ends_with("Infinity") => true,
+        (Kind::Float, Json::String(text)) => !text.parse().is_ok_and(f32::is_infinite),
+        (Kind::Double, Json::String(text)) => !text.parse().is_ok_and(f64::is_infinite),
+        (
+            Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 | Kind::Uint64 | Kind::Fixed64,
+            Json::Number(text),
+        ) => {
+            text.parse::<i64>().is_ok()
+                || text.parse::<u64>().is_ok()
+                || text.parse::<f64>().is_ok_and(|it| it.abs() < EXACT_MAX)
+        }
+        _ => true,
+    };
+    if is_kept {
+        Ok(())
+    } else {
+        expected("a number that its type holds exactly", value)
+    }
+}
+
 /// Finds the field that the deserializer has refused, and what it overlooks: fields that are missing or
 /// given under both of their names.
 struct Checker<'a> {
@@ -169,6 +205,7 @@ impl Checker<'_> {
     }
 
     fn field(&self, field: &FieldDescriptor, value: &Json) -> Fit {
+        check_numbers(field, value)?;
         match (field.kind().as_message(), value) {
             (None, _) | (_, Json::Null) => {}
             (Some(entry), Json::Object(members)) if field.is_map() => {

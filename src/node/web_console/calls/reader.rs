@@ -48,7 +48,7 @@ pub(super) enum Wants {
 
 pub(super) struct Reader<'a> {
     ctx: &'a Context,
-    decoder: Decoder,
+    pub(super) decoder: Decoder,
     /// The first and the last timestamp that the last read has met in each partition.
     pub(super) times: BTreeMap<i32, [i64; 2]>,
     /// The partitions of which the sink has enough.

@@ -17,6 +17,7 @@ use barnabas_client::{EARLIEST, LATEST};
 use barnabas_os::clock;
 use barnabas_record_text::filter::{Filter, Needle};
 use barnabas_record_text::scalar::Scalar;
+use barnabas_schemas::schema::Purpose;
 
 const NEWEST_TIME: Duration = Duration::from_secs(3);
 const NEWEST_MAX: usize = 200;
@@ -172,6 +173,8 @@ pub(super) struct Read {
     #[serde(default)]
     whole: bool,
     #[serde(default)]
+    editable: bool,
+    #[serde(default)]
     types: Types,
     /// Reads backward from the ends of the cursor, at first in windows of so many offsets.
     span: Option<u32>,
@@ -205,6 +208,9 @@ pub(super) async fn read(ctx: &Context, call: Read) -> Answer {
         Reader::new(ctx, call.topic, call.types.scalars()).await?,
         Cursor::new(),
     );
+    if call.editable {
+        reader.decoder.purpose = Purpose::Editing;
+    }
     for it in call.cursor {
         reader.select(Some(it.index))?;
         cursor.insert(it.index, it.next.0.max(0)..it.end.0);

@@ -34,11 +34,11 @@ export function useSide(label, topic, original) {
 
   /** Returns the members of the call. */
   function encode() {
-    // JSON loses details, such as the branch of a union, so a copy keeps its bytes.
+    // One value can have several encodings, and those of a key decide its partition.
     if (original && draft.text === first.text && encoding === first.encoding) return { [side]: original.base64 };
     const id = Number(original?.schema);
     if (encoding === "original" && isNaN(id)) throw new Failure("invalid", `choose a subject for the changed ${side}`);
-    const as = { schema: { subject, message }, original: { id, message: original?.message } }[encoding];
+    const as = { schema: schema ? { id: schema.id, message } : { subject }, original: { id, message: original?.message } }[encoding];
     return {
       [side]: encoded({ ...draft, encoding }, `the ${side}`),
       [`${side}As`]: as ?? SCALARS.find(([name]) => name === encoding)?.[0],
@@ -46,7 +46,8 @@ export function useSide(label, topic, original) {
   }
 
   function problem() {
-    if (encoding === "schema") return polled.failure?.message ?? (schema === null ? `There is no subject ${subject}.` : undefined);
+    if (polled.failure && encoding !== "null") return polled.failure.message;
+    if (encoding === "schema") return schema === null ? `There is no subject ${subject}.` : undefined;
     if (!schema || encoding === "null" || (encoding === "original" && String(schema.id) === original?.schema)) return undefined;
     return encoding === "original"
       ? `The ${side} keeps its schema, which is not the latest one of ${subject}.`

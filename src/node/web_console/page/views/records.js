@@ -41,7 +41,8 @@ export const Records = component(
 
     const whole = async (/** @type {KafkaRecord} */ record) =>
       requireWhole(record.cut ? await readWhole(selection, record) : record);
-    const resend = (/** @type {KafkaRecord} */ record) => action.run(async () => setResent(await whole(record)));
+    const resend = (/** @type {KafkaRecord} */ record) =>
+      action.run(async () => setResent(requireWhole(await readWhole(selection, record, true))));
     /** @type {(extension: string, header: string, line: typeof csvLine) => unknown} */
     const save = (extension, header, line) => action.run(async () => {
       const lines = [header];
@@ -86,7 +87,7 @@ export const Records = component(
       }),
       opened && RecordDialog({
         key: opened[0], selection, resending, partition: Number(opened[1]), offset: String(BigInt(opened[2])),
-        close: () => setQuery({ record: null }), resend: mayWrite ? setResent : null,
+        close: () => setQuery({ record: null }), resend: mayWrite ? resend : null,
       }),
       resent && Produce({ topic, original: resent, close: () => setResent(null), changed }),
     ];
