@@ -134,3 +134,19 @@ fn no_branch_of_a_union_becomes_another_one() {
         assert_eq!(schema.encode(&text, None).unwrap(), data);
     }
 }
+
+#[test]
+fn groups_in_a_pattern_and_digits_in_a_bound_are_paid_for() {
+    let groups = format!("{{'items':{{'pattern':'{}'}}}}", "()".repeat(1500));
+    let digits = format!("{{'items':{{'maximum':1.{}}}}}", "0".repeat(400_000));
+    for text in [groups, digits] {
+        assert!(
+            written(&schema(Json, &text), &format!("[{}'a']", "0,".repeat(200)))
+                .contains("too complex")
+        );
+    }
+    assert_eq!(
+        written(&schema(Json, r"{'pattern':'^[\\w-.]+[^\\<]$'}"), "'a-b.c'"),
+        "'a-b.c'"
+    );
+}

@@ -90,6 +90,14 @@ impl<'a> Validator<'a> {
                 return Ok(seen);
             }
         }
+        // A bound is parsed for each value, and can have any number of digits.
+        for member in schema.as_object().into_iter().flat_map(Object::values) {
+            self.budget.spend_on(if let Json::Number(text) = member {
+                text
+            } else {
+                ""
+            })?;
+        }
         self.type_and_values(schema, value)?;
         self.combinations(place, value, &mut seen)?;
         match value {
@@ -335,9 +343,13 @@ impl<'a> Validator<'a> {
     fn matches(&mut self, pattern: &'a str, text: &str) -> Fit<bool> {
         self.budget.spend_on(pattern)?;
         if !self.patterns.contains_key(pattern) {
+            let portable = portable(pattern);
             let build = |bytes| {
                 Some((
-                    RegexBuilder::new(pattern).size_limit(bytes).build().ok()?,
+                    RegexBuilder::new(&portable)
+                        .size_limit(bytes)
+                        .build()
+                        .ok()?,
                     bytes,
                 ))
             };
@@ -350,13 +362,29 @@ impl<'a> Validator<'a> {
                     shortened(pattern)
                 ))
             })?;
-            self.budget.spend(built.1 / 8)?;
+            // A match keeps the positions of all groups for each state.
+            self.budget.spend(built.1 / 8 * built.0.captures_len())?;
             self.patterns.insert(pattern, built);
         }
         let (regex, bytes) = &self.patterns[pattern];
         self.budget.spend((bytes >> 10) * text.len())?;
         Ok(regex.is_match(text))
     }
+}
+
+/// Rewrites what JavaScript reads as plain characters: `\<`, `\>`, and the hyphen in `[\w-.]`.
+fn portable(pattern: &str) -> String {
+    let (mut out, mut rest) = (String::new(), pattern.chars().peekable());
+    while let Some(sign) = rest.next() {
+        match rest.next_if(|_| sign == '\\') {
+            Some(plain @ ('<' | '>')) => out.push(plain),
+            Some(class @ ('w' | 'd' | 's')) if rest.peek() == Some(&'-') => {
+                out.extend([sign, class, sign])
+            }
+            escaped => out.extend([sign].into_iter().chain(escaped)),
+        }
+    }
+    out
 }
 
 /// A keyword that the draft of 2019 has added.
