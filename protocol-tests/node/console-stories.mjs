@@ -83,3 +83,11 @@ test("a record waits for each partition that may have a newer one, unless that h
   merge.add({ cursor: [range(1, 5)], records: [], times: {}, warnings: ["no leader"] });
   assert.deepEqual([merge.take(9), merge.needed()], [[records[1]], [range(1, 5)]]);
 });
+
+test("a stray timestamp hides no newer records", () => {
+  const cursor = [0, 1].map((index) => ({ index, next: "0", end: "0" }));
+  const records = [[1, 5], [1, 90], [0, 50]].map(([partition, time]) => ({ partition, timestamp: String(time) }));
+  const merge = new Merge(cursor, true);
+  merge.add({ cursor, records, times: {}, warnings: [] });
+  assert.deepEqual(merge.take(9), records);
+});

@@ -130,6 +130,7 @@ impl<T: Transport> Admin<T> {
                 let aborted = it.aborted_transactions.iter().flatten();
                 let fetched = outcome(it.error_code, None).map(|()| Fetched {
                     batches: it.records.unwrap_or_default(),
+                    high_watermark: it.high_watermark,
                     last_stable_offset: it.last_stable_offset,
                     aborted: aborted
                         .map(|it| (it.first_offset, it.producer_id.0))

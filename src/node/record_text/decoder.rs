@@ -118,7 +118,7 @@ impl Decoder {
             .then(|| match schemas.decode(id, &payload, self.purpose) {
                 Ok(decoded) => Meaning::Schema(id, decoded),
                 // Most numbers of this size begin with a zero byte too.
-                Err(_) if data.len() == size_of::<i64>() && schemas.is_unknown(id) => {
+                Err(_) if data.len() == size_of::<i64>() && !schemas.is_unusable(id) => {
                     Meaning::Stored
                 }
                 Err(why) => Meaning::Undecoded(Some(id), why),

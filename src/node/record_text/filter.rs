@@ -6,6 +6,7 @@ use crate::decoder::Meaning;
 use barnabas_client::consumer::RecordView;
 use barnabas_schemas::json::Json;
 use barnabas_schemas::limits::Invalid;
+use barnabas_schemas::protobuf::camel_case;
 
 /// A record must meet all conditions. Each takes time in proportion to the record's size.
 #[derive(Default)]
@@ -96,9 +97,15 @@ impl Filter {
         };
         let text = text.filter(|it| matches!(it.trim_ascii_start(), [b'{' | b'[', ..]));
         match text.and_then(|it| str::from_utf8(it).ok()).map(Json::parse) {
-            Some(Ok(json)) => Ok(has_path(&json, path, wanted.as_deref())),
-            Some(Err(Invalid(why))) => Err(why),
-            None => Ok(false),
+            Some(Ok(json)) => {
+                // The JSON of Protobuf has `orderId` for the field `order_id`.
+                Ok([path, &camel_case(path, false)]
+                    .iter()
+                    .any(|it| has_path(&json, it, wanted.as_deref())))
+            }
+            // Any other error is a limit of the parser.
+            Some(Err(Invalid(why))) if !why.starts_with("it is not JSON") => Err(why),
+            Some(Err(_)) | None => Ok(false),
         }
     }
 }

@@ -71,8 +71,8 @@ impl Schemas {
         self.loaded.contains_key(&id)
     }
 
-    pub fn is_unknown(&self, id: SchemaId) -> bool {
-        matches!(self.loaded.get(&id), Some(None))
+    pub fn is_unusable(&self, id: SchemaId) -> bool {
+        matches!(self.loaded.get(&id), Some(Some(Err(_))))
     }
 
     /// Loads the schemas of one record. An error means that the registry cannot be used; `decode` repeats it.

@@ -114,7 +114,16 @@ impl Context {
         };
         let answers = join_all(candidates.into_iter().map(ask)).await;
         let answers = Vec::from_iter(answers.into_iter().flatten());
-        self.shared.registry.lock().choose(&answers)
+        let found = self.shared.registry.lock().choose(&answers);
+        // A registry that is down must not look like none, or its records would pass for plain bytes.
+        found.or_else(|| {
+            self.image()
+                .brokers
+                .sorted()
+                .iter()
+                .find(|it| it.serves_schema_registry())
+                .map(|it| it.id)
+        })
     }
 
     /// The active controller, unless it has failed to respond for this sample.

@@ -5,6 +5,7 @@ use serde_json::json;
 use protocol_tests::broker::BrokerKind::Barnabas;
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::console::{Console, column, rows};
+use protocol_tests::registry::Registry;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::timeouts::SHORT_SESSION;
 
@@ -61,6 +62,7 @@ fn a_lost_controller_and_a_partition_below_its_minimum_are_named() {
     skip_unless_barnabas!();
     let mut cluster = Cluster::prepare(&[(Barnabas, Roles::Both); 3], &[SHORT_SESSION]);
     let console = Console::enable(cluster.node_mut(1));
+    Registry::enable(cluster.node_mut(3));
     cluster.start_all();
     console.wait_until_open();
     for (name, minimum) in [("harmless", "2"), ("strict", "3")] {
@@ -77,6 +79,11 @@ fn a_lost_controller_and_a_partition_below_its_minimum_are_named() {
                 .to_string()
                 .contains("Controller 3 is unreachable")
     });
+    // Without its registry, the console cannot know that a topic has no schema.
+    assert_ne!(
+        console.failure("producer-schema", json!({"name": "strict-value"})),
+        ""
+    );
     assert_eq!(rows(&state["voters"]).len(), 3);
     assert_eq!(column(&state["troubled"], "topic"), ["strict", "harmless"]);
     assert_eq!(

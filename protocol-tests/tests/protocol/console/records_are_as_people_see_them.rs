@@ -65,7 +65,10 @@ fn a_search_finds_what_the_list_shows() {
         "records",
         json!({"topic": "t", "cursor": cursor, "limit": 9, "filter": {"text": "x"}}),
     );
-    assert!(read["losses"].to_string().contains("no schema 9"), "{read}");
+    assert!(
+        read["unreadable"].to_string().contains("no schema 9"),
+        "{read}"
+    );
 }
 
 #[test]

@@ -18,6 +18,7 @@ const BYTES_BETWEEN_YIELDS: u64 = 64 << 10;
 #[derive(Default)]
 pub struct Fetched {
     pub batches: Bytes,
+    pub high_watermark: i64,
     pub last_stable_offset: i64,
     /// The first offset and the producer id of each aborted transaction. Only `read_committed` lists them.
     pub aborted: Vec<(i64, i64)>,

@@ -33,3 +33,4 @@ pub(crate) use encode::encode;
 pub(crate) use link::parse;
 pub use link::{MISSING_IMPORT, Protobuf, is_built_in, repaired};
 pub use meaning::{KeptOptions, Positions};
+pub use normalize::camel_case;

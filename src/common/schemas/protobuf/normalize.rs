@@ -78,7 +78,7 @@ pub(super) fn is_entry(message: &DescriptorProto) -> bool {
         && message.enum_type.is_empty()
 }
 
-pub(super) fn camel_case(name: &str, mut is_capital: bool) -> String {
+pub fn camel_case(name: &str, mut is_capital: bool) -> String {
     let mut out = String::new();
     for letter in name.chars() {
         if letter != '_' {

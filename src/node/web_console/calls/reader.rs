@@ -62,6 +62,8 @@ pub(super) struct Reader<'a> {
     pub(super) warnings: BTreeSet<String>,
     /// Why positions have moved past records that were not read. No later call repeats these.
     pub(super) losses: BTreeSet<String>,
+    /// Why a record could only be searched as it is stored.
+    pub(super) unreadable: Option<String>,
 }
 
 impl<'a> Reader<'a> {
@@ -87,6 +89,7 @@ impl<'a> Reader<'a> {
             searched: Searched::default(),
             warnings: BTreeSet::new(),
             losses: BTreeSet::new(),
+            unreadable: None,
         })
     }
 
@@ -184,6 +187,13 @@ impl<'a> Reader<'a> {
                 continue;
             };
             match fetched {
+                Ok(fetched) if (0..=range.start).contains(&fetched.high_watermark) => {
+                    let why = format!(
+                        "it ends at offset {}; start the search again.",
+                        fetched.high_watermark
+                    );
+                    self.refused(*index, Refusal::new(ErrorCode::OffsetNotAvailable, why))?;
+                }
                 Ok(fetched) if fetched.batches.is_empty() => {}
                 Ok(fetched) => {
                     let wants = loop {
@@ -275,11 +285,7 @@ impl<'a> Reader<'a> {
         if let Some(times) = times {
             self.times.entry(partition).or_insert(times)[1] = times[1];
         }
-        if let Some(why) = unreadable {
-            self.lose(format!(
-                "A record could only be searched as it is stored, because {why}"
-            ));
-        }
+        self.unreadable = self.unreadable.take().or(unreadable);
         if let Some((offset, why)) = self.searched.skipped.take() {
             self.lose(format!(
                 "Records of partition {partition} at offset {offset} are left out: {why}."
@@ -376,14 +382,19 @@ impl<'a> Reader<'a> {
     }
 
     fn lose(&mut self, loss: String) {
-        if self.losses.len() < WARNINGS_MAX {
-            self.losses.insert(loss);
-        }
+        add_warning(&mut self.losses, loss);
     }
 
     pub(super) fn warn(&mut self, warning: String) {
-        if self.warnings.len() < WARNINGS_MAX {
-            self.warnings.insert(warning);
-        }
+        add_warning(&mut self.warnings, warning);
     }
+}
+
+fn add_warning(warnings: &mut BTreeSet<String>, warning: String) {
+    let fits = warnings.len() < WARNINGS_MAX || warnings.contains(&warning);
+    warnings.insert(if fits {
+        warning
+    } else {
+        "There is more that cannot be read.".to_owned()
+    });
 }

@@ -268,6 +268,7 @@ pub(super) async fn read(ctx: &Context, call: Read) -> Answer {
         "cursor": cursor_to_json(&mut page.cursor.into_iter()),
         "times": page.times,
         "span": span,
+        "unreadable": reader.unreadable.map(|why| format!("A record could only be searched as it is stored, because {why}")),
         "scannedBytes": reader.searched.bytes,
         "scannedRecords": reader.searched.records,
         "warnings": reader.warnings,

@@ -101,7 +101,7 @@ impl Data {
                 (Some(decoded.format.name()), Some(*id))
             }
             Meaning::Undecoded(id, why) => {
-                self.notes.push(("undecoded", why.clone()));
+                self.notes.push(("undecoded", sentence(why)));
                 (None, *id)
             }
         };
@@ -204,4 +204,10 @@ impl ShownRecord {
         json["value"] = self.value.as_ref().map(Data::to_json).into();
         json
     }
+}
+
+fn sentence(clause: &str) -> String {
+    let mut letters = clause.trim_end_matches('.').chars();
+    let first = letters.next().map(|it| it.to_ascii_uppercase());
+    first.into_iter().chain(letters).chain(['.']).collect()
 }

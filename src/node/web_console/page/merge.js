@@ -2,53 +2,61 @@
 
 /** @import { KafkaRecord, Range } from "./types.js" */
 
-/** @typedef {{range: Range, queue: KafkaRecord[], time: number?, isStalled: boolean}} Source */
+/**
+ * A lower rank comes first. A record has the lowest rank of itself and those behind it, so that one with a stray
+ * timestamp does not hold them back.
+ * @typedef {{range: Range, queue: {record: KafkaRecord, rank: number}[], rank: number, isStalled: boolean}} Source
+ */
 
 export class Merge {
   /** @param {Range[]} cursor @param {boolean} isBackward */
   constructor(cursor, isBackward) {
     this.isBackward = isBackward;
     /** @type {Map<number, Source>} */
-    this.sources = new Map(cursor.map((range) => [range.index, { range, queue: [], time: null, isStalled: false }]));
+    this.sources = new Map(cursor.map((range) => [range.index, { range, queue: [], rank: -Number.MAX_VALUE, isStalled: false }]));
   }
 
   /** Returns the offsets whose records were not taken yet. */
   rest() {
     return [...this.sources.values()].map(({ range, queue: [first] }) => {
       if (!first) return range;
-      return this.isBackward ? { ...range, end: String(BigInt(first.offset) + 1n) } : { ...range, next: first.offset };
+      const { offset } = first.record;
+      return this.isBackward ? { ...range, end: String(BigInt(offset) + 1n) } : { ...range, next: offset };
     });
   }
 
-  /** Returns the ranges that must be read before a further record can be taken. */
+  /** Returns the ranges that must be read before a further record can be taken, the most urgent first. */
   needed() {
     const head = this.#first()?.queue[0];
-    const mayPrecede = (/** @type {Source} */ { time, isStalled }) =>
-      !head || (!isStalled && (time === null || this.#precedes(time, head.timestamp)));
     return [...this.sources.values()]
-      .filter((source) => source.queue.length === 0 && remaining([source.range]) > 0 && mayPrecede(source))
+      .filter(({ queue, rank, isStalled }) => queue.length === 0 && (!head || (!isStalled && rank < head.rank)))
+      .filter(({ range }) => remaining([range]) > 0)
+      .sort((a, b) => Number(a.isStalled) - Number(b.isStalled) || a.rank - b.rank)
       .map(({ range }) => range);
   }
 
   /** @param {{cursor: Range[], records: KafkaRecord[], times: Record<number, number>, warnings: string[]}} read */
   add({ cursor, records, times, warnings }) {
+    const sign = this.isBackward ? -1 : 1;
     for (const range of cursor) {
       const source = /** @type {Source} */ (this.sources.get(range.index));
       // A partition without a leader must not hold back the others.
       source.isStalled = warnings.length > 0 && remaining([range]) === remaining([source.range]);
       source.range = range;
-      source.time = times[range.index] ?? source.time;
+      if (range.index in times) source.rank = sign * times[range.index];
+      let rank = Infinity;
+      source.queue = records.filter(({ partition }) => partition === range.index).reverse()
+        .map((record) => ({ record, rank: (rank = Math.min(rank, sign * Number(record.timestamp))) })).reverse();
     }
-    for (const record of records) this.sources.get(record.partition)?.queue.push(record);
   }
 
   /** Returns the next records whose order is certain. @param {number} most */
   take(most) {
     const records = [];
     while (records.length < most && this.needed().length === 0) {
-      const record = this.#first()?.queue.shift();
-      if (!record) break;
-      records.push(record);
+      const next = this.#first()?.queue.shift();
+      if (!next) break;
+      records.push(next.record);
     }
     return records;
   }
@@ -56,15 +64,9 @@ export class Merge {
   #first() {
     let first;
     for (const source of this.sources.values()) {
-      const [head] = source.queue;
-      if (head && (!first || this.#precedes(head.timestamp, first.queue[0].timestamp))) first = source;
+      if (source.queue.length > 0 && (!first || source.queue[0].rank < first.queue[0].rank)) first = source;
     }
     return first;
-  }
-
-  /** @param {number | string} one @param {number | string} other */
-  #precedes(one, other) {
-    return this.isBackward ? Number(one) > Number(other) : Number(one) < Number(other);
   }
 }
 

@@ -16,6 +16,7 @@ import { CALL_RECORDS_MAX, PAUSE_MS, Search } from "./search.js";
  * @property {Range[]} cursor the position of following
  * @property {Search?} search
  * @property {boolean} isTurned whether the user has left the first page
+ * @property {boolean} hasGoneBack whether the user has asked for older records
  * @property {number} scannedBytes
  * @property {number} skipped the offsets that following has passed over to keep up
  * @property {string[]} warnings what the last call could not read yet
@@ -26,7 +27,7 @@ import { CALL_RECORDS_MAX, PAUSE_MS, Search } from "./search.js";
 
 /** @type {Reading} */
 const START = {
-  phase: "loading", records: [], cursor: [], search: null, isTurned: false,
+  phase: "loading", records: [], cursor: [], search: null, isTurned: false, hasGoneBack: false,
   scannedBytes: 0, skipped: 0,
   warnings: [], losses: [], failure: null,
 };
@@ -71,7 +72,7 @@ export function useReading(selection) {
     },
     resume: () => (reading.search ? run(reading, continueSearch) : restart()),
     /** Replaces the records with the older or the newer ones. @param {boolean} isBackward */
-    turn: (isBackward) => run({ ...START, isTurned: true }, async (selection, update) => {
+    turn: (isBackward) => run({ ...START, isTurned: true, hasGoneBack: isBackward || reading.hasGoneBack }, async (selection, update) => {
       const search = await /** @type {Search} */ (reading.search).beyond(isBackward);
       update({ search, losses: search.losses });
       await continueSearch(selection, update);
@@ -132,7 +133,7 @@ async function continueSearch(selection, update) {
       records: isReversed ? [...read.records.reverse(), ...state.records] : [...state.records, ...read.records],
       scannedBytes: state.scannedBytes + read.scannedBytes,
       warnings: search.isStalled ? [...new Set([...state.warnings, ...read.warnings])] : read.warnings,
-      losses: read.losses,
+      losses: read.losses.concat(read.unreadable ?? []),
     });
   }
   update({ phase: "finished" });
@@ -141,12 +142,14 @@ async function continueSearch(selection, update) {
 /**
  * Yields all records of a search, and fails instead of leaving one out.
  * @param {Selection} selection @param {() => unknown} check throws if they are no longer wanted
+ * @param {Set<string>} notes gets the reasons for which records could not be decoded
  */
-export async function* allRecords(selection, check) {
+export async function* allRecords(selection, check, notes) {
   const search = await Search.begin(selection);
   for (let gaps = search.losses; gaps.length > 0 || search.remaining > 0;) {
     if (gaps.length > 0) throw new Failure("gone", `the export would be incomplete. ${gaps[0]}`);
-    const { records, losses, warnings } = await search.step(FOUND_MAX, check);
+    const { records, losses, warnings, unreadable } = await search.step(FOUND_MAX, check);
+    if (unreadable) notes.add(unreadable);
     gaps = [...losses, ...warnings];
     yield* records;
   }
@@ -170,8 +173,8 @@ async function follow({ topic, partition, filter, types }, update) {
       }
       const read = await call("records", { topic, cursor, filter, types, limit: CALL_RECORDS_MAX, follow: true, partition });
       const arrived = read.records.reverse().sort((a, b) => Number(b.timestamp) - Number(a.timestamp));
-      const kept = fitting([...arrived, ...records].slice(0, FOLLOWED_MAX));
-      const { warnings, losses } = read;
+      const kept = fitting([...arrived, ...await withOutcomes(topic, records)].slice(0, FOLLOWED_MAX));
+      const [warnings, losses] = [read.warnings, read.losses.concat(read.unreadable ?? [])];
       state = update({ records: kept, cursor: read.cursor, warnings, losses, failure: null });
     } catch (thrown) {
       const failure = Failure.from(thrown);
@@ -179,6 +182,23 @@ async function follow({ topic, partition, filter, types }, update) {
       state = update({ failure });
     }
   }
+}
+
+/**
+ * Reads the oldest records of open transactions again, since those may have ended.
+ * @param {string} topic @param {KafkaRecord[]} records
+ */
+async function withOutcomes(topic, records) {
+  /** @type {Map<number, Range>} */
+  const ranges = new Map();
+  const open = records.filter(({ transaction }) => transaction === "open").sort((a, b) => Number(a.offset) - Number(b.offset));
+  for (const { partition: index, offset } of open) {
+    ranges.set(index, { index, next: ranges.get(index)?.next ?? offset, end: String(BigInt(offset) + 1n) });
+  }
+  if (ranges.size === 0) return records;
+  const read = await call("records", { topic, cursor: [...ranges.values()], limit: CALL_RECORDS_MAX });
+  const outcomes = new Map(read.records.map(({ partition, offset, transaction }) => [`${partition}:${offset}`, transaction]));
+  return records.map((record) => ({ ...record, transaction: outcomes.get(`${record.partition}:${record.offset}`) ?? record.transaction }));
 }
 
 /** Returns as many of the first records as a tab may keep. @param {KafkaRecord[]} records */

@@ -21,6 +21,7 @@ export const CALL_RECORDS_MAX = 500;
 export const PAUSE_MS = 500;
 /** The records that may wait for those of other partitions. */
 const QUEUED_MAX = 2000;
+const CALL_PARTITIONS_MAX = 100;
 
 export class Search {
   /** @param {Selection} selection @param {Range[]} cursor @param {boolean} isBackward @param {string[]} warnings */
@@ -69,8 +70,9 @@ export class Search {
    */
   async step(most, check) {
     const { selection: { topic, filter, types }, merge, span } = this;
-    const cursor = merge.needed();
-    if (cursor.length === 0) return { records: merge.take(most), warnings: [], losses: [], scannedBytes: 0 };
+    const cursor = merge.needed().slice(0, CALL_PARTITIONS_MAX);
+    const losses = /** @type {string[]} */ ([]);
+    if (cursor.length === 0) return { records: merge.take(most), warnings: [], losses, unreadable: null, scannedBytes: 0 };
     const limit = Math.min(CALL_RECORDS_MAX, cursor.length * Math.min(most, Math.ceil(QUEUED_MAX / this.cursor.length)));
     const read = await call("records", { topic, cursor, filter, types, limit, span });
     if (remaining(read.cursor) === remaining(cursor)) await sleep(PAUSE_MS);

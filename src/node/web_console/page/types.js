@@ -92,7 +92,7 @@
  *   "plan-reset": {hasMembers: boolean, changes: OffsetChange[]}, "reset-offsets": {}, "delete-group": {},
  *   newest: Position & {records: KafkaRecord[], losses: string[]}, seek: Position,
  *   records: Position & {records: KafkaRecord[], losses: string[], scannedBytes: number, scannedRecords: number,
- *     times: Record<number, number>, span: number?},
+ *     times: Record<number, number>, span: number?, unreadable: string?},
  *   "producer-schema": {schema: {id: number, type: string, messages: string[]}?}, rights: {allowed: string[]},
  *   produce: {partition: number, offset: string}, subjects: {subjects: string[]}, subject: Subject,
  *   "check-schema": Verdict, "register-schema": {id: number, version: number}, "add-partitions": {},

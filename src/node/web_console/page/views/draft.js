@@ -50,7 +50,7 @@ export function useSide(label, topic, original) {
     if (encoding === "schema") return schema === null ? `There is no subject ${subject}.` : undefined;
     if (!schema || encoding === "null" || (encoding === "original" && String(schema.id) === original?.schema)) return undefined;
     return encoding === "original"
-      ? `The ${side} keeps its schema, which is not the latest one of ${subject}.`
+      ? `The ${side} keeps its schema, but ${subject} has the ${SCHEMA_TYPES[schema.type]} schema ${schema.id}, so consumers can fail on it.`
       : `This ${side} is not encoded with the subject ${subject}, so consumers that expect a schema can fail on it.`;
   }
 

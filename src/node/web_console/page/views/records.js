@@ -11,7 +11,7 @@ import { remaining } from "../merge.js";
 import { FORMATS, SCALARS, encodingOf, preview } from "../parts/data.js";
 import { button, select } from "../parts/forms.js";
 import { badge } from "../parts/layout.js";
-import { empty, failed, loading, warnings } from "../parts/states.js";
+import { empty, failed, loading, notify, warnings } from "../parts/states.js";
 import { Table, numberColumn, offsetColumn } from "../parts/table.js";
 import { useAction } from "../polling.js";
 import { allRecords, isBrowsing, readWhole, requireWhole, useReading } from "../reading.js";
@@ -51,7 +51,11 @@ export const Records = component(
         if (!isShown.current) throw new Failure("cancelled", "the export was cancelled");
       };
       const hasPages = !isBrowsing(selection) && (reading.phase === "full" || reading.isTurned);
-      for await (const record of hasPages ? allRecords(selection, check) : reading.records) {
+      const isPartial = !hasPages && !selection.follows && !["full", "finished"].includes(reading.phase);
+      const notes = new Set(isPartial ? ["The search is not finished, so there may be more."] : []);
+      const fromStart = reading.hasGoneBack && selection.from !== "newest";
+      const all = fromStart ? { ...selection, from: "earliest", filter: { ...selection.filter, since: undefined } } : selection;
+      for await (const record of hasPages ? allRecords(all, check, notes) : reading.records) {
         check();
         lines.push(line(topic.name, await whole(record)));
         characters += lines[lines.length - 1].length;
@@ -59,7 +63,8 @@ export const Records = component(
           throw new Failure("invalid", `the export would exceed ${size(EXPORT_CHARACTERS_MAX)}; narrow the search`);
         }
       }
-      download(`${topic.name}.${extension}`, lines);
+      download(`${topic.name}${isPartial ? "-partial" : ""}.${extension}`, lines);
+      notify(`Exported ${counted(lines.length - 1, "record")}. ${[...notes][0] ?? ""}`);
     });
 
     const format = parameter("format");
