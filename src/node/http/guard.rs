@@ -84,9 +84,11 @@ impl Guard {
             .get("sec-fetch-site")
             .is_some_and(|it| it == "same-origin");
         let name = without_port(origin);
+        let has_other_port =
+            name.eq_ignore_ascii_case(without_port(host)) && name.len() < host.len();
         head.headers.contains_key(SESSION_HEADER)
             && (name.eq_ignore_ascii_case(host)
-                || self.has_name(name)
+                || (self.has_name(name) && !has_other_port)
                 || (is_attested && self.allows(origin)))
     }
 

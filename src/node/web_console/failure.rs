@@ -40,6 +40,10 @@ impl Failure {
         Self::new("unavailable", message)
     }
 
+    pub(crate) fn login_needed(why: &str) -> Self {
+        Self::new("login_needed", format_args!("Log in: {why}."))
+    }
+
     pub(crate) fn closed(why: &str) -> Self {
         Self::new(
             "closed",

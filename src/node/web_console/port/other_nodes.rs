@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::routes::ConsolePort;
 use super::sessions::NO_SESSION;
 use crate::console::Console;
+use crate::failure::Failure;
 use barnabas_api::console::{SessionStore, Task};
 use barnabas_base::NodeId;
 use barnabas_os::clock;
@@ -63,11 +64,14 @@ impl<'a> OtherSession<'a> {
         (is_other && id.len() <= ID_BYTES_MAX).then_some(Self { console, node, id })
     }
 
-    pub(super) async fn check(&self) -> Result<Principal, &'static str> {
+    pub(super) async fn check(&self) -> Result<Principal, Failure> {
         let answer = self.ask(Task::Session(self.id.to_owned())).await?;
-        let user: User = serde_json::from_slice(&answer).map_err(|_| NO_SESSION)?;
+        let user: User =
+            serde_json::from_slice(&answer).map_err(|_| Failure::login_needed(NO_SESSION))?;
         if user.listener != self.console.logins.listener.name {
-            return Err("the nodes behind this address differ in console.listener.name");
+            return Err(Failure::login_needed(
+                "the nodes behind this address differ in console.listener.name",
+            ));
         }
         let principal = Principal::new(user.kind, user.name);
         Ok(if user.has_token {
@@ -77,13 +81,13 @@ impl<'a> OtherSession<'a> {
         })
     }
 
-    pub(super) async fn end(&self) -> Result<(), &'static str> {
+    pub(super) async fn end(&self) -> Result<(), Failure> {
         self.ask(Task::EndSession(self.id.to_owned()))
             .await
             .map(drop)
     }
 
-    async fn ask(&self, task: Task) -> Result<Bytes, &'static str> {
+    async fn ask(&self, task: Task) -> Result<Bytes, Failure> {
         let nobody = Caller {
             principal: Principal::ANONYMOUS,
             host: [0; 4].into(),
@@ -93,9 +97,13 @@ impl<'a> OtherSession<'a> {
             self.console.shared.brokers.ask(self.node, &nobody, task),
         )
         .await;
-        answer.ok().and_then(Result::ok).ok_or(
-            "the node that has the session is down, is of an earlier release, or is no broker; \
-             the last two need sticky sessions in the proxy",
-        )
+        // A logout would discard what the user is typing.
+        let answer = answer.map_err(|_| {
+            Failure::unavailable("The broker that has the session does not respond.")
+        })?;
+        answer.map_err(|_| Failure::login_needed(
+            "the node that has the session is down or refuses this node. Controllers and earlier \
+             releases need sticky sessions in the proxy",
+))
     }
 }

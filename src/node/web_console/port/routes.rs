@@ -147,7 +147,7 @@ impl ConsolePort {
                 if let Some(session) =
                     self.other_session((self.source)().as_deref(), session_id(head))
                 {
-                    session.end().await.map_err(Failure::unavailable)?;
+                    session.end().await?;
                 }
                 "{}".to_owned()
             }
@@ -183,7 +183,7 @@ impl ConsolePort {
             let message = match header {
                 Forbidden::Host => {
                     "The console does not know this host name. Use an IP address, or add the name \
-                     to console.allowed.hosts."
+                     to console.allowed.hosts. A proxy must pass on the header Host."
                 }
                 Forbidden::Origin | Forbidden::FetchSite => {
                     "The request comes from another web page. If that is this console behind a proxy, add \
@@ -253,22 +253,24 @@ impl ConsolePort {
     }
 
     async fn caller(&self, head: &Parts, console: Option<&Console>) -> Result<Caller, Failure> {
-        let login_needed = |why| Failure::new("login_needed", format_args!("Log in: {why}."));
         let (peer, logins) = (peer(head), console.map(|it| &it.logins));
         let checked = console.map_or(Ok(()), Console::check_logins);
         checked.map_err(Failure::closed)?;
         let principal = match logins {
-            Some(it) if !it.takes_credentials() => {
-                it.without_credentials(peer).map_err(login_needed)?
-            }
+            Some(it) if !it.takes_credentials() => it
+                .without_credentials(peer)
+                .map_err(Failure::login_needed)?,
             None if !self.settings.needs_login => Principal::ANONYMOUS,
             Some(_) | None => {
                 let id = session_id(head);
-                let checked = match self.other_session(console, id) {
-                    Some(session) => session.check().await,
-                    None => self.sessions.check(id, logins).await,
-                };
-                checked.map_err(login_needed)?
+                match self.other_session(console, id) {
+                    Some(session) => session.check().await?,
+                    None => self
+                        .sessions
+                        .check(id, logins)
+                        .await
+                        .map_err(Failure::login_needed)?,
+                }
             }
         };
         let host = peer.address.ip().to_canonical();
