@@ -106,6 +106,9 @@ def exchange_avro():
     lines = [json.dumps(it, default=as_shown).replace('"<', "").replace('>"', "") for it in payments]
     ours, deserialize, serialize = encoded_by_us(lines), AvroDeserializer(client), AvroSerializer(client, schema)
     assert [deserialize(it, context) for it in ours] == payments
+    failed = [it["id"] for it in payments if it["status"] == "FAILED" and "OPEN" in str(it)]
+    found = tool("console-consumer", "--until-end", "--field", "status=FAILED", "--search", "OPEN")
+    assert [json.loads(it)["id"] for it in found] == failed
     java = ["java", "-cp", f"{tools}/schemas/*:{tools}/kafka/*", HOME / "java/schemas/AvroEcho.java", url, "t-value"]
     of_java = subprocess.check_output(java, input="\n".join(it.hex() for it in ours), text=True).split()
     shown = decoded_by_us([*(serialize(it, context) for it in payments), *map(bytes.fromhex, of_java)])

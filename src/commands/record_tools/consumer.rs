@@ -4,8 +4,8 @@ use std::process::ExitCode;
 
 use crate::consumer_settings::{self as settings, cluster_of};
 use crate::printer::{
-    FORMATTER, FORMATTER_CONFIG, KEY_DESERIALIZER, MAX_MESSAGES, Printer, SCHEMA_REGISTRY,
-    SYSTEST_EVENTS, TIMEOUT, TOPIC, VALUE_DESERIALIZER, fail,
+    FIELD, FORMATTER, FORMATTER_CONFIG, KEY_DESERIALIZER, MAX_MESSAGES, Printer, SCHEMA_REGISTRY,
+    SEARCH, SYSTEST_EVENTS, TIMEOUT, TOPIC, VALUE_DESERIALIZER, fail,
 };
 use crate::sources::{Partitions, Stream, Tail};
 use barnabas_base::logging::warn;
@@ -71,6 +71,8 @@ pub const TOOL: Tool = Tool::with_options(
             .repeatable(),
             FORMATTER_CONFIG,
             SCHEMA_REGISTRY,
+            SEARCH,
+            FIELD,
             KEY_DESERIALIZER,
             VALUE_DESERIALIZER,
             FORMATTER,

@@ -16,6 +16,7 @@ use crate::signals::Signals;
 use barnabas_base::logging::{error, warn};
 use barnabas_client::consumer::ReceivedRecord;
 use barnabas_os::{clock, tasks};
+use barnabas_record_text::filter::{Filter, Needle};
 use barnabas_tool_support::defaults::Invocation;
 use barnabas_tool_support::options::{OptionSpec, Options};
 use barnabas_tool_support::outcome;
@@ -51,6 +52,16 @@ pub(super) const SCHEMA_REGISTRY: OptionSpec = OptionSpec::with_value(
     "schema-registry",
     "String: URL",
     "Print keys and values with a schema of this registry as JSON. Not in Kafka.",
+);
+pub(super) const SEARCH: OptionSpec = OptionSpec::with_value(
+    "search",
+    "String: text",
+    "Print only the records whose printed text contains this. Not in Kafka.",
+);
+pub(super) const FIELD: OptionSpec = OptionSpec::with_value(
+    "field",
+    "String: path[=value]",
+    "Print only the records whose JSON has this field, such as buyer.city=Oslo. Not in Kafka.",
 );
 pub(super) const KEY_DESERIALIZER: OptionSpec =
     OptionSpec::with_value("key-deserializer", "String: class", "As key.deserializer.");
@@ -315,8 +326,20 @@ fn record_format(options: &Options, property_option: &str) -> Result<RecordForma
     let properties = Properties::read(options.value(FORMATTER_CONFIG.name), pairs);
     let properties = properties.map_err(|error| options.reject(error.message()))?;
     let formatter = options.value(FORMATTER.name).unwrap_or_default();
-    let format = RecordFormat::new(formatter, properties, options.value(SCHEMA_REGISTRY.name))
+    let mut format = RecordFormat::new(formatter, properties, options.value(SCHEMA_REGISTRY.name))
         .map_err(|why| options.reject(&why))?;
+    let field = options
+        .value(FIELD.name)
+        .map(|it| match it.split_once('=') {
+            Some((path, value)) => (path.to_owned(), Some(value.to_owned())),
+            None => (it.to_owned(), None),
+        });
+    let text = options.value(SEARCH.name).map(Needle::new);
+    format.filter = (field.is_some() || text.is_some()).then(|| Filter {
+        text,
+        field,
+        ..Filter::default()
+    });
     Ok(match options.invocation() {
         Invocation::Script => format.exactly_as_kafka(),
         Invocation::Command => format,

@@ -8,6 +8,7 @@ use crate::dump_log::InternalFormatter;
 use crate::properties::Properties;
 use barnabas_client::consumer::ReceivedRecord;
 use barnabas_protocol::records::batch::TimestampType;
+use barnabas_record_text::filter::Filter;
 use barnabas_record_text::scalar::Scalar;
 use barnabas_record_text::schemas::Side;
 use barnabas_tool_support::registry_client::RegistryClient;
@@ -52,6 +53,8 @@ pub(super) struct RecordFormat {
     headers: Deserializer,
     /// With the printed sides that have no deserializer.
     decoder: Option<(Decoder, Vec<Side>)>,
+    /// Applies to the columns that are printed.
+    pub(super) filter: Option<Filter>,
 }
 
 impl RecordFormat {
@@ -85,6 +88,7 @@ impl RecordFormat {
             .collect();
         let mut format = Self {
             decoder: None,
+            filter: None,
             internal,
             columns,
             key_separator: properties.text("key.separator", "\t"),
@@ -154,6 +158,9 @@ impl RecordFormat {
 
     /// Writes a record. Separators stand between columns, and a line separator at the end.
     pub(super) fn write(&self, record: &ReceivedRecord, out: &mut impl Write) -> io::Result<()> {
+        if !self.is_wanted(record)? {
+            return Ok(());
+        }
         if let Some(formatter) = self.internal {
             let json = formatter.json(record.key.as_deref(), record.value.as_deref());
             let json = json.map_err(|why| {
@@ -174,6 +181,29 @@ impl RecordFormat {
             true => Ok(()),
             false => out.write_all(self.line_separator.as_bytes()),
         }
+    }
+
+    fn is_wanted(&self, record: &ReceivedRecord) -> io::Result<bool> {
+        let Some(filter) = &self.filter else {
+            return Ok(true);
+        };
+        let mut texts = [Vec::new(), Vec::new(), Vec::new()];
+        for (column, text) in [Column::Key, Column::Value, Column::Headers]
+            .into_iter()
+            .zip(&mut texts)
+        {
+            if self.columns.contains(&column) {
+                self.write_column(column, record, text)?;
+            }
+        }
+        if let Some(formatter) = self.internal {
+            let json = formatter.json(record.key.as_deref(), record.value.as_deref());
+            texts[1] = json.map_err(io::Error::other)?.unwrap_or_default().into();
+        }
+        let [key, value, headers] = texts.each_ref().map(Vec::as_slice);
+        filter
+            .matches_text([Some(key), Some(value)], [(headers, None)].into_iter())
+            .map_err(io::Error::other)
     }
 
     fn write_column(

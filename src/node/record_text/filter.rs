@@ -72,15 +72,10 @@ impl Filter {
             let decoded = || Json::parse(meanings[0].text()?).ok();
             key == Some(wanted.as_bytes()) || decoded().is_some_and(|it| equals(&it, wanted))
         };
-        let has_text = |text: &Needle| {
-            let is_in_header = |(name, value)| text.is_in(Some(name)) || text.is_in(value);
-            text.is_in(value) || text.is_in(key) || record.headers().any(is_in_header)
-        };
+
         let searched = if !self.key.as_deref().is_none_or(has_key) {
             &meanings[..1]
-        } else if self.text.as_ref().is_none_or(has_text)
-            && (self.has_field(value)? || self.has_field(key)?)
-        {
+        } else if self.matches_text([key, value], record.headers())? {
             return Ok(true);
         } else {
             meanings
@@ -89,6 +84,21 @@ impl Filter {
             [Meaning::Undecoded(_, why), ..] | [_, Meaning::Undecoded(_, why)] => Err(why.clone()),
             _ => Ok(false),
         }
+    }
+
+    /// Checks `text` and `field` with a key and a value as they are shown.
+    pub fn matches_text<'a>(
+        &self,
+        [key, value]: [Option<&[u8]>; 2],
+        mut headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
+    ) -> Result<bool, String> {
+        let has_text = |text: &Needle| {
+            text.is_in(value)
+                || text.is_in(key)
+                || headers.any(|(name, value)| text.is_in(Some(name)) || text.is_in(value))
+        };
+        Ok(self.text.as_ref().is_none_or(has_text)
+            && (self.has_field(value)? || self.has_field(key)?))
     }
 
     fn has_field(&self, text: Option<&[u8]>) -> Result<bool, String> {
