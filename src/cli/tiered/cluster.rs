@@ -13,7 +13,9 @@ use barnabas_admin::topics::Topic;
 use barnabas_admin::{Admin, Partition, Results};
 use barnabas_admin_tools::Access;
 use barnabas_base::TopicId;
-use barnabas_client::{Cluster, ClusterOptions, EARLIEST, EndpointType, LATEST, Target};
+use barnabas_client::{
+    ClientError, Cluster, ClusterOptions, EARLIEST, EndpointType, LATEST, Target,
+};
 use barnabas_config::BrokerConfig;
 use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC as LIST;
 use barnabas_os::clock;
@@ -86,7 +88,12 @@ impl ClusterClient {
         let servers = options.bootstrap_servers.clone();
         // A wrong address does not deserve a minute of retries.
         options.api_timeout = options.api_timeout.min(options.request_timeout);
-        let failed = |why| format!("the cluster at {servers} cannot be read: {why}");
+        let failed = |why: ClientError| {
+            format!(
+                "the cluster at {servers} cannot be read: {}",
+                why.with_advice()
+            )
+        };
         let connected = Cluster::connect_to(EndpointType::Broker, options).await;
         let mut admin = Admin::new(connected.map_err(failed)?);
         let id = admin.metadata(Some(&[])).await.map_err(failed)?.cluster_id;

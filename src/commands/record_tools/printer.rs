@@ -104,6 +104,11 @@ pub(super) trait RecordSource {
     /// Called when the first record cannot be formatted. Returns whether the tool goes on.
     fn skip(&mut self, why: &std::io::Error) -> bool;
 
+    /// Called when no record has come in time. Fails unless that is because there is none.
+    async fn confirm_idle(&mut self) -> Result<(), ReadError> {
+        self.connect().await
+    }
+
     /// Keeps the membership in a group while records are written.
     async fn keep_alive(&mut self) -> Infallible;
 
@@ -197,7 +202,13 @@ impl Printer {
                     return ExitCode::FAILURE;
                 }
                 Ok(Err(error)) => error,
-                Err(_) if outcome::is_plain() => return self.end_idle(is_connected),
+                Err(_) if outcome::is_plain() && !is_connected => return self.end_idle(false),
+                Err(_) if outcome::is_plain() => {
+                    match clock::timeout(CLOSE_TIMEOUT, source.confirm_idle()).await {
+                        Ok(Err(error)) => error,
+                        confirmed => return self.end_idle(confirmed.is_ok()),
+                    }
+                }
                 Err(_) => "org.apache.kafka.common.errors.TimeoutException".into(),
             };
             outcome::report_or(&error, || {
@@ -211,7 +222,7 @@ impl Printer {
     fn end_idle(&self, is_connected: bool) -> ExitCode {
         let ms = self.idle_limit.unwrap_or_default().as_millis();
         if !is_connected {
-            // A cluster that was never reached must not look like an empty topic.
+            // A cluster that is not reached must not look like an empty topic.
             outcome::report(format_args!("the cluster has not responded within {ms} ms"));
         } else if self.after_error == ExitCode::FAILURE {
             outcome::report(format_args!(

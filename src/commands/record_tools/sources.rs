@@ -82,6 +82,20 @@ impl RecordSource for Stream {
         polled.map_err(|error| exception_of(error, self.group_id.as_deref().unwrap_or_default()))
     }
 
+    async fn confirm_idle(&mut self) -> Result<(), ReadError> {
+        let Subscriber {
+            cluster, consumer, ..
+        } = &mut self.subscriber;
+        wait_for_cluster(cluster).await?;
+        match consumer.without_position() {
+            Some((topic, index)) => Err(format!(
+                "{topic}-{index} does not exist, or its leader has not responded"
+            )
+            .into()),
+            None => Ok(()),
+        }
+    }
+
     fn records(&self) -> &[ReceivedRecord] {
         let records = self.subscriber.consumer.records();
         &records[..records.len().min(self.records_max)]

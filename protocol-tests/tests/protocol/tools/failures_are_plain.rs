@@ -319,3 +319,19 @@ fn a_tool_without_tls_warns_once_and_names_the_remedy() {
         assert!(said.lines().count() <= 2, "{said}");
     }
 }
+
+#[test]
+fn doing_nothing_for_a_wrong_name_is_a_failure() {
+    skip_unless_barnabas!();
+    let broker = Broker::start_with(&[("offsets.topic.num.partitions", "1")]);
+    expect_failure(
+        &broker,
+        "consumer-groups --reset-offsets --group typo --all-topics --to-latest --execute",
+        "no offsets to reset",
+    );
+    expect_failure(
+        &broker,
+        "console-consumer --topic t --partition 9 --timeout-ms 3000",
+        "t-9 does not exist",
+    );
+}

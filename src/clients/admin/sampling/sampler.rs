@@ -100,7 +100,7 @@ impl Sampler {
         groups_max: usize,
     ) -> Result<Sample, String> {
         let layout = Box::pin(self.read_layout()).await;
-        let (source, mut sample) = layout.map_err(|error| printable(&error.to_string()))?;
+        let (source, mut sample) = layout.map_err(|error| printable(&error.with_advice()))?;
         self.forwarding.take_if(|link| *link.address() != source);
         let forwarding = self.forwarding.get_or_insert_with(|| Link::new(source));
         let (connector, omits_cluster) = (&self.connector, self.omissions.cluster);

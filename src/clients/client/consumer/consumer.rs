@@ -260,6 +260,14 @@ impl Consumer {
         }
     }
 
+    /// An assigned partition whose first offset no leader has reported.
+    pub fn without_position(&self) -> Option<&PartitionKey> {
+        self.partitions
+            .iter()
+            .find(|it| it.1.offset.is_none())
+            .map(|it| it.0)
+    }
+
     /// The partitions in which a deletion has removed records that a consumer with `stops_at_end`
     /// had yet to read.
     pub fn overtaken(&self) -> &BTreeSet<PartitionKey> {

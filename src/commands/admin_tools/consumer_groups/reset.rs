@@ -284,6 +284,15 @@ async fn plan_with_warnings(
 
 /// Prints the new offsets in the form that the options select.
 pub(crate) fn print_resets(resets: &[(String, Offsets)], options: &Options) {
+    if options.has("execute")
+        && options.has("all-topics")
+        && options.has("group")
+        && !outcome::has_failed()
+    {
+        for (id, _) in resets.iter().filter(|it| it.1.is_empty()) {
+            outcome::report_if_plain(format_args!("the group '{id}' has no offsets to reset"));
+        }
+    }
     if json_output::is_wanted() {
         return json::print_resets(resets, options);
     }
