@@ -22,6 +22,7 @@ export const PAUSE_MS = 500;
 /** The records that may wait for those of other partitions. */
 const QUEUED_MAX = 2000;
 const CALL_PARTITIONS_MAX = 100;
+const TRAIL_MAX = 100;
 
 export class Search {
   /** @param {Selection} selection @param {Range[]} cursor @param {boolean} isBackward @param {string[]} warnings */
@@ -31,6 +32,9 @@ export class Search {
     this.merge = new Merge(cursor, isBackward);
     /** @type {number?} */
     this.span = isBackward ? 50 : null;
+    /** @type {(() => Search)[]} repeat the pages that have led here */
+    this.trail = [];
+    this.repeat = () => new Search(selection, cursor, isBackward, warnings);
     // A partition that cannot be read now is not in the cursor.
     this.losses = warnings.map((why) => `${why} The search leaves it out.`);
   }
@@ -42,8 +46,14 @@ export class Search {
     return new Search(selection, cursor, from === "newest", warnings);
   }
 
-  /** Returns the search for what lies before or after the records that this one has returned. @param {boolean} isBackward */
+  /**
+   * Returns the search for what lies before or after the records that this one has returned.
+   * @param {boolean} isBackward @returns {Promise<Search>}
+   */
   async beyond(isBackward) {
+    // With equal or unordered timestamps, a merge in the other direction would make other pages.
+    const previous = this.trail.at(-1);
+    if (previous && isBackward !== this.merge.isBackward) return Object.assign(previous(), { trail: this.trail.slice(0, -1) });
     const { topic, partition, filter } = this.selection;
     const ranges = isBackward === this.merge.isBackward ? this.merge.rest() : this.cursor;
     const edges = new Map(ranges.map(({ index, next, end }) => [index, this.merge.isBackward ? end : next]));
@@ -53,7 +63,8 @@ export class Search {
       return edge === undefined ? range : { ...range, [isBackward ? "end" : "next"]: edge };
     });
     const since = isBackward ? undefined : filter.since;
-    return new Search({ ...this.selection, filter: { ...filter, since } }, rest, isBackward, warnings);
+    const next = new Search({ ...this.selection, filter: { ...filter, since } }, rest, isBackward, warnings);
+    return Object.assign(next, { trail: [...this.trail, this.repeat].slice(-TRAIL_MAX) });
   }
 
   get isStalled() {

@@ -53,6 +53,7 @@ export const Records = component(
       const hasPages = !isBrowsing(selection) && (reading.phase === "full" || reading.isTurned);
       const isPartial = !hasPages && !selection.follows && !["full", "finished"].includes(reading.phase);
       const notes = new Set(isPartial ? ["The search is not finished, so there may be more."] : []);
+      if (isBrowsing(selection) && (reading.phase === "full" || reading.isTurned)) notes.add("To export all, start at Earliest.");
       const fromStart = reading.hasGoneBack && selection.from !== "newest";
       const all = fromStart ? { ...selection, from: "earliest", filter: { ...selection.filter, since: undefined } } : selection;
       for await (const record of hasPages ? allRecords(all, check, notes) : reading.records) {
