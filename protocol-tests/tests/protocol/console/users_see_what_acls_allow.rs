@@ -110,7 +110,9 @@ fn no_answer_names_what_the_acls_hide() {
                 "{name}: {answer}"
             );
         }
-        assert_eq!(console.call("group", group)["lag"], 1.0);
+        let group = console.call("group", group);
+        assert_eq!(group["lag"], 1.0);
+        assert_eq!(group["seesAllTopics"], false);
         let mut topics = column(&console.call("refusals", json!({}))["refusals"], "topic");
         topics.retain(|it| it != "null");
         assert_eq!(topics, refusals);

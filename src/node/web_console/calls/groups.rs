@@ -40,7 +40,7 @@ pub(super) async fn list(ctx: &Context, _: Nothing) -> Result<String, Failure> {
         row["topics"] = topics_of(ctx, sample, &listed.id).count().into();
         row
     });
-    let answer = json!({"time": timed.time, "warnings": ctx.warnings(sample)});
+    let answer = json!({"time": timed.time, "warnings": ctx.warnings(sample), "seesAllTopics": sees_all_topics(ctx)});
     Ok(with_list(&answer, "groups", rows))
 }
 
@@ -52,6 +52,14 @@ pub(super) fn of_topic(ctx: &Context, sample: &Sample, topic: &str) -> impl Iter
         ctx.sees(Resource::Group(&listed.id))
             .then(|| summary(listed, Some(lag)))
     })
+}
+
+/// Otherwise any lag may be too low. Whether a certain group reads a hidden topic stays secret, as in Kafka.
+fn sees_all_topics(ctx: &Context) -> bool {
+    ctx.image()
+        .topics
+        .iter()
+        .all(|it| ctx.sees(Resource::Topic(&it.name)))
 }
 
 fn visible_lag(ctx: &Context, sample: &Sample, sums: &LagSums<'_>, id: &str) -> Option<LagSum> {
@@ -117,6 +125,7 @@ pub(super) async fn describe(ctx: &Context, Named { id }: Named) -> Answer {
             Err(why) => warnings.push(why),
         }
     }
+    answer["seesAllTopics"] = sees_all_topics(ctx).into();
     answer["partitions"] = partitions(ctx, sample, &id);
     (answer["time"], answer["warnings"]) = (timed.time.into(), warnings.into());
     Ok(answer)

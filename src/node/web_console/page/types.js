@@ -50,7 +50,7 @@
  *   late: (Member & {waitedMs: number, removed: boolean})[]}} Rebalance
  */
 /**
- * @typedef {Sample & GroupRow & {protocol: string, assignor: string?, rebalances: Rebalance[],
+ * @typedef {Sample & GroupRow & {protocol: string, assignor: string?, rebalances: Rebalance[], seesAllTopics: boolean,
  *   members: (Member & {instanceId: string?, assignment: TopicPartition[]})[] | null,
  *   partitions: (TopicPartition & {committed: string?, start: string?, end: string?, lag: number?})[]}} Group
  */
@@ -88,7 +88,7 @@
  *   session: Session, login: {session: string}, logout: {}, cluster: Cluster,
  *   topics: Sample & {topics: TopicRow[]}, topic: Topic, "topic-options": {options: Option[]},
  *   "set-topic-options": {}, "create-topic": {}, "empty-topic": {}, "delete-topic": {},
- *   groups: Sample & {groups: (GroupRow & {protocol: string, topics: number})[]}, group: Group,
+ *   groups: Sample & {groups: (GroupRow & {protocol: string, topics: number})[], seesAllTopics: boolean}, group: Group,
  *   "plan-reset": {hasMembers: boolean, changes: OffsetChange[]}, "reset-offsets": {}, "delete-group": {},
  *   newest: Position & {records: KafkaRecord[], losses: string[]}, seek: Position,
  *   records: Position & {records: KafkaRecord[], losses: string[], scannedBytes: number, scannedRecords: number,

@@ -51,8 +51,8 @@ export const GroupView = component((/** @type {{session: Session, id: string, ta
     loaded(polled, (group) => [
       warnings(group.uncommitted ? [uncommitted(group.uncommitted)] : []),
       stats([
-        ["Lag", lagText(group)],
-        ["Trend", ...trend(points.filter(({ at }) => at >= resetAt))],
+        [group.seesAllTopics ? "Lag" : "Lag in the topics that you may see", lagText(group)],
+        [group.seesAllTopics ? "Trend" : "Trend in those topics", ...trend(points.filter(({ at }) => at >= resetAt))],
         ["Members", count(group.members?.length)],
         ["Assignor", group.assignor || UNKNOWN],
       ]),
@@ -95,7 +95,7 @@ function partitions(group) {
   const most = largest(group.partitions.map(({ lag }) => lag));
   return Table({
     label: "Partitions", rows: group.partitions, rowKey: keyOf, isMain: true,
-    none: empty("This group has no committed offsets.", "Its partitions appear here when a member subscribes or commits."),
+    none: empty("This group has no offsets that you may see.", "Its partitions appear here when a member subscribes or commits."),
     columns: [
       { title: "Topic", value: ({ topic }) => topic, cell: ({ topic }) => link("topics", topic), style: "wraps" },
       numberColumn("Partition", ({ index }) => index),

@@ -2,7 +2,7 @@
 
 /** @import { Column } from "../parts/table.js" */
 /** @import { GroupRow } from "../types.js" */
-import { component } from "../libraries.js";
+import { component, h } from "../libraries.js";
 import { heading, link, stateBadge } from "../parts/layout.js";
 import { empty, loaded } from "../parts/states.js";
 import { Table, numberColumn } from "../parts/table.js";
@@ -14,6 +14,7 @@ export const Groups = component(() => {
   const [oldest] = useHistory(polled.data, ({ groups }) => new Map(groups.map(({ id, lag }) => [id, lag])), 8);
   return [
     heading("Groups"),
+    polled.data?.seesAllTopics === false && h("p.muted", "Lag covers only the topics that you may see."),
     loaded(polled, ({ groups, time }) => {
       const growth = (/** @type {GroupRow} */ { id, lag }) => {
         const before = oldest.value.get(id);
