@@ -89,6 +89,13 @@ impl Encoder {
                 message,
             } => match schema.encode(text, message.as_deref()) {
                 Ok(data) => Ok(framing::join(*id, &data)),
+                Err(why)
+                    if why.0.starts_with("it is not JSON") && !text.contains(['"', '{', '[']) =>
+                {
+                    Err(format!(
+                        "does not fit the schema {id}: {why}; a string needs double quotes"
+                    ))
+                }
                 Err(why) => Err(format!("does not fit the schema {id}: {why}")),
             },
         }

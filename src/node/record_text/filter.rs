@@ -32,7 +32,13 @@ pub struct Needle(Vec<Finder<'static>>);
 impl Needle {
     pub fn new(text: &str) -> Self {
         let (quoted, compact) = (Json::from(text).to_string(), text.replace("\": ", "\":"));
-        let mut spellings = vec![&quoted[1..quoted.len() - 1], text, &compact];
+        let escaped = &quoted[1..quoted.len() - 1];
+        // Python writes JSON in ASCII by default.
+        let ascii = String::from_iter(escaped.encode_utf16().map(|it| match u8::try_from(it) {
+            Ok(byte @ 0..0x80) => char::from(byte).to_string(),
+            _ => format!("\\u{it:04x}"),
+        }));
+        let mut spellings = vec![&*ascii, escaped, text, &compact];
         spellings.dedup();
         Self(
             spellings
@@ -108,6 +114,7 @@ impl Filter {
         let text = text.filter(|it| matches!(it.trim_ascii_start(), [b'{' | b'[', ..]));
         match text.and_then(|it| str::from_utf8(it).ok()).map(Json::parse) {
             Some(Ok(json)) => {
+                let path = path.strip_prefix("$.").unwrap_or(path);
                 // The JSON of Protobuf has `orderId` for the field `order_id`.
                 Ok([path, &camel_case(path, false)]
                     .iter()
@@ -216,6 +223,16 @@ mod tests {
         assert_eq!(with(&in_size), [10]);
         let between = |it: &mut Filter| (it.since, it.until) = (Some(100), Some(1000));
         assert_eq!(with(&between), [1, 2, 10]);
+    }
+
+    #[test]
+    fn a_text_is_found_in_json_that_escapes_it() {
+        for stored in [r#"Kö"ln"#, r#"Kö\"ln"#, r#"K\u00f6\"ln"#] {
+            assert!(
+                Needle::new("ö\"").is_in(Some(stored.as_bytes())),
+                "{stored}"
+            );
+        }
     }
 
     #[test]
