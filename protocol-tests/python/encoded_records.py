@@ -112,7 +112,9 @@ def exchange_avro():
     java = ["java", "-cp", f"{tools}/schemas/*:{tools}/kafka/*", HOME / "java/schemas/AvroEcho.java", url, "t-value"]
     of_java = subprocess.check_output(java, input="\n".join(it.hex() for it in ours), text=True).split()
     shown = decoded_by_us([*(serialize(it, context) for it in payments), *map(bytes.fromhex, of_java)])
-    assert [json.loads(it, parse_float=Decimal) for it in shown] == [json.loads(it, parse_float=Decimal) for it in lines] * 2
+    assert [json.loads(it, parse_float=Decimal) for it in shown] == [
+        json.loads(it, parse_float=Decimal) for it in lines
+    ] * 2
 
 
 def protobuf_payment(depth=0):
@@ -135,6 +137,13 @@ def exchange_protobuf():
     lines = [json.dumps(protobuf_payment()) for _ in range(COUNT)]
     payments = [json_format.Parse(it, message()) for it in lines]
     deserialize = ProtobufDeserializer(message, schema_registry_client=client)
+    assert "unknown" in tool(
+        "console-producer", "--reader-property", "value.mesage=Ledger.Payment", lines=["{}"], check=False
+    )
+    without_registry = [barnabas, "console-producer", "--bootstrap-server", bootstrap, "--topic", "t"]
+    assert subprocess.run(
+        [*without_registry, "--reader-property", "value.subject=t-value"], input=b"{}", check=False
+    ).returncode
     ours = encoded_by_us(lines, "--reader-property", "value.message=Ledger.Payment")
     assert [deserialize(it, context) for it in ours] == payments
     serialize = ProtobufSerializer(message, client, LOOKUP_ONLY)

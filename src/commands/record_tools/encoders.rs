@@ -7,6 +7,7 @@ use barnabas_record_text::encoder::{Encoder, SchemaChoice};
 use barnabas_record_text::scalar::Scalar;
 use barnabas_record_text::schemas::Side;
 use barnabas_tool_support::options::{OptionSpec, Options};
+use barnabas_tool_support::outcome;
 use barnabas_tool_support::registry_client::RegistryClient;
 
 pub(super) const SCHEMA_REGISTRY: OptionSpec = OptionSpec::with_value(
@@ -54,6 +55,27 @@ impl Encoders {
             };
         }
         Ok(Self(encoders))
+    }
+
+    /// If a property about schemas were ignored, consumers would get records that they cannot read.
+    pub(super) fn check_unused(options: &Options, unused: &Properties) -> Result<(), String> {
+        for name in unused.0.keys() {
+            if options.has(SCHEMA_REGISTRY.name) {
+                return Err(format!(
+                    "the reader property {name} is unknown or has no effect"
+                ));
+            }
+            if outcome::is_plain()
+                && name
+                    .split('.')
+                    .any(|it| ["schema", "subject"].contains(&it))
+            {
+                return Err(format!(
+                    "{name} has no effect; to encode with a schema, give --schema-registry URL"
+                ));
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn encode(&self, record: &mut NewRecord, line: u64) -> Result<(), String> {

@@ -18,7 +18,7 @@ pub(super) struct LineFormat {
 }
 
 impl LineFormat {
-    pub(super) fn new(mut properties: Properties) -> Result<Self, Exception> {
+    pub(super) fn new(properties: &mut Properties) -> Result<Self, Exception> {
         let format = Self {
             parses_key: properties.boolean("parse.key", false),
             key_separator: properties.text("key.separator", "\t"),
@@ -29,7 +29,6 @@ impl LineFormat {
             ignores_errors: properties.boolean("ignore.error", false),
             null_marker: properties.take("null.marker"),
         };
-        properties.warn_of_rest("reader");
         let separators = [
             ("headers.delimiter", &format.headers_delimiter),
             ("headers.separator", &format.headers_separator),
@@ -127,7 +126,7 @@ mod tests {
         let pairs = properties
             .iter()
             .map(|(name, value)| ((*name).into(), (*value).into()));
-        LineFormat::new(Properties(pairs.collect()))
+        LineFormat::new(&mut Properties(pairs.collect()))
     }
 
     #[test]

@@ -255,7 +255,9 @@ async fn produce(options: &Options) -> Result<ExitCode, Exception> {
     let encoders = Encoders::new(options, &mut reader, topic)
         .await
         .map_err(Exception::terse)?;
-    let format = LineFormat::new(reader)?;
+    let format = LineFormat::new(&mut reader)?;
+    Encoders::check_unused(options, &reader).map_err(Exception::terse)?;
+    reader.warn_of_rest("reader");
     let servers = options.value(BOOTSTRAP_SERVER.name).unwrap_or_default();
     let mut writer = Writer {
         encoders,
