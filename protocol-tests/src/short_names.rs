@@ -15,6 +15,9 @@ const FAILURES: &[&str] = &[
     "doesn't exist",
 ];
 
+/// What only a short name says after a success.
+const REMARKS: &[&str] = &["No record has arrived", "Warning: found no such ACL"];
+
 /// Without an address, a short name would connect to the default one.
 pub(crate) fn applies_to(step: &ToolCall) -> bool {
     step.arguments
@@ -57,7 +60,7 @@ pub(crate) fn assert_differs_only_in_failures(short: &Transcript, script: &Trans
         } else if short.starts_with("exit 0") {
             let kept = short
                 .lines()
-                .filter(|it| !it.starts_with("No record has arrived"));
+                .filter(|it| !REMARKS.iter().any(|remark| it.starts_with(remark)));
             // Kafka's tool calls the state of an empty streams group an error.
             (script.contains("has no active members") || !shows_failure) && kept.eq(script.lines())
         } else {

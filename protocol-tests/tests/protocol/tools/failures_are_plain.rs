@@ -335,3 +335,25 @@ fn doing_nothing_for_a_wrong_name_is_a_failure() {
         "t-9 does not exist",
     );
 }
+
+#[test]
+fn a_removal_that_matches_no_acl_says_so() {
+    skip_unless_barnabas!();
+    let broker = Broker::start_with(&[
+        (
+            "authorizer.class.name",
+            "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        ),
+        ("super.users", "User:ANONYMOUS"),
+    ]);
+    let acls = |action, user| {
+        run_tool(
+            &broker.bootstrap(),
+            &format!("acls --{action} --force --topic t --allow-principal User:{user}"),
+            "",
+        )
+    };
+    acls("add", "ann").expect_success();
+    assert_says(&acls("remove", "Ann"), 0, "no such ACL");
+    assert_eq!(acls("remove", "ann").stderr, "");
+}

@@ -12,7 +12,8 @@ use barnabas_admin::acls::AclFilter;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_security::acl::Acl;
 use barnabas_tool_support::exception::{EXECUTION_EXCEPTION, Exception};
-use barnabas_tool_support::output::{print_line, print_single_line};
+use barnabas_tool_support::outcome;
+use barnabas_tool_support::output::{print_line, print_single_error, print_single_line};
 
 /// Kafka's tool meets an unreachable cluster only in its first request.
 pub(super) fn connected(result: Result<Admin, Exception>) -> Result<Admin, Exception> {
@@ -82,7 +83,20 @@ pub(super) async fn remove(
         true => vec![filter(pattern)],
         false => filters.collect(),
     };
-    all_succeeded(admin.delete_acls(&filters).await).map_err(request_error)
+    // A misspelled principal would look like a revocation. It is no error, since scripts repeat removals.
+    let matches_none = outcome::is_plain()
+        && describe(admin, Some(pattern)).await.is_ok_and(|found| {
+            found
+                .values()
+                .all(|it| !entries.is_empty() && it.is_disjoint(entries))
+        });
+    all_succeeded(admin.delete_acls(&filters).await).map_err(request_error)?;
+    if matches_none {
+        print_single_error(format_args!(
+            "Warning: found no such ACL of the resource `{pattern}`."
+        ));
+    }
+    Ok(())
 }
 
 /// Lists the ACLs of some resources and principals; an empty set stands for all.
