@@ -114,6 +114,11 @@ pub(super) trait RecordSource {
 
     /// Stores the progress and leaves the group.
     async fn close(&mut self);
+
+    /// Whether the group, if there is one, is known to have stored its progress.
+    fn is_confirmed(&self) -> bool {
+        true
+    }
 }
 
 pub(super) struct Printer {
@@ -161,6 +166,9 @@ impl Printer {
         // Without a broker, the last requests would be repeated for ever.
         if clock::timeout(CLOSE_TIMEOUT, source.close()).await.is_err() {
             warn!("The coordinator has not confirmed the end, so records may be read again");
+        }
+        if self.count > 0 && !source.is_confirmed() && !outcome::has_failed() {
+            outcome::report_if_plain("the progress of the group is not confirmed");
         }
         print_error(format_args!("Processed a total of {} messages", self.count));
         if self.prints_events {

@@ -216,6 +216,10 @@ impl RecordSource for Reader {
         self.rejects_invalid_records
     }
 
+    fn is_confirmed(&self) -> bool {
+        self.consumer.is_confirmed()
+    }
+
     async fn close(&mut self) {
         let _ = self.consumer.close(&mut self.cluster).await;
     }

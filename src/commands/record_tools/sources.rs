@@ -114,6 +114,10 @@ impl RecordSource for Stream {
         self.subscriber.keep_alive().await
     }
 
+    fn is_confirmed(&self) -> bool {
+        self.subscriber.is_confirmed()
+    }
+
     async fn close(&mut self) {
         for (topic, index) in self.subscriber.consumer.overtaken() {
             outcome::report_if_plain(format_args!(

@@ -41,6 +41,7 @@ fn a_job_that_may_come_again_is_reported_and_the_member_leaves() {
         cluster.post("/faults", rule);
         let output = take_job("");
         assert_eq!(output.text(), "job\n");
+        assert_eq!(output.status.code(), Some(1));
         assert!(
             output.stderr.contains("may be delivered again"),
             "{}",

@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
+use protocol_tests::dev::DevCluster;
 use protocol_tests::features::set_feature;
 use protocol_tests::metrics::commit;
 use protocol_tests::process::Output;
@@ -356,4 +357,21 @@ fn a_removal_that_matches_no_acl_says_so() {
     acls("add", "ann").expect_success();
     assert_says(&acls("remove", "Ann"), 0, "no such ACL");
     assert_eq!(acls("remove", "ann").stderr, "");
+}
+
+#[test]
+fn a_consumer_whose_last_commit_is_refused_has_failed() {
+    skip_unless_barnabas!();
+    let dev = DevCluster::start(1);
+    let mut client = dev.connect(1);
+    client.create_topic_with_leaders("t", 1);
+    client.produce("t", -1, &[b"0"]);
+    let rule =
+        serde_json::json!({"match": {"api": "OffsetCommit"}, "error": "OFFSET_METADATA_TOO_LARGE"});
+    dev.post("/faults", rule);
+    expect_failure(
+        &dev.broker(1),
+        "console-consumer --topic t --group g --until-end",
+        "not confirmed",
+    );
 }

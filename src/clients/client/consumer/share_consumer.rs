@@ -36,9 +36,6 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// The time that leaders have for the last acknowledgements.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(4);
 
-const UNCONFIRMED: &str =
-    "Records may be delivered again, because their acknowledgement is not confirmed";
-
 /// The group, the topic and the limits of a fetch.
 #[derive(Clone, Debug)]
 pub struct ShareOptions {
@@ -78,6 +75,7 @@ pub struct ShareConsumer {
     source: i32,
     /// The partition and the offset of the record that was returned last.
     returned: Option<(SharePartition, i64)>,
+    is_confirmed: bool,
 }
 
 impl ShareConsumer {
@@ -93,6 +91,7 @@ impl ShareConsumer {
             records: VecDeque::new(),
             source: -1,
             returned: None,
+            is_confirmed: true,
         }
     }
 
@@ -176,6 +175,11 @@ impl ShareConsumer {
         }
     }
 
+    /// False once an acknowledgement was refused, or if the last ones have no response.
+    pub fn is_confirmed(&self) -> bool {
+        self.is_confirmed
+    }
+
     /// Sends the last acknowledgements, releases all other records and leaves the group.
     pub async fn close(&mut self, cluster: &mut Cluster) -> Result<(), ConsumerError> {
         // A broker that is silent must hold up neither the others nor the coordinator.
@@ -186,12 +190,10 @@ impl ShareConsumer {
         let fetches = std::mem::take(&mut self.fetches).into_iter();
         let busy = join_all(fetches.map(|fetch| finish_after(ids, fetch)));
         let sessions = async {
-            if clock::timeout(FINISH_TIMEOUT, join(idle, busy))
-                .await
-                .is_err()
-            {
-                warn!("{UNCONFIRMED}: a leader did not respond in time");
-            }
+            self.is_confirmed &= match clock::timeout(FINISH_TIMEOUT, join(idle, busy)).await {
+                Ok((idle, busy)) => idle.into_iter().chain(busy).all(|it| it),
+                Err(_) => unconfirmed("a leader did not respond in time"),
+            };
         };
         let ((), left) = join(sessions, self.member.leave(cluster)).await;
         left
@@ -244,7 +246,7 @@ impl ShareConsumer {
             true
         });
         for link in unused {
-            finish(
+            self.is_confirmed &= finish(
                 (self.member.group_id.as_str(), self.member.id.as_str()),
                 link,
             )
@@ -308,7 +310,7 @@ impl ShareConsumer {
         topic_id: TopicId,
         data: &ShareFetchPartitionResponse,
     ) -> Result<(), ConsumerError> {
-        warn_if_refused(data.acknowledge_error_code);
+        self.is_confirmed &= is_accepted(data.acknowledge_error_code);
         let key = (self.options.topic.clone(), data.partition_index);
         match ErrorCode::check(data.error_code) {
             Ok(()) => {}
@@ -347,37 +349,41 @@ fn may_pass(code: ErrorCode) -> bool {
         )
 }
 
-/// Ends a session with its last acknowledgements. `ids` are those of the group and the member.
-async fn finish(ids: (&str, &str), mut link: Link) {
+/// Ends a session with its last acknowledgements, and returns whether they are confirmed. `ids` are
+/// those of the group and the member.
+async fn finish(ids: (&str, &str), mut link: Link) -> bool {
     let request = link.session.finish(ids.0, ids.1);
     match link.connection.call(&request).await {
-        _ if request.topics.is_empty() => {}
+        _ if request.topics.is_empty() => true,
         Ok(response) => {
-            warn_if_refused(response.error_code);
-            for partition in response.responses.iter().flat_map(|it| &it.partitions) {
-                warn_if_refused(partition.error_code);
-            }
+            let mut partitions = response.responses.iter().flat_map(|it| &it.partitions);
+            is_accepted(response.error_code) && partitions.all(|it| is_accepted(it.error_code))
         }
-        Err(error) => warn!("{UNCONFIRMED}: {error}"),
+        Err(error) => unconfirmed(error),
     }
 }
 
 /// Waits for a fetch, which may carry acknowledgements, and then ends its session.
-async fn finish_after(ids: (&str, &str), fetch: BoxFuture<'static, Fetched>) {
+async fn finish_after(ids: (&str, &str), fetch: BoxFuture<'static, Fetched>) -> bool {
     let (_, link, response) = fetch.await;
     match response {
         Ok(response) => {
-            for partition in response.responses.iter().flat_map(|it| &it.partitions) {
-                warn_if_refused(partition.acknowledge_error_code);
-            }
-            finish(ids, link).await;
+            let is_finished = finish(ids, link).await;
+            let mut partitions = response.responses.iter().flat_map(|it| &it.partitions);
+            partitions.all(|it| is_accepted(it.acknowledge_error_code)) && is_finished
         }
-        Err(error) => warn!("{UNCONFIRMED}: {error}"),
+        Err(error) => unconfirmed(error),
     }
 }
 
-fn warn_if_refused(acknowledge_error_code: i16) {
-    if let Err(code) = ErrorCode::check(acknowledge_error_code) {
-        warn!("{UNCONFIRMED}: {code}");
-    }
+fn is_accepted(acknowledge_error_code: i16) -> bool {
+    ErrorCode::check(acknowledge_error_code)
+        .err()
+        .is_none_or(unconfirmed)
+}
+
+/// Warns, and returns false.
+fn unconfirmed(why: impl std::fmt::Display) -> bool {
+    warn!("Records may be delivered again, because their acknowledgement is not confirmed: {why}");
+    false
 }

@@ -115,6 +115,19 @@ impl Subscriber {
         std::future::pending().await
     }
 
+    /// Whether the coordinator has confirmed all that was to be committed.
+    pub fn is_confirmed(&self) -> bool {
+        let group = self.group.as_ref().filter(|it| it.auto_commit.is_some());
+        group.is_none_or(|group| {
+            self.consumer.consumed_offsets().iter().all(|(key, next)| {
+                group
+                    .committed
+                    .get(key)
+                    .is_some_and(|it| it.offset == next.offset)
+            })
+        })
+    }
+
     /// Commits what was consumed, and leaves the group.
     pub async fn close(&mut self) {
         let Some(group) = &mut self.group else {
