@@ -10,7 +10,7 @@ use prost::Message;
 use prost_reflect::{DescriptorPool, FileDescriptor};
 use prost_types::FileDescriptorProto;
 
-use super::literal::Literal;
+use super::literal::{Literal, with_quoted_defaults};
 use super::print::{Style, is_map_entry, option_name, print};
 use super::walk::{for_each_message, for_each_options};
 use super::{binary, guard, names, normalize};
@@ -218,6 +218,7 @@ fn built_in(name: &str) -> Option<&'static str> {
 fn parse_text(text: &str, budget: &Budget) -> Result<FileDescriptorProto, Invalid> {
     let text = guard::check_text(text, budget)?;
     let parsed = protox_parse::parse(ROOT, &text)
+        .or_else(|why| protox_parse::parse(ROOT, &with_quoted_defaults(&text)).or(Err(why)))
         .or_else(|why| names::parse_with_hyphens(ROOT, &text).ok_or(why));
     let mut file = parsed.map_err(|why| {
         let at = position(&text, why.span().map_or(text.len(), |it| it.start));

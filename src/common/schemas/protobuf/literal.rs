@@ -81,6 +81,21 @@ pub(super) fn quoted(bytes: &[u8]) -> String {
     out + "\""
 }
 
+/// Java's serializer prints the default of a field of the type `bytes` without quotes.
+pub(super) fn with_quoted_defaults(text: &str) -> String {
+    let (mut out, mut last, mut is_bytes) = (String::new(), [""; 3], false);
+    for token in tokens(text) {
+        let is_bare = is_bytes && matches!(last, ["[" | ",", "default", "="]) && is_word(token);
+        let quote = if is_bare { "\"" } else { "" };
+        out.extend([quote, token, quote]);
+        if !token.trim().is_empty() {
+            last = [last[1], last[2], token];
+            is_bytes = matches!(last, ["bytes", _, "="]) || (is_bytes && token != ";");
+        }
+    }
+    out
+}
+
 struct Parser<'a>(Peekable<std::vec::IntoIter<&'a str>>);
 
 impl Parser<'_> {
@@ -176,4 +191,35 @@ fn unquoted(token: &str) -> Option<Vec<u8>> {
     }
     bytes.extend(rest.bytes());
     Some(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::schema::Format;
+    use crate::testkit::parse;
+
+    fn printed(text: &str) -> String {
+        parse(Format::Protobuf, text, &[])
+            .unwrap()
+            .canonical()
+            .to_owned()
+    }
+
+    #[test]
+    fn a_default_of_bytes_needs_no_quotes() {
+        let with = |it| {
+            printed(&format!(
+                "message A {{ optional bytes b = 1 [default = {it}]; optional bool c = 2 [default = true]; }}"
+            ))
+        };
+        assert_eq!(with("none"), with("'none'"));
+    }
+
+    #[test]
+    fn numbers_are_printed_in_decimal() {
+        assert_eq!(
+            printed("option (a) = { b: [0x1F, 010, 1.5f, 1e-1, - inf] };"),
+            printed("option (a) = { b: [31, 8, 1.5, 0.1, -inf] };")
+        );
+    }
 }
