@@ -12,7 +12,7 @@ use barnabas_log::remote_part::History;
 pub trait RemoteTier: Send + Sync {
     /// The records at an offset below the first local segment. If they are not in the cache, their
     /// download begins, and the waiters of the partition are woken at its end.
-    fn cached(self: Arc<Self>, partition: (TopicId, i32), offset: i64) -> Cached;
+    fn cached(self: Arc<Self>, partition: (TopicId, i32), offset: i64, access: Access) -> Cached;
 
     /// Forgets the cached records at an offset, because their files cannot be read.
     fn discard(&self, partition: (TopicId, i32), offset: i64);
@@ -45,6 +45,15 @@ pub trait RemoteTier: Send + Sync {
         partition: (TopicId, i32),
         epoch: LeaderEpoch,
     ) -> Option<Arc<History>>;
+}
+
+/// How the caller will use remote records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// It will probably go on to the following records.
+    Sequential,
+    /// It reads once, so nothing is downloaded ahead.
+    Search,
 }
 
 /// What the cache has for an offset.

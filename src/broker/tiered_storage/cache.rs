@@ -20,7 +20,7 @@ use barnabas_log::index::txn_index::AbortedTxn;
 use barnabas_log::read::LogReader;
 use barnabas_os::disk::Disk;
 use barnabas_os::{clock, tasks};
-use barnabas_replica::remote_tier::RemoteFault;
+use barnabas_replica::remote_tier::{Access, RemoteFault};
 
 /// Each entry counts at least this much, which bounds the number of files.
 const ENTRY_BYTES_MIN: u64 = 256 << 10;
@@ -141,14 +141,20 @@ impl Cache {
         let _ = tasks::spawn_blocking(remove).await;
     }
 
-    pub(crate) fn read(&self, key: PartitionKey, offset: i64, log: &LogReader) -> Option<Hit> {
+    pub(crate) fn read(
+        &self,
+        key: PartitionKey,
+        offset: i64,
+        access: Access,
+        log: &LogReader,
+    ) -> Option<Hit> {
         let mut state = self.0.lock();
         let (end_offset, entry) = state.find(key, offset, log)?;
         entry.used = clock::now();
         Some(Hit {
             excerpt: entry.excerpt.clone(),
             end_offset,
-            first_read: entry.unread.take(),
+            first_read: entry.unread.take_if(|_| access == Access::Sequential),
         })
     }
 

@@ -22,7 +22,7 @@ use barnabas_log::remote_part::History;
 use barnabas_os::clock;
 use barnabas_protocol::records::any_batch::AnyBatches;
 use barnabas_replica::partition::Partition;
-use barnabas_replica::remote_tier::{Cached, RemoteFault, RemoteSummary, RemoteTier};
+use barnabas_replica::remote_tier::{Access, Cached, RemoteFault, RemoteSummary, RemoteTier};
 
 /// How far a consumer that goes on reading is ahead of its position, in chunks and in bytes.
 const AHEAD_CHUNKS: usize = 16;
@@ -36,11 +36,11 @@ const INDEXES_CLAIM: usize = usize::MAX - 1;
 const NOT_READ: &str = "records cannot be read from remote storage";
 
 impl RemoteTier for TieredStorage {
-    fn cached(self: Arc<Self>, key: PartitionKey, offset: i64) -> Cached {
+    fn cached(self: Arc<Self>, key: PartitionKey, offset: i64, access: Access) -> Cached {
         let Some(partition) = &self.links.replicas.partition(key.0, key.1) else {
             return Cached::Absent(RemoteFault::Pending);
         };
-        let Some(hit) = self.cache.read(partition.key(), offset, partition.reader()) else {
+        let Some(hit) = self.cache.read(key, offset, access, partition.reader()) else {
             let jobs_max = self.options().config.remote_log_reader_max_pending_tasks;
             let begun = self.begin_download(partition, offset, Reason::Demand, jobs_max);
             let fault = begun

@@ -29,6 +29,7 @@ use barnabas_protocol::error::ErrorCode;
 use barnabas_replica::RejectionReason::{LargerThanSegment, TooLarge};
 use barnabas_replica::manager::ReplicaManager;
 use barnabas_replica::partition::LeaderAppendError::{Rejected, Unavailable};
+use barnabas_replica::remote_tier::Access;
 
 const LOGGER: &str = "barnabas::coordinator::dead_letters::writer";
 
@@ -303,7 +304,8 @@ impl DeadLetterWriter {
         let partition = partition.ok_or(Failure::NoSource)?;
         // Retention may have deleted the first records, but not the others.
         let first = (letters.next_offset).max(partition.offsets().log_start_offset);
-        let source = partition.wait_for_record_source(first, clock::now() + TIMEOUT);
+        let source =
+            partition.wait_for_record_source(first, Access::Sequential, clock::now() + TIMEOUT);
         let source = source.await.map_err(|_| Failure::NoSource)?;
         let _permit = self.reads.acquire().await;
         let (log, letters) = (partition.clone(), letters.clone());

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 
 use super::partition::Partition;
 use crate::fault::PartitionFault;
-use crate::remote_tier::{Cached, RemoteFault, RemoteSummary, RemoteTier};
+use crate::remote_tier::{Access, Cached, RemoteFault, RemoteSummary, RemoteTier};
 use barnabas_log::batch_list::{BatchList, BatchRange};
 use barnabas_log::excerpt::Excerpt;
 use barnabas_log::fault::Fault;
@@ -49,9 +49,13 @@ impl Partition {
     }
 
     /// The log that has the first records from `offset` on.
-    pub fn record_source(self: &Arc<Self>, mut offset: i64) -> Result<RecordSource, RemoteFault> {
+    fn record_source(
+        self: &Arc<Self>,
+        mut offset: i64,
+        access: Access,
+    ) -> Result<RecordSource, RemoteFault> {
         while self.is_remote(offset) {
-            match self.tier()?.cached(self.key(), offset) {
+            match self.tier()?.cached(self.key(), offset, access) {
                 Cached::Absent(fault) => return Err(fault),
                 Cached::Records {
                     excerpt: Some(excerpt),
@@ -73,17 +77,18 @@ impl Partition {
         })
     }
 
-    /// [`Self::record_source`], after the download if that ends before `deadline`.
+    /// The same, after the download if that ends before `deadline`.
     pub async fn wait_for_record_source(
         self: &Arc<Self>,
         offset: i64,
+        access: Access,
         deadline: Instant,
     ) -> Result<RecordSource, PartitionFault> {
         let waker = Arc::new(Notify::new());
         let _registration = self.waiters().register(&waker);
         loop {
             self.check_online()?;
-            match self.record_source(offset) {
+            match self.record_source(offset, access) {
                 Err(RemoteFault::Pending) if clock::now() < deadline => {
                     let _ = clock::timeout(RETRY_INTERVAL, waker.notified()).await;
                 }
@@ -123,7 +128,7 @@ impl Partition {
             // The response is full. With many partitions, a download might be evicted unread.
             return Ok((LookupResult::Empty, Vec::new()));
         }
-        let source = self.record_source(range.offset)?;
+        let source = self.record_source(range.offset, Access::Sequential)?;
         let locate = move |RecordSource { reader, offset, .. }: &RecordSource| {
             let mut found = reader.locate(&ReadRange {
                 offset: *offset,
@@ -156,7 +161,8 @@ impl Partition {
         let (mut from, mut count) = (offsets.start, 0);
         while from < offsets.end && count < enough {
             from = from.max(self.reader().log_start_offset());
-            let source = (self.wait_for_record_source(from, clock::now() + patience)).await?;
+            let deadline = clock::now() + patience;
+            let source = (self.wait_for_record_source(from, Access::Sequential, deadline)).await?;
             let is_local = source.excerpt.is_none();
             let (start, missing) = (source.offset, enough - count);
             let end = match is_local {
@@ -189,7 +195,10 @@ impl Partition {
                 ..range.clone()
             })
         };
-        let listed = async { self.read_source(self.record_source(offset)?, list).await };
+        let listed = async {
+            let source = self.record_source(offset, Access::Sequential)?;
+            self.read_source(source, list).await
+        };
         match listed.await {
             Err(RemoteFault::Pending) => Ok(None),
             listed => Ok(listed?),
@@ -240,7 +249,7 @@ impl Partition {
             let Some(offset) = repeat_until(deadline, approach).await? else {
                 return Ok(None);
             };
-            let source = self.wait_for_record_source(offset, deadline).await?;
+            let source = (self.wait_for_record_source(offset, Access::Search, deadline)).await?;
             // For an offset that was deleted meanwhile, the source is the local log.
             if offset < self.reader().log_start_offset() {
                 continue;

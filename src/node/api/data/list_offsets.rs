@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures_util::{FutureExt, StreamExt, stream};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
@@ -105,6 +106,7 @@ pub(crate) async fn list_offsets(
         lookups: RECORD_TIMESTAMPS_MAX,
         deadline: None,
     };
+    let mut remote_searches = Vec::new();
     for topic in &request.topics {
         let name = topic.name.as_str();
         if let Err(code) = ctx.authorize(Operation::Describe, Resource::Topic(name)) {
@@ -117,7 +119,16 @@ pub(crate) async fn list_offsets(
         for it in &topic.partitions {
             let found = match times.get_mut(&(name, it.partition_index)) {
                 Some(1) => {
-                    find_offset(&ctx, name, it, isolation, request.replica_id.0, deadline).await
+                    let find =
+                        || find_offset(&ctx, name, it, isolation, request.replica_id.0, deadline);
+                    if may_search_store(&ctx, name, it) {
+                        let (place, search) = ((response.topics.len(), partitions.len()), find());
+                        remote_searches.push(search.map(move |found| (place, found)).boxed());
+                        // The result of the search replaces this below.
+                        Ok(NO_OFFSET)
+                    } else {
+                        find().await
+                    }
                 }
                 // A partition that is listed more than once gets a single error.
                 Some(times @ 2..) => {
@@ -136,7 +147,23 @@ pub(crate) async fn list_offsets(
         let result = ListOffsetsTopicResponse::default().with_name(topic.name.clone());
         response.topics.push(result.with_partitions(partitions));
     }
+    if !remote_searches.is_empty() {
+        let at_once = ctx.node.options.current().config.remote_log_reader_threads;
+        let mut results =
+            stream::iter(remote_searches).buffer_unordered(at_once.try_into().unwrap_or(1));
+        while let Some(((topic, partition), found)) = results.next().await {
+            let result = &mut response.topics[topic].partitions[partition];
+            *result = partition_response(ctx.version, result.partition_index, found);
+        }
+    }
     Ok(response.into())
+}
+
+/// Whether a lookup may wait for remote storage. Those of a request run together (KIP-1075).
+fn may_search_store(ctx: &RequestContext, topic: &str, requested: &ListOffsetsPartition) -> bool {
+    matches!(requested.timestamp, MAX_TIMESTAMP | 0..)
+        && (ctx.hosted_partition(topic, requested.partition_index))
+            .is_ok_and(|it| it.reader().has_remote_part())
 }
 
 /// When the searches of a request stop waiting for remote storage (KIP-1075).
