@@ -1,7 +1,8 @@
 //! Downloaded chunks as files in a log directory, from which responses are sent like from a segment.
 //!
-//! One budget bounds their bytes and their number, and the chunk that was used longest ago goes
-//! first. The files are never synced, so a start deletes them all.
+//! One budget bounds their bytes and their number. Half of it is divided among the positions of the
+//! readers, so that none evicts what another has not finished, and half is for reading ahead. The
+//! files are never synced, so a start deletes them all.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -14,6 +15,7 @@ use parking_lot::Mutex;
 use crate::fault::Fault;
 use crate::indexes::{CHUNK_BYTES, Indexes};
 use crate::list::follower::PartitionKey;
+use crate::stats::CacheStats;
 use barnabas_base::{LeaderEpoch, Uuid};
 use barnabas_log::excerpt::{Excerpt, ExcerptDir};
 use barnabas_log::index::txn_index::AbortedTxn;
@@ -26,6 +28,9 @@ use barnabas_replica::remote_tier::{Access, RemoteFault};
 const ENTRY_BYTES_MIN: u64 = 256 << 10;
 /// The cache takes at most one in so many bytes that the logs leave free.
 const FREE_SPACE_DIVISOR: u64 = 4;
+/// A reader that has not returned for this time counts as gone.
+const READER_TIMEOUT: Duration = Duration::from_secs(120);
+const READERS_MAX: usize = 8192;
 const INDEXES_MAX: usize = 1024;
 const INDEXES_BYTES_MAX: usize = 16 << 20;
 /// The time for which a failed download is not repeated.
@@ -63,6 +68,14 @@ struct Entry {
     bytes: u64,
     used: Instant,
     unread: Option<Reason>,
+    /// Whether its last reader has gone on to the following records, or was a search.
+    is_finished: bool,
+}
+
+impl Entry {
+    fn is_needed(&self, now: Instant) -> bool {
+        !self.is_finished && now < self.used + READER_TIMEOUT
+    }
 }
 
 #[derive(Default)]
@@ -76,6 +89,11 @@ struct State {
     evicted: Vec<Arc<Excerpt>>,
     /// The budget at the last write, which depends on the free space.
     budget: Option<u64>,
+    /// The offset at which each reader needs its next entry, and the time of its last read.
+    readers: BTreeMap<(PartitionKey, i64), Instant>,
+    /// The segment, offset and position at which recent portions end. The newest are last.
+    portion_ends: VecDeque<(Uuid, i64, u64)>,
+    early_evictions: u64,
     /// The offsets for which a job runs.
     wanted: BTreeSet<(PartitionKey, i64)>,
     /// The chunks that these jobs download, by their segments.
@@ -108,6 +126,30 @@ impl State {
             .then_some((end, entry))
     }
 
+    /// Records a read at `offset`, which is in the entry with these offsets if there is one.
+    fn track_reader(
+        &mut self,
+        key: PartitionKey,
+        offset: i64,
+        found: Option<Range<i64>>,
+        log: &LogReader,
+    ) {
+        let Range { start, end } = found.unwrap_or(offset..offset);
+        if self.readers.remove(&(key, start)).is_some()
+            && let Some(previous) = self.entries.get_mut(&(key, start))
+        {
+            previous.is_finished = true;
+        }
+        self.readers.remove(&(key, offset));
+        if end < log.local_start().0 && self.readers.len() < READERS_MAX {
+            self.readers.insert((key, end), clock::now());
+        }
+    }
+
+    fn half_of_budget(&self, limit: u64) -> u64 {
+        limit.min(self.budget.unwrap_or(limit)) / 2
+    }
+
     fn evict_if(&mut self, is_evicted: impl Fn(&(PartitionKey, i64), &Entry) -> bool) {
         let evicted = self
             .entries
@@ -121,12 +163,14 @@ impl State {
     }
 
     fn shrink_to(&mut self, limit: u64) {
-        let mut bytes = self.bytes();
+        let (mut bytes, now) = (self.bytes(), clock::now());
         while bytes > limit
-            && let Some((&key, _)) = self.entries.iter().min_by_key(|it| it.1.used)
+            && let Some((&key, _)) =
+                (self.entries.iter()).min_by_key(|(_, it)| (it.is_needed(now), it.used))
             && let Some(entry) = self.entries.remove(&key)
         {
             bytes -= entry.bytes;
+            self.early_evictions += u64::from(entry.is_needed(now));
             self.evicted.extend(entry.excerpt);
         }
     }
@@ -149,7 +193,16 @@ impl Cache {
         log: &LogReader,
     ) -> Option<Hit> {
         let mut state = self.0.lock();
+        if access == Access::Sequential {
+            let found = state.find(key, offset, log);
+            let found = found.map(|(end, it)| it.start_offset..end);
+            state.track_reader(key, offset, found, log);
+        }
         let (end_offset, entry) = state.find(key, offset, log)?;
+        match access {
+            Access::Sequential => entry.is_finished = false,
+            Access::Search => entry.is_finished |= entry.unread == Some(Reason::Demand),
+        }
         entry.used = clock::now();
         Some(Hit {
             excerpt: entry.excerpt.clone(),
@@ -209,12 +262,42 @@ impl Cache {
         is_free.then(|| Claim(self, (segment, chunk)))
     }
 
+    /// The bytes that one reader may add; `None` if there is room for a whole chunk for each.
+    pub(crate) fn share(&self, limit: u64) -> Option<usize> {
+        let state = self.0.lock();
+        let share = state
+            .half_of_budget(limit)
+            .checked_div(state.readers.len() as u64)?;
+        let share = usize::try_from(share.max(ENTRY_BYTES_MIN)).ok()?;
+        (share < CHUNK_BYTES).then_some(share)
+    }
+
+    pub(crate) fn keep_portion_end(&self, segment: Uuid, offset: i64, position: u64) {
+        let ends = &mut self.0.lock().portion_ends;
+        if ends.len() >= READERS_MAX {
+            ends.pop_front();
+        }
+        ends.push_back((segment, offset, position));
+    }
+
+    /// The position of an offset in its segment, if a recent portion has ended there.
+    pub(crate) fn portion_end(&self, segment: Uuid, offset: i64) -> Option<u64> {
+        let ends = &self.0.lock().portion_ends;
+        Some(ends.iter().rfind(|it| it.1 == offset && it.0 == segment)?.2)
+    }
+
+    pub(crate) fn stats(&self) -> CacheStats {
+        let state = self.0.lock();
+        CacheStats {
+            readers: state.readers.len(),
+            early_evictions: state.early_evictions,
+        }
+    }
+
     /// Whether a chunk that nobody waits for would leave room for those that are in use.
     pub(crate) fn has_room_ahead(&self, limit: u64) -> bool {
         let (state, now) = (self.0.lock(), clock::now());
-        // A consumer that has stopped must not hold the room for ever.
-        let is_awaited =
-            |it: &&Entry| it.unread.is_some() && now < it.used + Duration::from_secs(30);
+        let is_awaited = |it: &&Entry| it.unread.is_some() && it.is_needed(now);
         let unread: u64 = state
             .entries
             .values()
@@ -222,7 +305,7 @@ impl Cache {
             .map(|it| it.bytes)
             .sum();
         let coming = (state.wanted.len() as u64 + 1) * CHUNK_BYTES as u64;
-        unread + coming <= limit.min(state.budget.unwrap_or(limit)) / 2
+        unread + coming <= state.half_of_budget(limit)
     }
 
     /// Writes a download to the directory with the most free space. It stays even if it exceeds the
@@ -265,6 +348,7 @@ impl Cache {
                     bytes,
                     used: clock::now(),
                     unread: Some(reason),
+                    is_finished: false,
                 };
                 state.entries.insert((key, offsets.end), entry);
             })
@@ -284,8 +368,10 @@ impl Cache {
         state
             .evict_if(|(key, _), it| !is_hosted(key) || ttl.is_some_and(|ttl| now - it.used > ttl));
         state.failures.retain(|(key, _), _| is_hosted(key));
+        (state.readers).retain(|(key, _), at| is_hosted(key) && now < *at + READER_TIMEOUT);
         if state.entries.is_empty() && state.wanted.is_empty() {
             state.indexes = VecDeque::new();
+            state.portion_ends = VecDeque::new();
         }
         !state.entries.is_empty() || !state.evicted.is_empty()
     }

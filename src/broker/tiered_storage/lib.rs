@@ -43,6 +43,7 @@
 //! - `proof`: finds out that the metadata of this node is current.
 //! - `reads`: downloads records for consumers.
 //! - `cache`: keeps them on the disk.
+//! - `portion`: divides chunks when there are many readers.
 //! - `resume`: lets a new replica skip the remote part.
 //! - `continuation`: lets a leader that lacks remote records continue behind them.
 //! - `limits`: bounds the rates and the number of jobs.
@@ -64,6 +65,7 @@ pub mod owner;
 mod ownership;
 pub mod places;
 mod plan;
+mod portion;
 mod proof;
 pub mod reach;
 mod reads;

@@ -1,8 +1,10 @@
 //! Downloads remote records into the cache. A download is a job of its own, so it outlives the fetch
 //! that has started it, and a store that is slower than any fetch waits still lets consumers advance.
 //!
-//! The first read of a chunk starts the downloads of the next ones.
+//! The first read of a chunk starts the downloads of the next ones. With more readers than the cache
+//! has chunks for, each gets a portion of a chunk at a time, and nothing is read ahead.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -14,12 +16,14 @@ use crate::cover::{Cover, Piece};
 use crate::fault::Fault;
 use crate::indexes::{CHUNK_BYTES, Indexes};
 use crate::list::follower::{Freshness, PartitionKey};
+use crate::list::state::RemoteSegment;
 use crate::objects::{self, LOG};
+use crate::portion::{self, PREFIX_BYTES, Portion};
 use crate::stats::Counter;
 use crate::storage::{TieredStorage, name_of};
 use barnabas_base::LeaderEpoch;
 use barnabas_log::remote_part::History;
-use barnabas_os::clock;
+use barnabas_os::{clock, tasks};
 use barnabas_protocol::records::any_batch::AnyBatches;
 use barnabas_replica::partition::Partition;
 use barnabas_replica::remote_tier::{Access, Cached, RemoteFault, RemoteSummary, RemoteTier};
@@ -48,7 +52,9 @@ impl RemoteTier for TieredStorage {
                 .or_else(|| self.cache.last_failure(partition.key(), offset));
             return Cached::Absent(fault.unwrap_or(RemoteFault::Pending));
         };
-        if let Some(reason) = hit.first_read {
+        if let Some(reason) = hit.first_read
+            && self.cache.share(self.cache_limit()).is_none()
+        {
             let (this, partition) = (self.clone(), partition.clone());
             let job = async move {
                 this.read_ahead(&partition, hit.end_offset, reason);
@@ -280,7 +286,7 @@ impl TieredStorage {
         read
     }
 
-    /// Brings the chunk with `offset` into the cache. Returns false if another job does that.
+    /// Brings the records at `offset` into the cache. Returns false if another job does that.
     async fn download(
         &self,
         partition: &Partition,
@@ -299,12 +305,15 @@ impl TieredStorage {
         let _slot = self.download_slot().await;
         let segment = &piece.segment;
         // A small segment is one chunk, which need not wait for its indexes.
-        let (chunk, bytes) = match segment.size {
-            size if (1..=CHUNK_BYTES as u64).contains(&size) => (Some(0), 0..size),
+        let (chunk, (offsets, bytes)) = match segment.size {
+            size if (1..=CHUNK_BYTES as u64).contains(&size) => {
+                (Some(0), (segment.offsets.clone(), 0..size))
+            }
             _ => {
                 let indexes = self.indexes_of(partition, piece).await?;
                 let chunk = indexes.chunk_at(offset);
-                (chunk, chunk.map_or(0..0, |at| indexes.bounds(at, 0).1))
+                let bounds = chunk.map(|at| indexes.bounds(at, segment.offsets.start));
+                (chunk, bounds.unwrap_or((offset..offset, 0..0)))
             }
         };
         let Some(_claim) = self.cache.claim(segment.id, chunk.unwrap_or(usize::MAX)) else {
@@ -313,23 +322,32 @@ impl TieredStorage {
         if self.cache.has(partition.key(), offset, partition.reader()) {
             return Ok(true);
         }
-        let key = objects::key(&name_of(partition), segment, LOG);
-        let batches = async {
-            let read = self.get_batches(partition, &key, bytes).await;
-            self.avoid_if_lost(partition, piece, read)
+        let share = self.cache.share(self.cache_limit());
+        let share = share.filter(|it| (*it as u64) < bytes.end - bytes.start);
+        let mut rest = match self.cache.portion_end(segment.id, offset) {
+            Some(position) => Some((offset..offsets.end, position..bytes.end)),
+            None => share.map(|_| (offsets.clone(), bytes.clone())),
         };
-        let (indexes, (batches, checksum)) =
-            tokio::try_join!(self.indexes_of(partition, piece), batches)?;
-        if chunk.is_some_and(|at| {
-            indexes
-                .chunks
-                .get(at)
-                .is_none_or(|it| it.checksum != checksum)
-        }) {
-            let damaged = objects::damaged(&key, "the checksum of a chunk is wrong");
-            return self.avoid_if_lost(partition, piece, Err(damaged));
+        let read = async {
+            // A reader that begins inside a chunk skips the portions before its offset.
+            while let Some(from) = rest.take()
+                && let Some(portion) = self.get_portion(partition, segment, from, share).await?
+            {
+                if portion.offsets.contains(&offset) {
+                    return Ok((self.indexes_of(partition, piece).await?, portion));
+                }
+                rest = Some((
+                    portion.offsets.end..offsets.end,
+                    portion.end_position()..bytes.end,
+                ));
+            }
+            (self.get_chunk(partition, piece, offset, bytes.clone())).await
+        };
+        let (indexes, portion) = self.avoid_if_lost(partition, piece, read.await)?;
+        if portion.end_position() < bytes.end {
+            (self.cache).keep_portion_end(segment.id, portion.offsets.end, portion.end_position());
         }
-        let download = cut_to_piece(&cover, piece, &indexes, offset, batches);
+        let download = cut_to_piece(&cover, piece, &indexes, offset, portion);
         let dirs = self.links.replicas.dirs().excerpt_dirs();
         (self.cache.insert(
             partition.key(),
@@ -341,15 +359,70 @@ impl TieredStorage {
         Ok(true)
     }
 
-    /// Returns the bytes with their checksum.
+    /// Downloads and verifies the chunk with `offset`, which has these bytes of its segment.
+    async fn get_chunk(
+        &self,
+        partition: &Partition,
+        piece: &Piece,
+        offset: i64,
+        bytes: Range<u64>,
+    ) -> Result<(Arc<Indexes>, Portion), Fault> {
+        let key = objects::key(&name_of(partition), &piece.segment, LOG);
+        let position = bytes.start;
+        let batches = self.get_batches(partition, &key, bytes);
+        let (indexes, batches) = tokio::try_join!(self.indexes_of(partition, piece), batches)?;
+        let mut offsets = offset..offset;
+        if let Some(at) = indexes.chunk_at(offset) {
+            if objects::checksum_of(batches.clone()).await? != indexes.chunks[at].checksum {
+                return Err(objects::damaged(&key, "the checksum of a chunk is wrong"));
+            }
+            offsets = indexes.bounds(at, piece.segment.offsets.start).0;
+        }
+        Ok((
+            indexes,
+            Portion {
+                offsets,
+                position,
+                batches,
+            },
+        ))
+    }
+
+    /// Downloads the rest of a chunk, up to the batch that reaches `share` bytes. Returns `None` if
+    /// that cannot be verified without the checksum of the whole chunk.
+    async fn get_portion(
+        &self,
+        partition: &Partition,
+        segment: &Arc<RemoteSegment>,
+        (offsets, bytes): (Range<i64>, Range<u64>),
+        share: Option<usize>,
+    ) -> Result<Option<Portion>, Fault> {
+        let key = objects::key(&name_of(partition), segment, LOG);
+        let (position, share) = (bytes.start, share.unwrap_or(CHUNK_BYTES));
+        let middle = bytes.end.min(position + (share - 1 + PREFIX_BYTES) as u64);
+        let first = self.get_batches(partition, &key, position..middle).await?;
+        // A second request completes the last batch, which would otherwise be downloaded twice.
+        let end = bytes.end.min(position + portion::end_of_last_batch(&first));
+        let second = self.get_batches(partition, &key, middle..end).await?;
+        let batches = [first, second].concat().into();
+        let unverified = Portion {
+            offsets,
+            position,
+            batches,
+        };
+        let segment = segment.clone();
+        let verified = tasks::spawn_blocking(move || unverified.verify(share, &segment));
+        verified.await.or(Err(Fault::Obsolete))
+    }
+
     async fn get_batches(
         &self,
         partition: &Partition,
         key: &str,
-        range: std::ops::Range<u64>,
-    ) -> Result<(Bytes, u32), Fault> {
+        range: Range<u64>,
+    ) -> Result<Bytes, Fault> {
         if range.is_empty() {
-            return Ok((Bytes::new(), 0));
+            return Ok(Bytes::new());
         }
         let rate = || {
             self.options()
@@ -364,7 +437,7 @@ impl TieredStorage {
             Counter::FetchBytes,
             bytes.len() as u64,
         );
-        Ok((bytes.clone(), objects::checksum_of(bytes).await?))
+        Ok(bytes)
     }
 
     /// Without the indexes of the next segment, reading ahead would pause at the end of this one.
@@ -438,20 +511,16 @@ fn chunks_from(
     })
 }
 
-/// Keeps of the chunk with `offset` what belongs to its piece. Without records from that offset on,
+/// Keeps of the portion with `offset` what belongs to its piece. Without records from that offset on,
 /// the result is the gap up to the end of the piece.
 fn cut_to_piece(
     cover: &Cover,
     piece: &Piece,
     indexes: &Indexes,
     offset: i64,
-    batches: Bytes,
+    portion: Portion,
 ) -> Download {
-    let segment_start = piece.segment.offsets.start;
-    let chunk = indexes
-        .chunk_at(offset)
-        .map(|at| indexes.bounds(at, segment_start).0);
-    let chunk = chunk.unwrap_or(offset..offset);
+    let (chunk, batches) = (portion.offsets, portion.batches);
     let (mut len, mut end_offset) = (batches.len(), chunk.end);
     if chunk.end > piece.offsets.end {
         (len, end_offset) = (0, chunk.start);

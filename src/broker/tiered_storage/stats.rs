@@ -44,6 +44,14 @@ impl Traffic {
     }
 }
 
+/// How crowded the cache of remote records is.
+#[derive(Clone, Copy, Debug)]
+pub struct CacheStats {
+    pub readers: usize,
+    /// The evictions of records that a reader had not finished.
+    pub early_evictions: u64,
+}
+
 /// A number of segments, and their bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Amount {

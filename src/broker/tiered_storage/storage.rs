@@ -27,7 +27,7 @@ use crate::objects::Objects;
 use crate::ownership::Ownership;
 use crate::places::{Place, Sharing};
 use crate::removal::TieredAtStart;
-use crate::stats::{Amount, Counter, PartitionStats, Traffic};
+use crate::stats::{Amount, CacheStats, Counter, PartitionStats, Traffic};
 use crate::store::Store;
 use barnabas_base::logging::{debug, error, info, warn};
 use barnabas_base::{LeaderEpoch, NodeId, Uuid};
@@ -426,6 +426,10 @@ impl TieredStorage {
 
     pub fn pending_downloads(&self) -> usize {
         self.cache.jobs()
+    }
+
+    pub fn cache_stats(&self) -> CacheStats {
+        self.cache.stats()
     }
 
     pub fn traffic(&self) -> Traffic {

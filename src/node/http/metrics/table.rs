@@ -356,6 +356,10 @@ metrics! {
         RemoteSegments: Gauge "kafka_server_brokertopicmetrics_remotelogmetadatacount" [topic];
         /// Downloads for consumers that run or wait.
         RemoteReadQueue: Gauge "kafka_log_remote_remotestoragethreadpool_remotelogreadertaskqueuesize";
+        /// Positions at which consumers have read remote records in the last two minutes.
+        RemoteReaders: Gauge "barnabas_remote_cache_readers";
+        /// Downloads that have left the cache before a consumer had finished them.
+        RemoteEarlyEvictions: Counter "barnabas_remote_cache_early_evictions_total";
         /// 1 if the cluster is behind its store or shares it with a copy, so that it cannot delete there.
         RemoteNeedsTakeOver: Gauge "barnabas_remote_store_needs_take_over";
     }

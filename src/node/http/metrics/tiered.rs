@@ -60,10 +60,13 @@ impl TieredMetrics {
             }
         }
         total.collect(out, &[]);
+        let cache = tiered.cache_stats();
         out.add_all(
             &[],
             &[
                 (Metric::RemoteReadQueue, tiered.pending_downloads().value()),
+                (Metric::RemoteReaders, cache.readers.value()),
+                (Metric::RemoteEarlyEvictions, cache.early_evictions.value()),
                 (
                     Metric::RemoteNeedsTakeOver,
                     tiered.needs_take_over().value(),
