@@ -29,6 +29,7 @@ use crate::places::{Place, Sharing};
 use crate::removal::TieredAtStart;
 use crate::stats::{Amount, CacheStats, Counter, PartitionStats, Traffic};
 use crate::store::Store;
+use crate::upload::PART_BYTES;
 use barnabas_base::logging::{debug, error, info, warn};
 use barnabas_base::{LeaderEpoch, NodeId, Uuid};
 use barnabas_client::{ConnectionPool, ControllerChannel, NodeConnector};
@@ -39,7 +40,7 @@ use barnabas_log::remote_part::History;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::configs::{DynamicOptions, Resource};
 use barnabas_metadata::record::Endpoint;
-use barnabas_os::clock;
+use barnabas_os::{clock, memory};
 use barnabas_quorum::{PublishedImage, QuorumView};
 use barnabas_replica::manager::ReplicaManager;
 use barnabas_replica::partition::Partition;
@@ -51,8 +52,10 @@ const LOGGER: &str = "barnabas::tiered::storage";
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// The least time for which a segment counts as damaged. Its objects may have been restored by then.
 const DAMAGE_MEMORY: Duration = Duration::from_secs(60);
-/// The parts of segments that all uploads and checks of a broker have in memory together.
-const TRANSFER_BUFFERS: i32 = 5;
+/// The parts of segments that all uploads and checks of any broker may have in memory together.
+const TRANSFER_BUFFERS_MIN: i32 = 5;
+/// More parts than that take at most one in so many bytes of the memory of the node.
+const TRANSFER_MEMORY_DIVISOR: usize = 10;
 
 /// What tiered storage needs of its broker.
 pub struct BrokerLinks {
@@ -213,7 +216,11 @@ impl TieredStorage {
 
     /// Waits for the right to have a part of a segment in memory.
     pub(crate) async fn transfer_buffer(&self) -> OwnedSemaphorePermit {
-        self.transfer_buffers.take(TRANSFER_BUFFERS).await
+        let config = &self.options().config;
+        let bytes = memory::of_node(config.node_memory_bytes) / TRANSFER_MEMORY_DIVISOR;
+        let fitting = i32::try_from(bytes / PART_BYTES).unwrap_or(i32::MAX);
+        let limit = fitting.min(config.remote_log_manager_copier_thread_pool_size);
+        (self.transfer_buffers.take(limit.max(TRANSFER_BUFFERS_MIN))).await
     }
 
     /// The copies of a replica's records. While the id of the store is unknown, those in any store.

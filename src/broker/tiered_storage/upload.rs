@@ -31,7 +31,7 @@ use barnabas_replica::partition::Partition;
 const LOGGER: &str = "barnabas::tiered::upload";
 
 /// S3 needs at least 5 MiB in each part but the last.
-const PART_BYTES: usize = 5 << 20;
+pub(crate) const PART_BYTES: usize = 5 << 20;
 const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A part of a segment, which counts for the memory of uploads until it is sent.
