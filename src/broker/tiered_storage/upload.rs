@@ -263,7 +263,9 @@ impl TieredStorage {
             self.objects.put(&key(LOG), read(0).await?).await?
         } else {
             let parts = stream::iter((0..closed.size).step_by(PART_BYTES)).then(read);
-            self.objects.put_parts(&key(LOG), parts.boxed()).await?
+            let tag = self.objects.put_parts(&key(LOG), parts.boxed()).await?;
+            // Some servers end an upload with a tag that is empty, or lacks the quotes of later ones.
+            self.objects.head(&key(LOG)).await.map_or(tag, |it| it.1)
         };
         let indexes = indexes::encode(segment.id, closed, tag);
         self.objects.put(&key(INDEXES), indexes.into()).await?;
