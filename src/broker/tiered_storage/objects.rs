@@ -17,7 +17,7 @@ use crate::fault::Fault;
 use crate::indexes::{self, Indexes};
 use crate::list::record::TopicIdPartitionEntry;
 use crate::list::state::RemoteSegment;
-use crate::store::{Store, StoreError, StoreResult, Tag};
+use crate::store::{COMPLETION_TIMEOUT, Store, StoreError, StoreResult, Tag};
 use barnabas_base::{NodeId, TopicId, Uuid};
 use barnabas_log::remote_part::History;
 use barnabas_metadata::names;
@@ -158,8 +158,12 @@ fn parse_manifest(key: &str, bytes: &[u8]) -> Option<RemoteSegment> {
 pub struct Objects(pub Arc<dyn Store>);
 
 async fn in_time<T>(key: &str, request: StoreResult<'_, T>) -> Result<T, Fault> {
-    let late = || StoreError::Failed(format!("no response within {} s", DEADLINE.as_secs()));
-    let result = clock::timeout(DEADLINE, request).await;
+    within(DEADLINE, key, request).await
+}
+
+async fn within<T>(limit: Duration, key: &str, request: StoreResult<'_, T>) -> Result<T, Fault> {
+    let late = || StoreError::Failed(format!("no response within {} s", limit.as_secs()));
+    let result = clock::timeout(limit, request).await;
     result
         .unwrap_or_else(|_| Err(late()))
         .map_err(|source| Fault::Store {
@@ -199,7 +203,7 @@ impl Objects {
             }
         };
         let result = match sent {
-            Ok(()) => in_time(key, object.complete()).await,
+            Ok(()) => within(COMPLETION_TIMEOUT, key, object.complete()).await,
             Err(fault) => Err(fault),
         };
         if result.is_err() {

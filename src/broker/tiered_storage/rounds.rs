@@ -154,6 +154,8 @@ impl TieredStorage {
                     signals.iter().for_each(Notify::notify_one);
                     let jobs = self.jobs();
                     has_work = self.forget_unused(&jobs) || !jobs.is_empty();
+                    // A store that has failed at the start is asked until it responds.
+                    has_work |= self.store_id.lock().is_none() && !self.is_read_only();
                     for (kind, partition) in jobs {
                         if busy.insert((kind, partition.key())) {
                             running.push(self.run_job(kind, partition, now));

@@ -1,10 +1,13 @@
 //! The connections of `object_store`, with the HTTP client and the authorities that the node has
 //! anyway. They use no proxy and follow no redirect, so keys go only to the configured server.
 
+use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use http_body_util::BodyExt;
+use futures_util::stream;
+use http_body_util::{BodyExt, StreamBody};
+use hyper::Method;
 use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
@@ -12,13 +15,15 @@ use object_store::client::{
 };
 use reqwest::redirect::Policy;
 
+use super::interface::COMPLETION_TIMEOUT;
 use barnabas_authentication::tls;
 use barnabas_config::OptionValues;
 use barnabas_config::tls::TlsOptions;
+use barnabas_os::clock;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The time for a request and its response, beyond that for sending its body.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a server may be silent, beyond the time for sending the body of the request.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
 const SLOWEST_BYTES_PER_SECOND: u64 = 200 << 10;
 
 #[derive(Clone, Debug)]
@@ -57,13 +62,36 @@ impl HttpService for Connections {
         let (head, body) = request.into_parts();
         let body = body.collect().await?.to_bytes();
         let sending_time = Duration::from_secs(body.len() as u64 / SLOWEST_BYTES_PER_SECOND);
+        let is_completion = head.method == Method::POST
+            && head.uri.query().is_some_and(|it| it.contains("uploadId="));
+        let limit = if is_completion {
+            COMPLETION_TIMEOUT
+        } else {
+            SILENCE_TIMEOUT
+        };
         let request = (self.0.request(head.method, head.uri.to_string()))
             .headers(head.headers)
-            .timeout(REQUEST_TIMEOUT + sending_time)
             .body(body);
-        let response = hyper::Response::from(request.send().await.map_err(classify)?);
-        Ok(response.map(|body| HttpResponseBody::new(body.map_err(classify))))
+        let response = within(limit + sending_time, request.send()).await?;
+        // A slow response goes on for as long as its bytes arrive.
+        let next_frame = move |mut body: reqwest::Body| async move {
+            let frame = within(limit, async { body.frame().await.transpose() }).await?;
+            Ok(frame.map(|it| (it, body)))
+        };
+        let frames = |body| StreamBody::new(stream::try_unfold(body, next_frame));
+        Ok(hyper::Response::from(response).map(|body| HttpResponseBody::new(frames(body))))
     }
+}
+
+async fn within<T>(
+    limit: Duration,
+    step: impl Future<Output = reqwest::Result<T>>,
+) -> Result<T, HttpError> {
+    let late = |_| HttpError::new(HttpErrorKind::Timeout, io::Error::from(ErrorKind::TimedOut));
+    clock::timeout(limit, step)
+        .await
+        .map_err(late)?
+        .map_err(classify)
 }
 
 /// The kind decides whether the request is repeated. A URL can contain a token.

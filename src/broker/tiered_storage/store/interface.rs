@@ -1,9 +1,13 @@
 //! The requests to a store. The simulation has a store of its own behind them.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+
+/// A server may need minutes to join the parts of an object.
+pub(crate) const COMPLETION_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Why a request has failed. No text contains a secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -26,6 +26,7 @@ use object_store::local::LocalFileSystem;
 use object_store::prefix::PrefixStore;
 
 use self::adapter::Adapter;
+pub(crate) use self::interface::COMPLETION_TIMEOUT;
 pub use self::interface::{PartialObject, Store, StoreError, StoreResult, Tag};
 use barnabas_config::BrokerConfig;
 use barnabas_config::remote_store::{StoreLocation, URL_OPTION};
