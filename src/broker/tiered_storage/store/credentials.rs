@@ -91,6 +91,11 @@ pub(super) fn add(
     } else if WEB_IDENTITY[..2].iter().all(|it| variable(it.0).is_some()) {
         Ok(with_variables(builder, &WEB_IDENTITY))
     } else if config.remote_log_storage_s3_metadata_service_enable {
+        let [relative_uri, full_uri, token_file, _] = METADATA_SERVICES.map(|it| it.0);
+        if variable(full_uri).is_some() && [relative_uri, token_file].map(variable) == [None, None]
+        {
+            warn!("{full_uri} is ignored without {token_file}, so EC2 is asked for the keys");
+        }
         Ok(with_variables(builder, &METADATA_SERVICES))
     } else {
         Err(NO_KEYS.to_owned())

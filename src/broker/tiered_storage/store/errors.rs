@@ -6,7 +6,7 @@ use std::error::Error;
 use super::interface::StoreError;
 
 /// The codes of S3 that a wrong option causes.
-const HINTS: [(&str, &str); 7] = [
+const HINTS: [(&str, &str); 8] = [
     ("NoSuchBucket", "the bucket does not exist"),
     (
         "InvalidAccessKeyId",
@@ -19,8 +19,14 @@ const HINTS: [(&str, &str); 7] = [
     ),
     ("AuthorizationHeaderMalformed", WRONG_REGION),
     ("PermanentRedirect", WRONG_REGION),
+    (
+        "InvalidRequest",
+        "a bucket with Object Lock needs remote.log.storage.s3.checksum.enable=true",
+    ),
     ("RequestTimeTooSkewed", "the clock of this machine is wrong"),
 ];
+const UNKNOWN_ISSUER: &str =
+    "the authority of the server's certificate is unknown: set remote.log.storage.s3.ca.file";
 const WRONG_REGION: &str = "check remote.log.storage.s3.region";
 
 pub(super) fn reduce(error: object_store::Error) -> StoreError {
@@ -64,6 +70,9 @@ fn describe(text: &str, innermost: &str) -> String {
     if status.is_none() && code.is_none() && !text.contains("error response: ") {
         if innermost.contains("InvalidContentType") {
             return "the server does not speak TLS: its endpoint may need http://".to_owned();
+        }
+        if innermost.contains("UnknownIssuer") {
+            return UNKNOWN_ISSUER.to_owned();
         }
         let cause: String = innermost.chars().take(200).collect();
         return cause.escape_debug().to_string();

@@ -38,8 +38,23 @@ impl Connections {
             Err(why) if needs_tls => return Err(format!("HTTPS cannot be used: {why}")),
             Err(_) => tls::client_config_without_trust(),
         };
+        Self::with_tls(&tls)
+    }
+
+    /// Also trusts the authorities in a PEM file.
+    pub(super) fn trusting(ca_file: &str) -> Result<Self, String> {
+        let given = OptionValues::from([
+            ("ssl.truststore.type".to_owned(), "PEM".to_owned()),
+            ("ssl.truststore.location".to_owned(), ca_file.to_owned()),
+        ]);
+        let options = TlsOptions::of_client(&given).map_err(|why| why.message)?;
+        let tls = tls::client_config_with_system_trust(&options).map_err(|why| why.to_string())?;
+        Self::with_tls(&tls)
+    }
+
+    fn with_tls(tls: &rustls::ClientConfig) -> Result<Self, String> {
         let client = reqwest::Client::builder()
-            .tls_backend_preconfigured(tls.as_ref().clone())
+            .tls_backend_preconfigured(tls.clone())
             .no_proxy()
             .redirect(Policy::none())
             .user_agent("barnabas")

@@ -2,13 +2,16 @@
 
 use std::time::Duration;
 
-use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::{BackoffConfig, RetryConfig};
 
 use super::credentials::{self, Variables};
 use super::http::Connections;
+use barnabas_base::logging::warn;
 use barnabas_config::BrokerConfig;
 use barnabas_config::remote_store::check_endpoint;
+
+const LOGGER: &str = "barnabas::tiered::store::s3";
 
 /// Short outages and throttling are bridged here. After longer ones, a job starts again.
 const RETRIES: RetryConfig = RetryConfig {
@@ -41,7 +44,20 @@ pub(super) fn open(
         .with_bucket_name(bucket)
         .with_retry(RETRIES)
         .with_allow_http(is_plain)
-        .with_http_connector(Connections::new(!is_plain)?);
+        .with_virtual_hosted_style_request(config.remote_log_storage_s3_virtual_hosted_enable)
+        .with_http_connector(connections(!is_plain, config, variable)?);
+    if config.remote_log_storage_s3_checksum_enable {
+        builder = builder.with_checksum_algorithm(Checksum::SHA256);
+    }
+    if !config.remote_log_storage_s3_kms_key_id.is_empty() {
+        builder = builder.with_sse_kms_encryption(&config.remote_log_storage_s3_kms_key_id);
+    }
+    if !config.remote_log_storage_s3_encryption.is_empty() {
+        let key = "server_side_encryption"
+            .parse()
+            .expect("the crate has this key");
+        builder = builder.with_config(key, &config.remote_log_storage_s3_encryption);
+    }
     if let Some(endpoint) = endpoint {
         check_endpoint(&endpoint).map_err(|why| format!("AWS_ENDPOINT_URL is invalid: {why}"))?;
         if reqwest::Url::parse(&endpoint).is_err() || endpoint.parse::<hyper::Uri>().is_err() {
@@ -63,4 +79,22 @@ pub(super) fn open(
     }
     let built = credentials::add(builder, config, variable)?.build();
     built.map_err(|why| why.to_string())
+}
+
+fn connections(
+    needs_tls: bool,
+    config: &BrokerConfig,
+    variable: Variables<'_>,
+) -> Result<Connections, String> {
+    if !config.remote_log_storage_s3_ca_file.is_empty() {
+        return Connections::trusting(&config.remote_log_storage_s3_ca_file)
+            .map_err(|why| format!("remote.log.storage.s3.ca.file is invalid: {why}"));
+    }
+    match variable("AWS_CA_BUNDLE").map(|it| Connections::trusting(&it)) {
+        Some(Ok(connections)) => return Ok(connections),
+        // The variable may be meant for another program.
+        Some(Err(why)) => warn!("AWS_CA_BUNDLE is ignored: {why}"),
+        None => {}
+    }
+    Connections::new(needs_tls)
 }

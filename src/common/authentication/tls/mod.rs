@@ -75,6 +75,16 @@ pub fn client_config(options: &TlsOptions) -> Result<Arc<rustls::ClientConfig>, 
     settings.client_config().map(Arc::new)
 }
 
+/// The same for a client whose trust store adds to the authorities of the system.
+pub fn client_config_with_system_trust(
+    options: &TlsOptions,
+) -> Result<Arc<rustls::ClientConfig>, TlsError> {
+    let mut settings = Settings::load(options.clone())?;
+    settings.load_trust()?;
+    settings.add_default_authorities()?;
+    settings.client_config().map(Arc::new)
+}
+
 /// An HTTP client needs settings for TLS even for plain HTTP, which must work without any authority.
 pub fn client_config_without_trust() -> Arc<rustls::ClientConfig> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());

@@ -70,6 +70,14 @@ impl Settings {
         }
     }
 
+    /// Trusts the authorities of the system besides the trust store.
+    pub(super) fn add_default_authorities(&mut self) -> Result<(), TlsError> {
+        let mut trusted = default_authorities(self.options.client_auth);
+        trusted.extend(self.trust.iter().flat_map(|it| it.certificates.clone()));
+        self.trust = Some(self.trust_in(trusted)?);
+        Ok(())
+    }
+
     /// Trusts the certificates of the own keys, whatever their names, in place of the trust store.
     pub(super) fn trust_own_keys(&mut self) -> Result<(), TlsError> {
         let keys = self.keys.as_ref().ok_or(TlsError::NoKeyStore)?;
