@@ -8,13 +8,15 @@ use futures_util::{FutureExt, StreamExt, TryFutureExt, TryStreamExt, stream};
 use object_store::path::Path;
 use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, UpdateVersion};
 
-use super::errors::{may_refuse_condition, reduce};
+use super::errors::{may_be_unsupported, may_refuse_condition, reduce};
 use super::interface::{PartialObject, Store, StoreError, StoreResult, Tag};
 use super::staging;
 use barnabas_os::tasks;
 
 pub(super) struct Adapter {
     pub(super) inner: Box<dyn ObjectStore>,
+    /// The same bucket, for a server without bulk deletion.
+    pub(super) single_deletes: Option<Box<dyn ObjectStore>>,
     /// Set for a store in a directory.
     pub(super) directory: Option<PathBuf>,
 }
@@ -122,7 +124,16 @@ impl Store for Adapter {
                 let remove = move || staging::remove_leftovers(&directory, &keys);
                 let _ = tasks::spawn_blocking(remove).await;
             }
-            let mut results = (self.inner).delete_stream(stream::iter(paths).map(Ok).boxed());
+            let paths = || stream::iter(paths.clone()).map(Ok).boxed();
+            let mut results = self.inner.delete_stream(paths());
+            if let Some(store) = &self.single_deletes {
+                match results.try_collect::<Vec<_>>().await {
+                    Err(error) if may_be_unsupported(&error) => {
+                        results = store.delete_stream(paths())
+                    }
+                    result => return result.map(drop).map_err(reduce),
+                }
+            }
             while let Some(result) = results.next().await {
                 match result.map_err(reduce) {
                     Ok(_) | Err(StoreError::Missing) => {}

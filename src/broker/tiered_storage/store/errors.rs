@@ -46,6 +46,14 @@ pub(super) fn reduce(error: object_store::Error) -> StoreError {
     StoreError::Failed(describe(&text, &innermost))
 }
 
+/// Whether the server may not know this kind of request.
+pub(super) fn may_be_unsupported(error: &object_store::Error) -> bool {
+    matches!(
+        status_in(&error.to_string()),
+        Some("400" | "404" | "405" | "501")
+    )
+}
+
 /// Whether the condition of a write has failed, or the server may not support it.
 pub(super) fn may_refuse_condition(error: &object_store::Error) -> bool {
     let text = error.to_string();

@@ -42,8 +42,10 @@ pub fn open(location: &StoreLocation, config: &BrokerConfig) -> Result<Arc<dyn S
         StoreLocation::Directory(path) => open_directory(path.as_ref(), config),
         StoreLocation::Bucket { name, prefix } => {
             let variable = |name: &str| std::env::var(name).ok().filter(|it| !it.is_empty());
-            s3::open(name, config, &variable).map(|bucket| Adapter {
-                inner: Box::new(PrefixStore::new(bucket, prefix.as_str())),
+            let in_prefix = |bucket| Box::new(PrefixStore::new(bucket, prefix.as_str()));
+            s3::open(name, config, &variable).map(|[bucket, single_deletes]| Adapter {
+                inner: in_prefix(bucket),
+                single_deletes: Some(in_prefix(single_deletes)),
                 directory: None,
             })
         }
@@ -124,6 +126,7 @@ fn open_directory(path: &Path, config: &BrokerConfig) -> Result<Adapter, String>
     Ok(Adapter {
         // Without a sync, a power loss would cost the records that have left the log directories.
         inner: Box::new(files.with_fsync(true).with_automatic_cleanup(true)),
+        single_deletes: None,
         directory: Some(path),
     })
 }

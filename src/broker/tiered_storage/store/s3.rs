@@ -24,11 +24,12 @@ const RETRIES: RetryConfig = RetryConfig {
     retry_timeout: Duration::from_secs(45),
 };
 
+/// Returns the client, and a second one that deletes each object with a request of its own.
 pub(super) fn open(
     bucket: &str,
     config: &BrokerConfig,
     variable: Variables<'_>,
-) -> Result<AmazonS3, String> {
+) -> Result<[AmazonS3; 2], String> {
     let first_of = |option: &String, names: [&str; 2]| {
         let option = Some(option.clone()).filter(|it| !it.is_empty());
         option.or_else(|| names.into_iter().find_map(variable))
@@ -77,8 +78,10 @@ pub(super) fn open(
         }
         builder = builder.with_region(region);
     }
-    let built = credentials::add(builder, config, variable)?.build();
-    built.map_err(|why| why.to_string())
+    let builder = credentials::add(builder, config, variable)?;
+    let build = |it: AmazonS3Builder| it.build().map_err(|why| why.to_string());
+    let single_deletes = builder.clone().with_disable_bulk_delete(true);
+    Ok([build(builder)?, build(single_deletes)?])
 }
 
 fn connections(
