@@ -122,6 +122,7 @@ fn print(text: &str) {
 /// Prints the report, and returns whether it is good.
 async fn compare(args: &CompareArgs) -> Result<bool, String> {
     let mut survey = Survey::take(&args.places).await?;
+    survey.check_unknown_records(args.delete_unlisted);
     let (store, mut problems) = (survey.store.clone(), std::mem::take(&mut survey.problems));
     let has_unlisted = (survey.topics.iter()).any(|it| !it.compared.unlisted.is_empty());
     if !survey.has_list && (has_unlisted || args.delete_unlisted) {

@@ -16,6 +16,7 @@ use barnabas_tiered_storage::objects::Objects;
 use barnabas_tiered_storage::owner::{OWNER_KEY, Owner};
 use barnabas_tiered_storage::places::{Sharing, Wait};
 use barnabas_tiered_storage::store;
+use barnabas_tool_support::output::print_error;
 
 const MOVE_DELAY_OPTION: &str = "remote.log.storage.move.delay.ms";
 
@@ -69,6 +70,19 @@ impl Survey {
                 self.store
             )
         }))
+    }
+
+    /// Brokers skip records of the list that they cannot decode, and nobody can remove these. They may
+    /// be those of a newer release, so they stop a command that deletes.
+    pub(super) fn check_unknown_records(&mut self, may_delete: bool) {
+        let count = self.list.unknown_records;
+        let finding =
+            format!("records of {REMOTE_LOG_METADATA_TOPIC} that cannot be decoded: {count}");
+        if count > 0 && may_delete {
+            self.problems.push(finding);
+        } else if count > 0 {
+            print_error(format_args!("Note: {finding}."));
+        }
     }
 
     /// Why the cluster deletes nothing, although it is not behind the store.
@@ -151,12 +165,6 @@ impl Survey {
                 }
                 Err(_) => {}
             }
-        }
-        if list.unknown_records > 0 {
-            problems.push(format!(
-                "records of {REMOTE_LOG_METADATA_TOPIC} that cannot be decoded: {}",
-                list.unknown_records
-            ));
         }
         let topics = cluster
             .find_topics(comparison.topics, &mut problems)

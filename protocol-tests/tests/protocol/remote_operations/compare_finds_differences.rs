@@ -222,6 +222,7 @@ fn nothing_is_deleted_without_the_owner_and_the_whole_list() {
 
     let mut client = Connection::open(&broker);
     client.produce(LIST, -1, &[b"no record"]);
+    expect(&compare(&broker, "--json"), 0, &["cannot be decoded: 1"]);
     expect(
         &compare(&broker, DELETE),
         1,
