@@ -19,6 +19,7 @@
 //! - `store`: a directory or an S3 bucket.
 //! - `objects`: the objects of a segment, with a deadline for each request.
 //! - `indexes`: the object that a reader of a segment needs first.
+//! - `trial`: tries all requests that a store must support.
 //! - `owner`: the object that names the cluster.
 //! - `places`: where the brokers of that cluster run, and what follows from a move.
 //!
@@ -76,6 +77,7 @@ mod rounds;
 pub mod stats;
 mod storage;
 pub mod store;
+pub mod trial;
 mod twin;
 mod upload;
 mod verification;

@@ -157,7 +157,7 @@ fn parse_manifest(key: &str, bytes: &[u8]) -> Option<RemoteSegment> {
 #[derive(Clone)]
 pub struct Objects(pub Arc<dyn Store>);
 
-async fn in_time<T>(key: &str, request: StoreResult<'_, T>) -> Result<T, Fault> {
+pub(crate) async fn in_time<T>(key: &str, request: StoreResult<'_, T>) -> Result<T, Fault> {
     within(DEADLINE, key, request).await
 }
 

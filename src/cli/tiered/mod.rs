@@ -1,6 +1,6 @@
 //! `barnabas tiered`: compares a running cluster with its store, and brings the two together again.
 //!
-//! - `survey`: reads the store and the cluster, which all commands begin with
+//! - `survey`: reads the store and the cluster, which the commands for a cluster begin with
 //! - `cluster`: reads and changes the list and the topics as a client
 //! - `report`: the result of a comparison as text and as JSON
 //! - `deletion`: decides which unlisted objects may go, and deletes them
@@ -28,14 +28,23 @@ use self::cluster::READ_ONLY_OPTION;
 use self::report::Report;
 use self::survey::Survey;
 use self::takeover::Goal;
-use super::settings::parse_override;
+use super::settings::{self, StartArgs, parse_override};
+use barnabas_config::BrokerConfig;
+use barnabas_config::remote_store::{StoreLocation, URL_OPTION};
 use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
+use barnabas_tiered_storage::objects::Objects;
 use barnabas_tiered_storage::owner::BEHIND;
 use barnabas_tiered_storage::places::Sharing;
+use barnabas_tiered_storage::{store, trial};
 use barnabas_tool_support::output::print_error;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum TieredCommand {
+    /// Try each kind of request that brokers send to their store.
+    ///
+    /// The command writes, reads, lists and deletes two objects of its own. It needs no running
+    /// broker, and disturbs none. The exit code is 1 if a step fails.
+    CheckStore(BrokerArgs),
     /// Compare the logs of a running cluster with the objects in its store.
     ///
     /// The command compares names, sizes and offsets, and downloads no records. The exit code is 1
@@ -54,15 +63,39 @@ pub(super) enum TieredCommand {
     TakeOver(AdoptArgs),
 }
 
-/// The store and the cluster.
+/// The options of a broker.
 #[derive(Debug, Args)]
-struct Places {
+pub(super) struct BrokerArgs {
     /// The properties file of a broker, for its store. KAFKA_* variables apply as at a start.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Set an option of that broker; can be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = parse_override)]
     overrides: Vec<(String, String)>,
+}
+
+impl BrokerArgs {
+    fn load(&self) -> Result<(BrokerConfig, StoreLocation), String> {
+        let config = settings::load_config(&StartArgs {
+            config: self.config.clone(),
+            overrides: self.overrides.clone(),
+            ..StartArgs::default()
+        })?;
+        let location = config.remote_store().ok_or_else(|| {
+            format!(
+                "these options have no store: pass the file of a broker with {URL_OPTION} as --config, \
+                 or --override {URL_OPTION}=URL, and do not set remote.log.storage.system.enable to false"
+            )
+        })?;
+        Ok((config, location))
+    }
+}
+
+/// The store and the cluster.
+#[derive(Debug, Args)]
+struct Places {
+    #[command(flatten)]
+    broker: BrokerArgs,
     /// One or more brokers, separated by commas. The default is that of all tools, or else that broker.
     #[arg(long, value_name = "HOST:PORT")]
     bootstrap_server: Option<String>,
@@ -106,6 +139,7 @@ pub(super) struct AdoptArgs {
 pub(super) fn run(command: TieredCommand) -> ExitCode {
     barnabas_tool_support::tool::run_to_end(async {
         let is_good = match &command {
+            TieredCommand::CheckStore(args) => Box::pin(check_store(args)).await,
             TieredCommand::Compare(args) => Box::pin(compare(args)).await,
             TieredCommand::Adopt(args) => Box::pin(takeover::run(args, Goal::Adopt)).await,
             TieredCommand::TakeOver(args) => Box::pin(takeover::run(args, Goal::TakeOver)).await,
@@ -117,6 +151,27 @@ pub(super) fn run(command: TieredCommand) -> ExitCode {
 /// The exit code has the verdict even if the reader has closed the pipe.
 fn print(text: &str) {
     let _ = std::io::stdout().write_all(text.as_bytes());
+}
+
+/// Prints a line for each step, and returns whether all have passed.
+async fn check_store(args: &BrokerArgs) -> Result<bool, String> {
+    let (config, location) = args.load()?;
+    if config.remote_log_storage_read_only {
+        return Err(format!("the check writes, but {READ_ONLY_OPTION} is true"));
+    }
+    let (objects, mut is_good) = (Objects(store::open(&location, &config)?), true);
+    let mut report = |step: &str, outcome: trial::Outcome| {
+        is_good &= outcome.is_ok();
+        print(&match outcome {
+            Ok(None) => format!("{step}: ok\n"),
+            Ok(Some(drawback)) => format!("{step}: ok, but {drawback}\n"),
+            Err(fault) => format!("{step}: FAILED: {fault}\n"),
+        });
+    };
+    trial::run(&objects, &mut report).await;
+    let verdict = if is_good { "passed" } else { "failed" };
+    print(&format!("{location} has {verdict} the check.\n"));
+    Ok(is_good)
 }
 
 /// Prints the report, and returns whether it is good.

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Places;
 use super::cluster::{ClusterClient, Logs, READ_ONLY_OPTION};
 use super::report::{Presence, TopicReport};
-use crate::cli::settings::{self, StartArgs};
 use barnabas_config::BrokerConfig;
 use barnabas_config::remote_store::{StoreLocation, URL_OPTION};
 use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
@@ -58,7 +57,7 @@ impl Survey {
             let why = "the store of the brokers is unknown without the permission DescribeConfigs on the cluster";
             return Ok(Some(why.to_owned()));
         }
-        if places.overrides.iter().any(|(name, _)| name == URL_OPTION) {
+        if (places.broker.overrides.iter()).any(|(name, _)| name == URL_OPTION) {
             return Ok(None);
         }
         let stores = urls.iter().filter_map(|it| StoreLocation::parse(it).ok());
@@ -99,17 +98,7 @@ impl Survey {
     }
 
     pub(super) async fn take(places: &Places) -> Result<Self, String> {
-        let mut config = settings::load_config(&StartArgs {
-            config: places.config.clone(),
-            overrides: places.overrides.clone(),
-            ..StartArgs::default()
-        })?;
-        let location = config.remote_store().ok_or_else(|| {
-            format!(
-                "these options have no store: pass the file of a broker with {URL_OPTION} as --config, \
-                 or --override {URL_OPTION}=URL, and do not set remote.log.storage.system.enable to false"
-            )
-        })?;
+        let (mut config, location) = places.broker.load()?;
         let objects = Objects(store::open_existing(&location, &config)?);
         let mut cluster = ClusterClient::connect(places, &config).await?;
         let owner = Owner::read(&objects).await;
