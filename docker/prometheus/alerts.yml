@@ -166,6 +166,22 @@ groups:
         annotations:
           summary: 'On {{ $labels.instance }}, {{ $value | humanize }}B wait for their copy to remote storage.'
 
+      - alert: BarnabasRemoteReadsFailing
+        expr: rate(kafka_server_brokertopicmetrics_remotefetcherrors_total{job=~"barnabas.*", topic=""}[5m]) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} keeps failing to read from remote storage.'
+
+      - alert: BarnabasRemoteDeletionsFailing
+        expr: rate(kafka_server_brokertopicmetrics_remotedeleteerrors_total{job=~"barnabas.*", topic=""}[5m]) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} keeps failing to delete from remote storage.'
+
       - alert: BarnabasStoreNeedsTakeOver
         expr: barnabas_remote_store_needs_take_over{job=~"barnabas.*"} > 0
         labels:

@@ -19,10 +19,10 @@ use protocol_tests::prometheus::{JOB, Prometheus, start_monitored, start_with_ta
 use protocol_tests::replicas::UNCLEAN;
 use protocol_tests::slow_disk::HeldSyncs;
 use protocol_tests::tools::{kcat_with_input, run_tool};
-use protocol_tests::topics::{create_topic, set_option};
+use protocol_tests::topics::{create_topic, delete_topic, set_option};
 use protocol_tests::transactions::find_coordinator;
 use protocol_tests::wait::{pause, wait_until};
-use protocol_tests::wire::{Connection, commit_request, frame, now_ms, produce, str_bytes};
+use protocol_tests::wire::{Connection, commit_request, fetch, frame, now_ms, produce, str_bytes};
 use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 
 use super::clients::{HOUR_MS, run_client, start_client, start_member};
@@ -138,8 +138,34 @@ fn a_store_that_takes_no_copies_fires_and_its_return_resolves() {
     let prometheus = start_monitored(&mut broker);
     let obstacle = create_blocked_topic(&broker, "orders");
     write_segments(&broker, "orders", 2);
-    prometheus.expect_alerts(&[("BarnabasUploadsFallingBehind", "wait for their copy")]);
+    // The obstacle also stops the deletions that follow failed copies.
+    prometheus.expect_alerts(&[
+        ("BarnabasUploadsFallingBehind", "wait for their copy"),
+        ("BarnabasRemoteDeletionsFailing", "to delete"),
+    ]);
     fs::remove_file(obstacle).unwrap();
+    prometheus.expect_alerts(&[]);
+}
+
+#[test]
+fn a_store_that_is_away_fires_for_reads_and_deletions() {
+    skip_unless_barnabas!();
+    let mut broker = prepare_with_store(&[("remote.fetch.max.wait.ms", "50")]);
+    let prometheus = start_monitored(&mut broker);
+    create_copied_topic(&broker, "read", 1);
+    create_copied_topic(&broker, "deleted", 1);
+    let [store, away] = ["store", "away"].map(|it| broker.directory().join(it));
+    fs::rename(&store, &away).unwrap();
+    let mut client = Connection::open(&broker);
+    delete_topic(&mut client, "deleted");
+    let expected = [
+        ("BarnabasRemoteReadsFailing", "to read"),
+        ("BarnabasRemoteDeletionsFailing", "to delete"),
+    ];
+    prometheus.expect_alerts_during(&expected, || {
+        client.call(12, &fetch("read", 0).with_max_wait_ms(50));
+    });
+    fs::rename(&away, &store).unwrap();
     prometheus.expect_alerts(&[]);
 }
 
