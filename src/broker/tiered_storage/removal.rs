@@ -128,6 +128,12 @@ impl TieredStorage {
                 .filter(|it| has_duties(it.1, &metadata, self.tiered_at_start()));
             due.map(|(key, _)| *key).collect()
         })?;
+        let lag = listed.with_state(|state| {
+            let partitions = state.partitions.values();
+            let deleted = partitions.filter(|it| it.is_marked);
+            deleted.flat_map(|it| it.all()).map(|it| it.size).collect()
+        })?;
+        self.views.lock().entry(place).or_default().delete_lag = lag;
         let mut result = Ok(());
         for key in due {
             let limit = self

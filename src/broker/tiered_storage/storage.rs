@@ -439,6 +439,20 @@ impl TieredStorage {
         self.cache.stats()
     }
 
+    /// The segments of deleted topics in the partitions of the list that this broker leads.
+    pub fn lag_of_deleted_topics(&self) -> Amount {
+        let (list, mut lag) = (self.list_id(), Amount::default());
+        for (_, view) in self
+            .views
+            .lock()
+            .iter()
+            .filter(|(key, _)| Some(key.0) == list)
+        {
+            lag += view.delete_lag;
+        }
+        lag
+    }
+
     pub fn traffic(&self) -> Traffic {
         self.traffic.lock().clone()
     }

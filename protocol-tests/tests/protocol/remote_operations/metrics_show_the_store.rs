@@ -76,6 +76,19 @@ fn copies_reads_and_deletions_are_counted() {
 }
 
 #[test]
+fn a_deleted_topic_counts_as_lag_until_its_objects_are_gone() {
+    skip_unless_barnabas!();
+    let (broker, endpoint) = start(&[]);
+    create_copied_topic(&broker, "t", 3);
+    let [store, away] = ["store", "away"].map(|it| broker.directory().join(it));
+    fs::rename(&store, &away).unwrap();
+    delete_topic(&mut Connection::open(&broker), "t");
+    endpoint.wait_for(&of_all("deletelagsegments"), 3.0);
+    fs::rename(&away, &store).unwrap();
+    endpoint.wait_for(&of_all("deletelagsegments"), 0.0);
+}
+
+#[test]
 fn a_lag_is_overdue_unless_its_topic_asks_for_it() {
     skip_unless_barnabas!();
     let (broker, endpoint) = start(&[]);

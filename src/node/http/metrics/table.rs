@@ -344,9 +344,9 @@ metrics! {
         RemoteCopyLagSegments: Gauge "kafka_server_brokertopicmetrics_remotecopylagsegments" [topic];
         /// The copy lag without the segments that remote.copy.lag.ms and remote.copy.lag.bytes hold back.
         RemoteOverdueBytes: Gauge "barnabas_remote_copy_overdue_bytes" [topic];
-        /// Bytes in the remote segments of led partitions that wait for their deletion.
+        /// Bytes in the remote segments of led partitions that wait for their deletion. The sum includes deleted topics.
         RemoteDeleteLagBytes: Gauge "kafka_server_brokertopicmetrics_remotedeletelagbytes" [topic];
-        /// Remote segments of led partitions that wait for their deletion.
+        /// Remote segments of led partitions that wait for their deletion. The sum includes deleted topics.
         RemoteDeleteLagSegments: Gauge "kafka_server_brokertopicmetrics_remotedeletelagsegments" [topic];
         /// Bytes in the remote segments of led partitions.
         RemoteSize: Gauge "kafka_server_brokertopicmetrics_remotelogsizebytes" [topic];

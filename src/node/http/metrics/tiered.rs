@@ -50,6 +50,7 @@ impl TieredMetrics {
         let traffic = tiered.traffic();
         let (mut total, mut topics) = (Sums::default(), BTreeMap::<_, Sums>::new());
         total.counts = traffic.total;
+        total.led.delete_lag = tiered.lag_of_deleted_topics();
         for (name, counts) in traffic.by_topic {
             topics.entry(name).or_default().counts = counts;
         }
