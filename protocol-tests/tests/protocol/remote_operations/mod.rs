@@ -2,6 +2,7 @@
 
 mod compare_finds_differences;
 mod dump_log_reads_the_list_and_objects;
+mod many_readers_share_the_cache;
 mod metrics_show_the_store;
 
 use std::fs;
@@ -10,8 +11,8 @@ use std::path::{Path, PathBuf};
 use protocol_tests::Broker;
 use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::log_dirs::{paths_in, with_suffix};
-use protocol_tests::topics::create_topic;
-use protocol_tests::wire::{Connection, list_offsets};
+use protocol_tests::topics::{create_request, create_topic, set_option};
+use protocol_tests::wire::{Connection, list_offsets, produce};
 
 const LIST: &str = "__remote_log_metadata";
 /// The timestamp with which ListOffsets finds the first local record.
@@ -103,6 +104,45 @@ pub(crate) fn create_copied_topic(broker: &Broker, topic: &str, count: i64) -> V
     logs.sort();
     assert_eq!(logs.len() as i64, count);
     logs
+}
+
+/// Creates the untiered topic `t`. Each partition has closed segments with ten records of this size,
+/// and one more record. All bytes of a value are its offset.
+pub(crate) fn create_wide_topic(
+    broker: &Broker,
+    partitions: i32,
+    segments: u8,
+    value_bytes: usize,
+) {
+    let mut client = Connection::open(broker);
+    let segment_bytes = (10 * (value_bytes + 100)).to_string();
+    let options = [
+        ("internal.segment.bytes", &*segment_bytes),
+        ("local.retention.bytes", "1"),
+        ("file.delete.delay.ms", "0"),
+    ];
+    client.call(7, &create_request("t", partitions, &options));
+    for offset in 0..=10 * segments {
+        let mut request = produce("t", -1, &[&vec![offset; value_bytes]]);
+        for index in 0..partitions {
+            request.topic_data[0].partition_data[0].index = index;
+            broker.wait_until("the record is written", || {
+                client.call(9, &request).responses[0].partition_responses[0].error_code == 0
+            });
+        }
+    }
+}
+
+/// Tiers that topic, and waits until its closed segments have left the disk.
+pub(crate) fn tier_wide_topic(broker: &Broker, partitions: i32, segments: u8) {
+    let mut client = Connection::open(broker);
+    set_option(&mut client, "t", "remote.storage.enable", "true");
+    for index in 0..partitions {
+        let request = list_offsets("t", index, EARLIEST_LOCAL);
+        broker.wait_until("the segments leave the disk", || {
+            client.call(8, &request).topics[0].partitions[0].offset == 10 * i64::from(segments)
+        });
+    }
 }
 
 fn size_of(file: &Path) -> u64 {

@@ -19,6 +19,8 @@ mod topic;
 mod a_failing_bucket_costs_no_record;
 mod brokers_agree_on_their_store;
 mod killed_nodes_lose_no_remote_record;
+mod many_partitions_share_a_bucket;
+mod other_servers_work;
 mod remote_storage_is_cheap;
 mod roles_give_keys;
 mod tiered_topics_match_kafka;

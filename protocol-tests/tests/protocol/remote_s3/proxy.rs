@@ -28,6 +28,10 @@ pub(super) enum Trouble {
     Postpone,
     /// Responds to a write that has a condition with this status. Backblaze B2 is reported to send 501.
     RefuseConditions(u16),
+    /// Refuses a request that lacks this header, as Amazon does without a checksum under Object Lock.
+    DemandHeader(&'static str),
+    /// Removes the quotes of the ETag in the body of the response.
+    UnquoteTag,
     /// Keeps one object itself, and lets each write replace it. The first writes are slow, so that all
     /// starting brokers find no object, and each reads its own back.
     IgnoreConditions,
@@ -86,10 +90,12 @@ impl Proxy {
         self.shared.1.notify_all();
     }
 
+    pub(super) fn hits(&self) -> usize {
+        self.shared.0.lock().unwrap().hits
+    }
+
     pub(super) fn wait_for_hit(&self) {
-        wait_until("the trouble hits a request", || {
-            self.shared.0.lock().unwrap().hits > 0
-        });
+        wait_until("the trouble hits a request", || self.hits() > 0);
     }
 
     /// The first lines of the requests since the last call.
@@ -146,10 +152,9 @@ impl Proxy {
         let trouble = self.trouble_for(head.lines().next().unwrap_or_default());
         match trouble {
             Some(Trouble::Delay(delay)) => pause(delay),
-            Some(Trouble::Refuse(status, code)) => {
-                let xml = format!("<Error><Code>{code}</Code></Error>");
-                let head = format!("HTTP/1.1 {status} No\r\nContent-Length: {}", xml.len());
-                return write!(client, "{head}\r\nConnection: close\r\n\r\n{xml}");
+            Some(Trouble::Refuse(status, code)) => return refuse(client, status, code),
+            Some(Trouble::DemandHeader(header)) if !head.contains(header) => {
+                return refuse(client, 400, "InvalidRequest");
             }
             Some(held @ (Trouble::Hang | Trouble::Postpone)) => {
                 let (state, mended) = &*self.shared;
@@ -172,8 +177,12 @@ impl Proxy {
         server.set_nodelay(true)?;
         server.write_all(format!("{head}Connection: close\r\n\r\n").as_bytes())?;
         server.write_all(&body)?;
-        let Some(damage @ (Trouble::BreakOff | Trouble::FlipByte | Trouble::LoseResponse)) =
-            trouble
+        let Some(
+            damage @ (Trouble::BreakOff
+            | Trouble::FlipByte
+            | Trouble::LoseResponse
+            | Trouble::UnquoteTag),
+        ) = trouble
         else {
             let mut response = BufReader::with_capacity(1 << 18, server);
             return io::copy(&mut response, &mut client).map(drop);
@@ -186,11 +195,22 @@ impl Proxy {
         match damage {
             Trouble::BreakOff => body.truncate(middle),
             Trouble::FlipByte => body[middle] ^= 1,
+            Trouble::UnquoteTag => {
+                let length = body.len();
+                body = String::from_utf8_lossy(&body).replace("&#34;", "").into();
+                body.resize(length, b' ');
+            }
             _ => return Ok(()),
         }
         client.write_all(format!("{head}\r\n").as_bytes())?;
         client.write_all(&body)
     }
+}
+
+fn refuse(mut client: &TcpStream, status: u16, code: &str) -> io::Result<()> {
+    let xml = format!("<Error><Code>{code}</Code></Error>");
+    let head = format!("HTTP/1.1 {status} No\r\nContent-Length: {}", xml.len());
+    write!(client, "{head}\r\nConnection: close\r\n\r\n{xml}")
 }
 
 /// Returns the lines before the empty one, and the value of `Content-Length`.

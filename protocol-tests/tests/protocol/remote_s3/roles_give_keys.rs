@@ -76,7 +76,9 @@ fn a_metadata_service_is_asked_only_with_its_option() {
     assert_eq!(requests.try_iter().count(), 0);
 
     broker.set_option("remote.log.storage.s3.metadata.service.enable", "true");
+    broker.set_env("AWS_CONTAINER_CREDENTIALS_FULL_URI", &url);
     broker.restart();
+    broker.wait_for_log("FULL_URI is ignored without");
     broker.wait_for_log("tiered storage is ready");
     assert!(minio.objects().contains(OWNER));
 }
