@@ -51,3 +51,30 @@ fn a_job_that_may_come_again_is_reported_and_the_member_leaves() {
     let describe = ShareGroupDescribeRequest::default().with_group_ids(vec![group_id("workers")]);
     assert_eq!(client.call(1, &describe).groups[0].members, []);
 }
+
+#[test]
+fn an_acknowledgement_that_is_lost_in_mid_run_is_reported() {
+    skip_unless_barnabas!();
+    let cluster = DevCluster::start(1);
+    let mut client = cluster.connect(1);
+    client.create_topic("jobs", 1);
+    client.produce("jobs", -1, &[b"first"]);
+    set_group_options(&mut client, "workers", &[EARLIEST]);
+    // Only the first fetch gets this far without the acknowledgement, since it waits for the job.
+    let rule =
+        json!({"match": {"api": "ShareFetch"}, "skip": 1, "count": 1, "disconnect": "before"});
+    cluster.post("/faults", rule);
+    let mut tool = Command::new(binary());
+    tool.args("console-share-consumer --topic jobs --group workers --max-messages 2".split(' '));
+    tool.args([
+        "--bootstrap-server",
+        &cluster.bootstrap,
+        "--command-property",
+        "fetch.max.wait.ms=20000",
+    ]);
+    let output = run("the tool", &mut tool, b"", LIMIT);
+    assert_eq!(
+        (&*output.text(), output.status.code()),
+        ("first\nfirst\n", Some(1))
+    );
+}

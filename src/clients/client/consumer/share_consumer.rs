@@ -56,6 +56,18 @@ pub struct ShareOptions {
 struct Link {
     connection: Connection,
     session: ShareSession,
+    /// Whether the last fetch has carried acknowledgements.
+    has_acknowledged: bool,
+}
+
+impl Link {
+    /// False if the last fetch had acknowledgements, and has lost its connection or its session.
+    fn has_delivered(&self, response: &Result<ShareFetchResponse, ClientError>) -> bool {
+        !self.has_acknowledged
+            || response
+                .as_ref()
+                .map_or_else(unconfirmed, |it| is_accepted(it.error_code))
+    }
 }
 
 /// The broker of a fetch, its link, and the outcome.
@@ -175,7 +187,7 @@ impl ShareConsumer {
         }
     }
 
-    /// False once an acknowledgement was refused, or if the last ones have no response.
+    /// False once an acknowledgement was refused, or has got no response.
     pub fn is_confirmed(&self) -> bool {
         self.is_confirmed
     }
@@ -213,6 +225,7 @@ impl ShareConsumer {
                         Some(Link {
                             connection,
                             session,
+                            has_acknowledged: false,
                         }),
                     );
                 }
@@ -236,6 +249,8 @@ impl ShareConsumer {
                 return false;
             };
             let mut request = link.session.next_fetch(partitions, limits.clone());
+            let mut sent = request.topics.iter().flat_map(|it| &it.partitions);
+            link.has_acknowledged = sent.any(|it| !it.acknowledgement_batches.is_empty());
             if link.connection.version_of::<ShareFetchRequest>() < Some(2) {
                 request.share_acquire_mode = 0;
             }
@@ -275,6 +290,7 @@ impl ShareConsumer {
     fn receive(&mut self, (broker, mut link, response): Fetched) -> Result<(), ConsumerError> {
         // A link that is not put back closes its connection, which ends its session.
         self.links.remove(&broker);
+        self.is_confirmed &= link.has_delivered(&response);
         let response = match response {
             Ok(response) => response,
             Err(error) if error.is_retriable() => {
@@ -366,13 +382,14 @@ async fn finish(ids: (&str, &str), mut link: Link) -> bool {
 /// Waits for a fetch, which may carry acknowledgements, and then ends its session.
 async fn finish_after(ids: (&str, &str), fetch: BoxFuture<'static, Fetched>) -> bool {
     let (_, link, response) = fetch.await;
+    let is_delivered = link.has_delivered(&response);
     match response {
         Ok(response) => {
-            let is_finished = finish(ids, link).await;
+            let is_finished = finish(ids, link).await && is_delivered;
             let mut partitions = response.responses.iter().flat_map(|it| &it.partitions);
             partitions.all(|it| is_accepted(it.acknowledge_error_code)) && is_finished
         }
-        Err(error) => unconfirmed(error),
+        Err(_) => is_delivered,
     }
 }
 
