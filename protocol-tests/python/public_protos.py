@@ -68,6 +68,12 @@ def would_confuse_readers(messages):
     return is_moved or any(would_confuse_readers(it.nested_type) for it in messages)
 
 
+def has_groups(messages):
+    """Java prints a group of proto2 as a message, which has other bytes in a record."""
+    fields = [field for it in messages for field in it.field]
+    return any(it.type == it.TYPE_GROUP for it in fields) or any(has_groups(it.nested_type) for it in messages)
+
+
 def variants(file):
     """Texts that differ from the file in one point of meaning."""
     text = text_of(file)
@@ -96,16 +102,18 @@ def check(file, source):
     stored = post(file, "/versions", source)
     expect(file, "registered", stored, "version", 1)
     expect(file, "found by its file", post(file, "?normalize=true", source), "version", 1)
+    is_misprinted = has_groups(file.message_type)
+    of_java = ("error_code", 40403) if is_misprinted else ("version", 1)
     for form, text in [("descriptor", descriptor_of(file)), ("Java's text", text_of(file))]:
-        if would_confuse_readers(file.message_type):
+        if would_confuse_readers(file.message_type) or (is_misprinted and form == "Java's text"):
             expect(file, f"kept apart from its {form}", post(file, "", text), "error_code", 40403)
         else:
             expect(file, f"found by its {form}", post(file, "", text), "version", 1)
-    expect(file, "found when Java normalizes", post(file, "?normalize=true", text_of(file)), "version", 1)
+    expect(file, "found when Java normalizes", post(file, "?normalize=true", text_of(file)), *of_java)
     for text in variants(file):
         expect(file, "differs", post(file, "", text), "error_code", 40403)
     post(file, "-abridged/versions", text_of(file, has_custom_options=False))
-    expect(file, "found without custom options", post(file, "-abridged", descriptor_of(file)), "version", 1)
+    expect(file, "found without custom options", post(file, "-abridged", descriptor_of(file)), *of_java)
     normalized = post(file, "-normalized/versions?normalize=true", descriptor_of(file))
     expect(file, "normalized", post(file, "-normalized?normalize=true", source), "version", 1)
     return [it.get("schema", "") for it in (stored, normalized)]
