@@ -496,6 +496,11 @@ impl LogReader {
         }
     }
 
+    /// The same, also below the log start offset as far as the segments still reach.
+    pub fn locate_on_disk(&self, range: &ReadRange) -> Result<LookupResult, Fault> {
+        self.with_current_segments(|segments| self.locate_in(segments, range))
+    }
+
     /// The result for an offset whose segment has been deleted.
     fn below_segments(&self, offset: i64) -> LookupResult {
         match offset < self.log_start_offset() {

@@ -57,6 +57,9 @@ impl Partition {
         if !self.may_be_cleaned() || !is_compacted || self.is_uncleanable.load(Ordering::Acquire) {
             return (None, next_ms);
         }
+        if self.is_pinned() {
+            return (None, Some(clock::wall_ms()));
+        }
         let generation = self.compaction.generation();
         let stable = self.offsets().end_offset(FetchIsolation::TxnCommitted);
         let dir = self.dir();
@@ -310,7 +313,11 @@ impl ReplicaManager {
         let Candidate {
             partition, part, ..
         } = candidate;
-        let is_interrupted = || partition.compaction.generation() != candidate.generation;
+        let is_interrupted =
+            || partition.compaction.generation() != candidate.generation || partition.is_pinned();
+        if partition.is_pinned() {
+            return partition.queue_for_cleanup();
+        }
         let started = clock::now();
         debug!(partition = %partition.name, ?part, "a log is being compacted");
         // After a crash, a gap above the recovery point passes for a power loss, and consumers would
@@ -323,6 +330,7 @@ impl ReplicaManager {
         };
         self.write_checkpoints(&partition.dir(), files);
         let mut progress = CleaningProgress::new(started);
+        partition.compaction.steps.fetch_add(1, Ordering::SeqCst);
         let cleaned = cleaner::clean_log(CleaningJob {
             log: &partition.log,
             range: *part,
@@ -350,6 +358,7 @@ impl ReplicaManager {
             },
             on_replaced: &mut |files| partition.delete_files_later(files),
         });
+        partition.compaction.steps.fetch_add(1, Ordering::SeqCst);
         match cleaned {
             Ok(cleaned) => {
                 let took = clock::now().duration_since(started);

@@ -41,6 +41,15 @@ impl ReplicaManager {
         failed.iter().for_each(log_failed_dir);
     }
 
+    /// Stores the bounds of the logs that a restore has loaded. Blocks on disk I/O.
+    pub fn checkpoint_restored_logs(&self) -> Result<(), barnabas_log::fault::Fault> {
+        for dir in self.dirs.dirs() {
+            self.dirs.checkpoint_log_dir(&dir)?;
+            self.checkpoint_high_watermarks(&dir);
+        }
+        Ok(())
+    }
+
     /// Starts the background tasks of all partitions. They run until the task group stops.
     pub fn start_background_tasks(self: &Arc<Self>, tasks: &Tasks) {
         let (this, group) = (self.clone(), tasks.clone());

@@ -2,6 +2,7 @@
 //! compaction must not remove a record in favor of a newer one that is truncated.
 
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Instant;
 
 use parking_lot::{Mutex, MutexGuard};
 
@@ -11,6 +12,10 @@ pub(crate) struct CompactionLock {
     lock: Mutex<()>,
     /// Changes before and after each truncation.
     generation: AtomicU32,
+    /// Rises at the start and at the end of each compaction.
+    pub(crate) steps: AtomicU32,
+    /// Until then the backup needs the segments as they are.
+    pub(super) pinned_until: Mutex<Option<Instant>>,
 }
 
 /// No compaction runs until this value is dropped.

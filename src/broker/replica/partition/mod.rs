@@ -24,9 +24,11 @@
 //! - `verify`: guards the first write of a transaction.
 //! - `remote_reads`: reads the records that are only in remote storage.
 //! - `tiering`: the changes that tiered storage makes to the log.
+//! - `backup`: what the backup and a restore need.
 //! - `compaction_lock`: keeps compaction and truncation apart.
 //! - `replica_move`: the state of a move to another log directory.
 
+mod backup;
 pub mod commit;
 mod compaction_lock;
 pub(super) mod config;

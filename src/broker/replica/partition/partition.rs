@@ -560,8 +560,14 @@ impl Partition {
         if !log.advance_log_start_offset(offset).map_err(failed)? {
             return Ok(());
         }
-        let deleted_files = log.delete_segments_below(offset).map_err(failed)?;
+        let is_pinned = self.is_pinned();
+        let deleted_files = log
+            .delete_segments_below(if is_pinned { 0 } else { offset })
+            .map_err(failed)?;
         drop(log);
+        if is_pinned {
+            self.queue_for_cleanup();
+        }
         self.background.request_checkpoint();
         if !deleted_files.is_empty() {
             self.delete_files_later(deleted_files);

@@ -113,7 +113,7 @@ impl Partition {
             if log.recovery_point() < offset {
                 this.flush_in_background();
             }
-            match log.reader().config().tiering {
+            match log.reader().config().tiering.filter(|_| !this.is_pinned()) {
                 Some(_) => log.delete_copied_segments(offset, last_epoch).map(Some),
                 None => Ok(None),
             }
