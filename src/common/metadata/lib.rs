@@ -11,6 +11,7 @@
 //! - `releases`: the releases of Kafka by their metadata.version
 //! - `support`: the levels that this release supports, and why it refuses others
 //! - `bootstrap`: the first records of a new cluster
+//! - `restores`: the restore that has founded a cluster, or that fills a topic
 //! - `remote_segments`: the records of `__remote_log_metadata`, for tiered storage and `dump-log`
 
 pub mod announcements;
@@ -22,6 +23,7 @@ pub mod placement;
 pub mod record;
 pub mod releases;
 pub mod remote_segments;
+pub mod restores;
 pub mod support;
 #[cfg(any(test, feature = "sim"))]
 pub mod testkit;

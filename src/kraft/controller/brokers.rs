@@ -223,7 +223,12 @@ impl ControllerState {
         let is_proof_current = proof.processes.contains(&existing.incarnation_id);
         let is_lost = |p: &Partition| is_on_lost_disk(p, id, &request.directories);
         self.last_replicas.remove_lost(&self.image, id, is_lost);
+        let restore = self.image.restore();
         self.updates_by_partition(&|topic, p| {
+            // The broker loads such a replica again before it is unfenced.
+            if restore.as_ref().is_some_and(|it| it.awaits_leader(p)) {
+                return None;
+            }
             let was_syncing = is_proof_current && proof.topics.contains(&topic.name);
             let is_present = |it: DirectoryId| {
                 request.directories.contains(&it) || (it.is_reserved() && has_all_dirs)

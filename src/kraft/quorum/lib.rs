@@ -85,7 +85,7 @@ pub use metadata_loader::{ImageUpdate, ImageUpdates, PublishedImage};
 pub use progress::ReplicaProgress;
 pub use raft::elections::NO_MAJORITY;
 pub use repair::copy::MetadataCopy;
-pub use repair::rebuild::{Rebuild, rebuilds_before, spans_rebuild};
+pub use repair::rebuild::{OFFSET_GAP, Rebuild, found_quorum, rebuilds_before, spans_rebuild};
 pub(crate) use rpc::peers::VoterTransport;
 pub use settings::{FETCH_BYTES_MAX, NAMES_ONLY_ITSELF, Retention, Settings, Timeouts};
 pub use stats::QuorumCounts;

@@ -41,6 +41,7 @@ impl TxnCoordinator {
                 };
                 if (!has_lost_state && role.unclean_elections.is_empty())
                     || partition.dir().watch.is_hanging()
+                    || (markers.leaders.image)().is_being_restored(&partition.name.topic)
                 {
                     continue;
                 }

@@ -17,12 +17,13 @@ use crate::storage::state_files::{ElectionState, QuorumState, QuorumStateFormat}
 use crate::storage::voter_history::VoterInfo;
 use crate::storage::voter_state::VoterFile;
 use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, ProducerId};
+use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::record::Record;
 use barnabas_os::disk::Disk;
 use barnabas_os::{clock, random};
 
 /// How far offsets and producer ids jump: more than an unknown copy can be ahead.
-const OFFSET_GAP: i64 = 1_000_000_000;
+pub const OFFSET_GAP: i64 = 1_000_000_000;
 
 /// Whether a rebuild lies between two metadata images with these end offsets.
 pub fn spans_rebuild(earlier_offset: i64, later_offset: i64) -> bool {
@@ -57,8 +58,6 @@ impl Rebuild<'_> {
         data_dir: &Path,
         directory: DirectoryId,
     ) -> Result<PathBuf, Fault> {
-        let dir = data_dir.join(PARTITION_DIR);
-        disk.create_dir_all(&dir).context("create", &dir)?;
         let id = SnapshotId {
             end_offset: self.highest(|copy| copy.end.end_offset) + OFFSET_GAP,
             epoch: self.highest(|copy| copy.epoch) + LeaderEpoch::REBUILD_GAP,
@@ -68,26 +67,15 @@ impl Rebuild<'_> {
             voters: self.voter_info(),
             metadata_version: self.chosen.image.features.metadata_version(),
         };
-        let records = self.records();
-        snapshot::write(disk, &dir, id, &header, &records, header.last_timestamp)?;
-        let former = set_other_files_aside(disk, &dir, id)?;
         let rebuilds = self.highest(|copy| copy.rebuilds) + 1;
-        let state = VoterFile {
-            is_catching_up: false,
-            is_bound_to_directory: false,
-            newest_rebuild: rebuilds,
-            origin: LogOrigin::unique(rebuilds, random::random_uuid().0),
-        };
-        state.write(disk, &dir)?;
-        let state = QuorumState {
-            election: ElectionState::in_epoch(id.epoch),
-            format: match header.voters.kraft_version {
-                0 => QuorumStateFormat::Static(self.voters.clone()),
-                _ => QuorumStateFormat::Dynamic(directory),
-            },
-        };
-        state.write(disk, &dir)?;
-        Ok(former)
+        replace_log(
+            disk,
+            (data_dir, directory),
+            (id, rebuilds),
+            &header,
+            &self.records(),
+            &self.voters,
+        )
     }
 
     fn highest<T: Ord>(&self, value: impl Fn(&MetadataCopy) -> T) -> T {
@@ -99,11 +87,7 @@ impl Rebuild<'_> {
         if self.chosen.names_voters() && !self.lowers_kraft_version() {
             return self.chosen.voter_info.clone();
         }
-        VoterInfo {
-            voters: static_members(&self.voters),
-            from_records: false,
-            kraft_version: 0,
-        }
+        static_voters(&self.voters)
     }
 
     /// A repeated leader epoch would hide a divergence of replicas, and a repeated producer id would
@@ -113,8 +97,12 @@ impl Rebuild<'_> {
         let next = self.highest(|copy| copy.image.next_producer_id.map_or(0, |id| id.0));
         image.next_producer_id = Some(ProducerId(next + OFFSET_GAP));
         let mut records = image.records();
+        // By this epoch, brokers know the partitions that they must still load from the backup.
+        let restored = image.restore().map(|it| it.epoch);
         for record in &mut records {
-            if let Record::Partition(partition) = record {
+            if let Record::Partition(partition) = record
+                && Some(partition.leader_epoch) != restored
+            {
                 let epoch = self.highest(|copy| {
                     let topic = copy.image.topics.topic_by_id(partition.topic_id)?;
                     let known = topic.partitions.get(&partition.partition_id)?;
@@ -126,6 +114,69 @@ impl Rebuild<'_> {
         }
         records
     }
+}
+
+/// Writes the log of the first controller of a restored cluster, whose counters have jumped already.
+pub fn found_quorum(
+    disk: Disk,
+    dir: (&Path, DirectoryId),
+    image: &MetadataImage,
+    end_offset: i64,
+    voters: &[NodeId],
+) -> Result<(), Fault> {
+    let rebuilds = i32::try_from(rebuilds_before(end_offset)).unwrap_or(i32::MAX);
+    let id = SnapshotId {
+        end_offset,
+        epoch: rebuilds.saturating_mul(LeaderEpoch::REBUILD_GAP),
+    };
+    let header = SnapshotHeader {
+        last_timestamp: clock::wall_ms(),
+        voters: static_voters(voters),
+        metadata_version: image.features.metadata_version(),
+    };
+    let former = replace_log(disk, dir, (id, rebuilds), &header, &image.records(), voters)?;
+    disk.remove_dir_all(&former).context("remove", &former)
+}
+
+fn static_voters(voters: &[NodeId]) -> VoterInfo {
+    VoterInfo {
+        voters: static_members(voters),
+        from_records: false,
+        kraft_version: 0,
+    }
+}
+
+/// Returns the directory with the former files.
+fn replace_log(
+    disk: Disk,
+    (data_dir, directory): (&Path, DirectoryId),
+    (id, rebuilds): (SnapshotId, i32),
+    header: &SnapshotHeader,
+    records: &[Record],
+    voters: &[NodeId],
+) -> Result<PathBuf, Fault> {
+    let dir = data_dir.join(PARTITION_DIR);
+    disk.create_dir_all(&dir).context("create", &dir)?;
+
+    snapshot::write(disk, &dir, id, header, records, header.last_timestamp)?;
+    let former = set_other_files_aside(disk, &dir, id)?;
+
+    let state = VoterFile {
+        is_catching_up: false,
+        is_bound_to_directory: false,
+        newest_rebuild: rebuilds,
+        origin: LogOrigin::unique(rebuilds, random::random_uuid().0),
+    };
+    state.write(disk, &dir)?;
+    let state = QuorumState {
+        election: ElectionState::in_epoch(id.epoch),
+        format: match header.voters.kraft_version {
+            0 => QuorumStateFormat::Static(voters.to_vec()),
+            _ => QuorumStateFormat::Dynamic(directory),
+        },
+    };
+    state.write(disk, &dir)?;
+    Ok(former)
 }
 
 /// Moves all files but the new snapshot into a directory within `dir`, which nothing reads.

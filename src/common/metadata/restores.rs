@@ -1,0 +1,87 @@
+//! What the metadata says of a restore from the backup.
+
+use crate::image::MetadataImage;
+use crate::image::configs::{Resource, ResourceType};
+use crate::image::topics::Partition;
+use crate::names::CLUSTER_METADATA_TOPIC;
+use crate::record::{ConfigRecord, Record};
+use barnabas_base::{LeaderEpoch, TopicId, Uuid};
+
+/// An option of `__cluster_metadata`. No request can change it, since no topic has that name.
+const OPTION: &str = "barnabas.restore";
+
+/// The id of `__remote_log_metadata` in each rehearsal, by which tools recognize one.
+pub const REHEARSAL_LIST_ID: TopicId = TopicId(Uuid(*b"rehearsal's list"));
+
+/// The restore that has founded a cluster.
+#[derive(Clone, Debug)]
+pub struct Restore {
+    /// The name of the cut from which brokers load their replicas.
+    pub cut: String,
+    /// The leader epoch of all partitions before their first election.
+    pub epoch: LeaderEpoch,
+    pub metadata_offset: i64,
+    /// Whether the cluster must never write to the store.
+    pub is_rehearsal: bool,
+}
+
+impl Restore {
+    pub fn to_record(&self) -> Record {
+        Record::Config(ConfigRecord {
+            resource_type: ResourceType::Topic.code(),
+            resource_name: CLUSTER_METADATA_TOPIC.to_owned(),
+            name: OPTION.to_owned(),
+            value: Some(format!(
+                "{} {} {} {}",
+                self.cut, self.epoch.0, self.metadata_offset, self.is_rehearsal
+            )),
+        })
+    }
+
+    /// Whether a partition has had no leader yet, so that the backup has all its records.
+    pub fn awaits_leader(&self, partition: &Partition) -> bool {
+        partition.leader_epoch == self.epoch && !partition.has_leader()
+    }
+}
+
+/// The options of a single topic while it is restored: it takes no batch of a producer, and deletes
+/// nothing. The last digits of its endless retention identify the `source`, so that a later command
+/// continues only what it has begun itself.
+pub fn options_while_restored(source: u32) -> [(&'static str, String); 4] {
+    [
+        ("max.message.bytes", "0".to_owned()),
+        (
+            "retention.ms",
+            (i64::MAX - 1 - i64::from(source)).to_string(),
+        ),
+        ("retention.bytes", "-1".to_owned()),
+        ("cleanup.policy", "delete".to_owned()),
+    ]
+}
+
+impl MetadataImage {
+    pub fn restore(&self) -> Option<Restore> {
+        let mut fields = self
+            .configs
+            .option_value(&Resource::topic(CLUSTER_METADATA_TOPIC), OPTION)?
+            .split(' ');
+        Some(Restore {
+            cut: fields.next()?.to_owned(),
+            epoch: LeaderEpoch(fields.next()?.parse().ok()?),
+            metadata_offset: fields.next()?.parse().ok()?,
+            is_rehearsal: fields.next()?.parse().ok()?,
+        })
+    }
+
+    /// Whether a topic has the [`options_while_restored`].
+    pub fn is_being_restored(&self, topic: &str) -> bool {
+        let value = |name| {
+            self.configs
+                .option_value(&Resource::topic(topic), name)?
+                .parse::<i64>()
+                .ok()
+        };
+        let source = value("retention.ms").and_then(|it| (i64::MAX - 1).checked_sub(it));
+        value("max.message.bytes") == Some(0) && source.is_some_and(|it| u32::try_from(it).is_ok())
+    }
+}
