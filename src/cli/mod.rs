@@ -15,8 +15,10 @@
 //! - `server_stop`: sends a signal to the nodes of this machine
 //! - `storage`: formats and describes log directories
 //! - `quorum`: compares copies of the metadata, and rebuilds a quorum
+//! - `backup`: verifies the backup, and restores from it
 //! - `tiered`: compares the list of remote segments with their store
 
+mod backup;
 mod catalog;
 mod check;
 mod dev;
@@ -98,6 +100,14 @@ enum Command {
     /// Compare tiered topics with their store, adopt its segments, or take it over.
     #[command(subcommand)]
     Tiered(tiered::TieredCommand),
+    /// Check the backup of a cluster.
+    #[command(subcommand)]
+    Backup(backup::BackupCommand),
+    /// Bring a cluster or a deleted topic back from its backup.
+    ///
+    /// The command prints a plan, and what would be lost. Without --execute it changes nothing. For a
+    /// cluster, run it on one controller, while all nodes are stopped and have empty data directories.
+    Restore(Box<backup::RestoreArgs>),
     /// Show the busiest partitions and topics, the lag of groups, and what is out of sync.
     Top(barnabas_admin_tools::top::TopArgs),
     /// Compute traffic and storage from a load, or from what a running cluster receives.
@@ -137,7 +147,14 @@ pub(crate) fn run() -> ExitCode {
     // The warnings of a failed connection would disturb the screen of `top`, which shows them itself.
     if matches!(
         cli.command,
-        Some(Command::Balance(_) | Command::Apply(_) | Command::Capacity(_) | Command::Tiered(_))
+        Some(
+            Command::Balance(_)
+                | Command::Apply(_)
+                | Command::Capacity(_)
+                | Command::Tiered(_)
+                | Command::Backup(_)
+                | Command::Restore(_)
+        )
     ) {
         logging::initialize_for_tools();
     }
@@ -148,6 +165,8 @@ pub(crate) fn run() -> ExitCode {
         Some(Command::Check(args)) => return check::run(args),
         Some(Command::Quorum(command)) => return repair_quorum(command),
         Some(Command::Tiered(command)) => return tiered::run(command),
+        Some(Command::Backup(command)) => return backup::run(&command),
+        Some(Command::Restore(args)) => return backup::restore(&args),
         Some(Command::Top(args)) => return barnabas_admin_tools::top::run(&args),
         Some(Command::Capacity(args)) => return barnabas_admin_tools::capacity::run(&args),
         Some(Command::Balance(args)) => return barnabas_admin_tools::balance::run(&args),

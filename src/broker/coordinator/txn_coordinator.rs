@@ -9,7 +9,7 @@ use kafka_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
 use kafka_protocol::messages::{AddPartitionsToTxnRequest, TopicName, TransactionalId};
-use tokio::sync::Semaphore;
+use tokio::sync::{RwLock, RwLockWriteGuard, Semaphore};
 
 use super::group_coordinator::GroupCoordinator;
 use super::hosted::Hosted;
@@ -45,6 +45,8 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// that all transactions of its broker share.
 const WAITING_BROKER_REQUESTS_MAX: usize = ConnectionPool::CONNECTIONS_MAX / 2;
 
+const MARKER_POLL_INTERVAL: Duration = Duration::from_millis(1);
+
 pub struct TxnCoordinator {
     shards: Shards<TxnMachine>,
     /// Markers have other connections, because these requests may wait for them.
@@ -53,6 +55,8 @@ pub struct TxnCoordinator {
     completion_wait: Duration,
     waiting_broker_requests: Semaphore,
     pub last_decisions: LastDecisions,
+    /// On a broker with a backup, each commit shares this lock until it is decided.
+    pub commits: RwLock<()>,
 }
 
 impl TxnCoordinator {
@@ -124,6 +128,7 @@ impl TxnCoordinator {
             completion_wait,
             waiting_broker_requests: Semaphore::new(WAITING_BROKER_REQUESTS_MAX),
             last_decisions: LastDecisions::default(),
+            commits: RwLock::default(),
         }
     }
 
@@ -154,6 +159,34 @@ impl TxnCoordinator {
         request: A,
     ) -> Result<A::Response, ErrorCode> {
         self.shards.send_to_partition(partition, request).await
+    }
+
+    /// Holds new commits back, and waits until the earlier ones have all their markers.
+    pub async fn pause_commits(&self) -> RwLockWriteGuard<'_, ()> {
+        let (guard, image) = (self.commits.write().await, (self.shards.image)());
+        let Some(topic) = image.topics.topic_by_name(TRANSACTION_STATE_TOPIC) else {
+            return guard;
+        };
+        let is_quiet = |counts: BTreeMap<_, _>| {
+            !counts.contains_key(TxnState::Prepare { commit: true }.name())
+        };
+        for (&index, _) in topic
+            .partitions
+            .iter()
+            .filter(|it| it.1.leader == self.shards.node)
+        {
+            let is_used = (self.shards.replicas.partition(topic.id, index))
+                .is_some_and(|it| it.reader().log_end_offset() > 0);
+            while is_used
+                && !self
+                    .send_to_partition(index, CountTransactions)
+                    .await
+                    .is_ok_and(is_quiet)
+            {
+                clock::sleep(MARKER_POLL_INTERVAL).await;
+            }
+        }
+        guard
     }
 
     /// The number of transactional ids in each state, in all loaded partitions.

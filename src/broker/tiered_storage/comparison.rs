@@ -196,7 +196,10 @@ pub fn compare(
             id,
         }) = objects::parse_key(key)
         else {
-            comparison.other_objects.push(key.clone());
+            let is_of_backup = key.split('/').next() == Some(objects::BACKUP_FOLDER);
+            comparison
+                .other_objects
+                .extend((!is_of_backup).then(|| key.clone()));
             continue;
         };
         let segment = (partition.key(), id);

@@ -54,7 +54,7 @@ impl Fault {
     }
 
     /// Whether an object is missing or damaged, which no repetition mends.
-    pub(crate) fn is_loss(&self) -> bool {
+    pub fn is_loss(&self) -> bool {
         matches!(
             self,
             Self::Damaged { .. }

@@ -47,10 +47,12 @@
 //! - `portion`: divides chunks when there are many readers.
 //! - `resume`: lets a new replica skip the remote part.
 //! - `continuation`: lets a leader that lacks remote records continue behind them.
+//! - `backup`: what the backup needs, and the segments that stay for it.
 //! - `limits`: bounds the rates and the number of jobs.
 //! - `stats`: counts for the metrics.
 //! - `fault`: why a job has failed.
 
+mod backup;
 mod cache;
 pub mod comparison;
 mod continuation;

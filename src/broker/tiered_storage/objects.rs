@@ -32,6 +32,9 @@ pub const INDEXES: &str = "indexes";
 pub const MANIFEST: &str = "manifest";
 pub const SUFFIXES: [&str; 3] = [LOG, INDEXES, MANIFEST];
 
+/// The folder of the backup. That of a topic ends with its id.
+pub const BACKUP_FOLDER: &str = "backup";
+
 /// The most bytes of the name of a topic in a key. A file name has at most 255 bytes, and the id
 /// alone makes it unique.
 pub const NAME_BYTES_MAX: usize = 200;
@@ -67,14 +70,14 @@ pub fn keys(partition: &TopicIdPartitionEntry, segment: &RemoteSegment) -> [Stri
 }
 
 /// What the key of an object says of its segment. A long name of a topic is cut.
-pub(crate) struct SegmentName {
-    pub(crate) partition: TopicIdPartitionEntry,
-    pub(crate) start: i64,
-    pub(crate) id: Uuid,
+pub struct SegmentName {
+    pub partition: TopicIdPartitionEntry,
+    pub start: i64,
+    pub id: Uuid,
 }
 
 /// Returns `None` unless [`key`] could have written the key.
-pub(crate) fn parse_key(key: &str) -> Option<SegmentName> {
+pub fn parse_key(key: &str) -> Option<SegmentName> {
     let (topic, rest) = key.split_once('/')?;
     let (index, file) = rest.split_once('/')?;
     // Both a name and an id may contain a hyphen.
@@ -173,7 +176,7 @@ async fn within<T>(limit: Duration, key: &str, request: StoreResult<'_, T>) -> R
 }
 
 impl Objects {
-    pub(crate) async fn put(&self, key: &str, content: Bytes) -> Result<Tag, Fault> {
+    pub async fn put(&self, key: &str, content: Bytes) -> Result<Tag, Fault> {
         in_time(key, self.0.put(key, content)).await
     }
 
@@ -233,12 +236,12 @@ impl Objects {
     }
 
     /// Explains a failed read. If the store hangs, this must not delay the report of that much more.
-    async fn is_shorter(&self, key: &str, bytes: u64) -> bool {
+    pub async fn is_shorter(&self, key: &str, bytes: u64) -> bool {
         let size = clock::timeout(Duration::from_secs(5), self.head(key)).await;
         matches!(size, Ok(Ok((size, _))) if size < bytes)
     }
 
-    pub(crate) async fn head(&self, key: &str) -> Result<(u64, Tag), Fault> {
+    pub async fn head(&self, key: &str) -> Result<(u64, Tag), Fault> {
         in_time(key, self.0.head(key)).await
     }
 

@@ -169,6 +169,23 @@ impl Owner {
         }
     }
 
+    /// Gives the store to a restored cluster, whose list has this mark. The former owner is behind then.
+    pub async fn hand_over(
+        objects: &Objects,
+        cluster_id: &str,
+        store_id: Uuid,
+        mark: Mark,
+    ) -> Result<(), Fault> {
+        let next = Self::new(cluster_id, store_id, Usage::Marked(mark))
+            .to_json()
+            .into();
+        match Self::read(objects).await {
+            Ok(Some(former)) => objects.replace(OWNER_KEY, former.stored, next).await,
+            Err(fault) if !fault.is_loss() => Err(fault),
+            Ok(None) | Err(_) => objects.put(OWNER_KEY, next).await.map(drop),
+        }
+    }
+
     pub(crate) fn to_json(&self) -> String {
         let mut fields =
             json!({"cluster_id": self.cluster_id, "store_id": self.store_id.to_string()});

@@ -18,6 +18,7 @@ use barnabas_os::{clock, random};
 
 const LOGGER: &str = "barnabas::tiered::ownership";
 
+const REHEARSAL: &str = "this cluster is the rehearsal of a restore";
 const READ_ONLY: &str = "remote.log.storage.read.only is true";
 
 #[derive(Default)]
@@ -55,7 +56,7 @@ struct Verdicts {
 /// The right to upload to a store.
 #[derive(Clone, Copy)]
 pub(crate) struct Permit {
-    store_id: Uuid,
+    pub(crate) store_id: Uuid,
     pub(crate) sharing: Option<Sharing>,
 }
 
@@ -110,11 +111,12 @@ impl TieredStorage {
     }
 
     pub(crate) fn accept_owner(&self, owner: &Owner) -> Result<(), Fault> {
-        if owner.cluster_id != self.links.cluster_id {
+        if owner.cluster_id != self.links.cluster_id && !self.links.is_rehearsal {
             return Err(Fault::Owner(format!(
                 "it belongs to the cluster {}, and this is the cluster {}. If this node should be in that \
                  cluster, check log.dirs, since the store may have the only copy of its records. \
-                 Otherwise give each cluster a prefix or a directory of its own",
+                 If that cluster is lost and had a backup, empty the data directories and run `barnabas \
+                 restore`. Otherwise give each cluster a prefix or a directory of its own",
                 owner.cluster_id.escape_debug(),
                 self.links.cluster_id
             )));
@@ -158,15 +160,18 @@ impl TieredStorage {
         matches!(self.location, StoreLocation::Directory(_))
     }
 
-    pub(crate) fn is_read_only(&self) -> bool {
-        (self.links.options.startup_config()).remote_log_storage_read_only
+    pub fn is_read_only(&self) -> bool {
+        self.read_only_reason().is_some()
+    }
+
+    pub(crate) fn read_only_reason(&self) -> Option<&'static str> {
+        let is_set = (self.links.options.startup_config()).remote_log_storage_read_only;
+        (self.links.is_rehearsal.then_some(REHEARSAL)).or_else(|| is_set.then_some(READ_ONLY))
     }
 
     fn check_writable(&self) -> Result<(), Fault> {
-        match self.is_read_only() {
-            true => Err(Fault::ReadOnly(READ_ONLY.to_owned())),
-            false => Ok(()),
-        }
+        self.read_only_reason()
+            .map_or(Ok(()), |why| Err(Fault::ReadOnly(why.to_owned())))
     }
 
     /// Checks that this broker may upload to the store now, and returns the id of the store.
@@ -175,7 +180,7 @@ impl TieredStorage {
     }
 
     /// The same for a deletion.
-    pub(crate) async fn verify_sole_owner(&self) -> Result<Uuid, Fault> {
+    pub async fn verify_sole_owner(&self) -> Result<Uuid, Fault> {
         // Deletions may wait for days, so one request in each round refuses them all.
         let permit = match self.last_shared_permit().await {
             Some((begun, permit)) if clock::now() < begun + self.round_interval() => permit,
@@ -228,6 +233,11 @@ impl TieredStorage {
 
     fn wait(&self) -> Wait {
         Wait::now(self.links.options.startup_config())
+    }
+
+    /// The newest mark that this broker has written or accepted.
+    pub async fn last_mark(&self) -> Option<Mark> {
+        self.ownership.verdicts.lock().await.accepted?.mark()
     }
 
     pub fn needs_take_over(&self) -> bool {
@@ -354,7 +364,7 @@ impl TieredStorage {
     }
 
     /// The address of the broker that has written a mark; `None` if the list lacks the mark.
-    async fn find_mark(&self, mark: Mark) -> Result<Option<String>, Fault> {
+    pub(crate) async fn find_mark(&self, mark: Mark) -> Result<Option<String>, Fault> {
         let find = || async {
             if self.list_id() != Some(mark.list) {
                 return Ok::<_, Fault>(None);

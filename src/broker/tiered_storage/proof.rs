@@ -18,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl TieredStorage {
     /// Returns metadata with all changes that were committed before this call.
-    pub(crate) async fn current_metadata(&self) -> Result<PublishedImage, Fault> {
+    pub async fn current_metadata(&self) -> Result<PublishedImage, Fault> {
         let asked = clock::now();
         let prove = async {
             let mut last_proof = self.last_proof.lock().await;

@@ -180,7 +180,7 @@ impl TieredStorage {
             Fate::Deleted => return self.purge(segments).await,
         }
         let mut deleting = Vec::from_iter(self.listed_segments(key).await?.deleting.into_values());
-        deleting.retain(|it| it.is_in(None));
+        deleting.retain(|it| it.is_in(None) && !self.is_in_backup(it));
         for segments in deleting.chunks(APPEND_RECORDS_MAX) {
             self.delete_segments(name, segments).await?;
         }
@@ -255,7 +255,18 @@ impl TieredStorage {
             let begun = [record::PARTITION_MARKED, record::PARTITION_STARTED].map(state);
             self.record(key, begun.into()).await?;
         }
+        if self.has_backup() {
+            // These records store the time from which the segments wait.
+            let begun = segments
+                .finished
+                .keys()
+                .map(|id| self.update(name, *id, record::DELETE_STARTED));
+            self.record(key, begun.collect()).await?;
+        }
         let segments = self.listed_segments(key).await?;
+        if segments.deleting.values().any(|it| self.is_in_backup(it)) {
+            return Ok(());
+        }
         self.verify_store_of(Vec::from_iter(segments.all())).await?;
         self.count(&name.name, Counter::DeleteRequests, 1);
         let mut keys = Vec::from_iter(segments.all().flat_map(|it| objects::keys(name, it)));

@@ -55,8 +55,8 @@ impl TieredStorage {
                 let accepted = self.accept_owner(&owner);
                 accepted.map_err(|why| format!("{URL_OPTION}={store} cannot be used: {why}"))?;
                 let owner = self.ownership.at_start.get_or_init(|| owner);
-                if self.is_read_only() {
-                    info!(%store, "tiered storage only reads, because remote.log.storage.read.only is true");
+                if let Some(why) = self.read_only_reason() {
+                    info!(%store, "tiered storage only reads, because {why}");
                 } else if owner.usage == Usage::Unused && self.list.topic().is_none() {
                     is_mark_due.store(false, Ordering::Relaxed);
                     self.log_readiness();

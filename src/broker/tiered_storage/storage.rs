@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -64,6 +64,8 @@ pub struct BrokerLinks {
     /// The addresses with which the broker has registered.
     pub advertised: Vec<Endpoint>,
     pub place: Place,
+    /// Whether the cluster was restored beside the owner of the store, and so only reads.
+    pub is_rehearsal: bool,
     pub options: Arc<Options>,
     pub replicas: Arc<ReplicaManager>,
     pub brokers: NodeConnector,
@@ -79,12 +81,14 @@ pub(crate) type Job = BoxFuture<'static, ()>;
 
 /// The tiered storage of one broker.
 pub struct TieredStorage {
-    pub(crate) links: BrokerLinks,
+    pub links: BrokerLinks,
     pub(crate) location: StoreLocation,
-    pub(crate) objects: Objects,
+    pub objects: Objects,
     /// The id in the owner object, once that was read.
     pub(crate) store_id: Mutex<Option<Uuid>>,
     pub(crate) ownership: Ownership,
+    /// The backup needs no segment whose deletion has begun before this time.
+    pub(crate) released_before_ms: AtomicI64,
     pub(crate) tiered_at_start: OnceLock<TieredAtStart>,
     pub(crate) leaders: Arc<LeaderConnections>,
     pub(crate) list: SegmentList,
@@ -182,6 +186,7 @@ impl TieredStorage {
             objects: Objects(store),
             store_id: Mutex::default(),
             ownership: Ownership::default(),
+            released_before_ms: AtomicI64::default(),
             tiered_at_start: OnceLock::new(),
             leaders,
             views: Mutex::default(),
@@ -210,7 +215,7 @@ impl TieredStorage {
         Duration::from_millis(interval_ms.unsigned_abs().min(u32::MAX.into()))
     }
 
-    pub(crate) fn metadata(&self) -> PublishedImage {
+    pub fn metadata(&self) -> PublishedImage {
         self.links.metadata.borrow().clone()
     }
 

@@ -166,7 +166,7 @@ impl TieredStorage {
         Ok(())
     }
 
-    async fn create_list(&self) -> Result<(), Fault> {
+    pub async fn create_list(&self) -> Result<(), Fault> {
         if self.list.topic().is_some() {
             return Ok(());
         }

@@ -18,6 +18,7 @@ use barnabas_client::{
 };
 use barnabas_config::BrokerConfig;
 use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC as LIST;
+use barnabas_metadata::restores::REHEARSAL_LIST_ID;
 use barnabas_os::clock;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::records::any_batch::AnyBatches;
@@ -71,23 +72,36 @@ pub(super) struct ClusterClient {
     list_id: Option<TopicId>,
 }
 
+/// The options of a client, which without another address goes to the broker of a file.
+pub(in crate::cli) fn client_options(
+    bootstrap_servers: Option<&str>,
+    command_config: Option<&str>,
+    broker: &BrokerConfig,
+) -> Result<ClusterOptions, String> {
+    let access = Access {
+        bootstrap_servers,
+        command_config,
+        client_id: "barnabas-tiered",
+        timeout: REQUEST_TIMEOUT,
+    };
+    let mut options = access.options()?;
+    if access.bootstrap_servers.is_none() && defaults::named_server(command_config).is_none() {
+        options.bootstrap_servers =
+            address_of(broker, &options).unwrap_or(options.bootstrap_servers);
+    }
+    // A wrong address does not deserve a minute of retries.
+    options.api_timeout = options.api_timeout.min(options.request_timeout);
+    Ok(options)
+}
+
 impl ClusterClient {
     pub(super) async fn connect(places: &Places, broker: &BrokerConfig) -> Result<Self, String> {
-        let command_config = places.command_config.as_deref();
-        let access = Access {
-            bootstrap_servers: places.bootstrap_server.as_deref(),
-            command_config,
-            client_id: "barnabas-tiered",
-            timeout: REQUEST_TIMEOUT,
-        };
-        let mut options = access.options()?;
-        if access.bootstrap_servers.is_none() && defaults::named_server(command_config).is_none() {
-            options.bootstrap_servers =
-                address_of(broker, &options).unwrap_or(options.bootstrap_servers);
-        }
+        let options = client_options(
+            places.bootstrap_server.as_deref(),
+            places.command_config.as_deref(),
+            broker,
+        )?;
         let servers = options.bootstrap_servers.clone();
-        // A wrong address does not deserve a minute of retries.
-        options.api_timeout = options.api_timeout.min(options.request_timeout);
         let failed = |why: ClientError| {
             format!(
                 "the cluster at {servers} cannot be read: {}",
@@ -102,6 +116,10 @@ impl ClusterClient {
             id: id.ok_or("the brokers name no cluster id")?,
             list_id: None,
         })
+    }
+
+    pub(super) fn is_rehearsal(&self) -> bool {
+        self.list_id == Some(REHEARSAL_LIST_ID)
     }
 
     /// Reads on to the current end of the list. Returns `false` if its topic does not exist.

@@ -25,6 +25,7 @@ use std::process::ExitCode;
 use clap::{Args, Subcommand};
 
 use self::cluster::READ_ONLY_OPTION;
+pub(super) use self::cluster::client_options;
 use self::report::Report;
 use self::survey::Survey;
 use self::takeover::Goal;
@@ -75,7 +76,7 @@ pub(super) struct BrokerArgs {
 }
 
 impl BrokerArgs {
-    fn load(&self) -> Result<(BrokerConfig, StoreLocation), String> {
+    pub(super) fn load(&self) -> Result<(BrokerConfig, StoreLocation), String> {
         let config = settings::load_config(&StartArgs {
             config: self.config.clone(),
             overrides: self.overrides.clone(),

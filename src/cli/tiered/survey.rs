@@ -42,6 +42,12 @@ pub(super) struct Survey {
 
 impl Survey {
     pub(super) async fn is_read_only(&mut self) -> Result<bool, String> {
+        if self.cluster.is_rehearsal() {
+            return Err(
+                "the cluster is the rehearsal of a restore, and can never change the store"
+                    .to_owned(),
+            );
+        }
         Ok(self.config.remote_log_storage_read_only
             || (self.cluster.broker_values(READ_ONLY_OPTION).await?).contains(&"true".to_owned()))
     }

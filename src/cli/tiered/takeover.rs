@@ -225,7 +225,7 @@ async fn find_problems(
             "the leader epoch of {}-{} is too close to that of its newer records in the store. Stop all \
              nodes, raise the epochs with `barnabas quorum rebuild`, and start them again. A backup that \
              was restored before needs one more rebuild for each such restore; see \
-             docs/operate/backups.md#restore-the-disks",
+             docs/operate/disk-copies.md#restore-the-disks",
             adoption.partition.name, adoption.partition.partition
         ));
     }

@@ -25,6 +25,7 @@ use barnabas_authentication::sasl::login::{Login, LoginError};
 use barnabas_os::{clock, net};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::frame::SIZE_LEN;
+use barnabas_protocol::private_apis::is_private;
 
 /// Maximum size of a response in bytes. A broker sends more than `fetch.max.bytes` only if the
 /// first batch is larger.
@@ -146,6 +147,7 @@ impl Connection {
     /// The newest version of a request that both sides support.
     pub(crate) fn version_for(&self, call: &dyn AnyCall) -> Result<i16, ClientError> {
         let version = self.common_version(call.api_key(), call.versions());
+        let version = version.or_else(|| is_private(call.api_key()).then_some(0));
         version.ok_or_else(|| self.unsupported(call.api_key()))
     }
 

@@ -89,6 +89,7 @@ const SECTIONS: &[(&str, &str)] = &[
         "controller.quorum.election.timeout.ms",
     ),
     ("Tiered storage", "log.local.retention.bytes"),
+    ("Backup", "backup.enable"),
 ];
 
 const OTHER_SECTIONS: &[(&str, &[ConfigKey])] = &[
@@ -160,7 +161,7 @@ mod tests {
             .lines()
             .filter(|line| line.starts_with("| `"))
             .collect();
-        assert_eq!(rows.len(), 494);
+        assert_eq!(rows.len(), 503);
         for row in rows {
             assert_eq!(row.matches('|').count(), 7, "{row}");
         }

@@ -1,4 +1,4 @@
-//! The APIs that only the nodes of Barnabas use among each other. Their keys are far from Kafka's, and
+//! The APIs that only the nodes and the commands of Barnabas use. Their keys are far from Kafka's, and
 //! ApiVersions does not list them. A body is one byte string, which the receiving part reads itself.
 
 use anyhow::{Result, ensure};
@@ -66,6 +66,10 @@ private_requests! {
     RegistryMessageRequest = 16963;
     /// A task of the console of another broker, as `api/console/task.rs` defines it.
     ConsoleMessageRequest = 16964;
+    /// A step of the backup, as `backup/saving/messages.rs` defines it.
+    BackupMessageRequest = 16965;
+    /// Batches from `barnabas restore --topic`, as `backup/restoring/topic.rs` defines them.
+    RestoreRecordsRequest = 16966;
 }
 
 #[derive(Debug, Default)]

@@ -72,7 +72,8 @@ use barnabas_protocol::newer::txn_markers::{
 };
 use barnabas_protocol::newer::unregister_controller::UnregisterControllerRequest;
 use barnabas_protocol::private_apis::{
-    ConsoleMessageRequest, RegistryMessageRequest, VoterMessageRequest,
+    BackupMessageRequest, ConsoleMessageRequest, RegistryMessageRequest, RestoreRecordsRequest,
+    VoterMessageRequest,
 };
 
 pub(super) fn request_frame<R: Request>(request: &R, version: i16) -> Bytes {
@@ -413,6 +414,10 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
         EnvelopeRequest: EnvelopeRequest::default();
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
         RegistryMessageRequest: RegistryMessageRequest::default();
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        BackupMessageRequest: BackupMessageRequest::default();
+            ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
+        RestoreRecordsRequest: RestoreRecordsRequest::default();
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
         ConsoleMessageRequest: ConsoleMessageRequest::default();
             ["CLUSTER_ACTION cluster", "ALTER cluster"] => [ClusterAuthorizationFailed];

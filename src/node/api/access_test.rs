@@ -273,6 +273,7 @@ impl TestBroker {
             shares: new_share_manager(&node),
             lag,
             lost_tails,
+            backup: None,
             producer_ids: Default::default(),
             fetch_sessions: FetchSessionCache::new(10, 1 << 20),
             reachability: Default::default(),
@@ -817,10 +818,12 @@ async fn throttled_clients_learn_their_throttle_time() {
         let response = (case.format_response)(response, latest);
         let has_field = response.contains("throttle_time_ms: ");
         let without_field = [
+            "BackupMessage",
             "ConsoleMessage",
             "DescribeQuorum",
             "Envelope",
             "RegistryMessage",
+            "RestoreRecords",
             "VoterMessage",
             "WriteTxnMarkers",
         ];

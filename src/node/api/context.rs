@@ -12,6 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use tokio::sync::watch;
 
 use barnabas_authentication::tls::TlsListeners;
+use barnabas_backup::Backup;
 use barnabas_base::{NodeId, Uuid};
 use barnabas_client::ControllerChannel;
 use barnabas_config::Membership;
@@ -114,6 +115,8 @@ pub struct BrokerServices {
     pub shares: Arc<ShareManager>,
     pub lag: LagLookup,
     pub lost_tails: LostTails,
+    /// `None` unless this broker takes part in a backup.
+    pub backup: Option<Arc<Backup>>,
     pub registry: Arc<Registry>,
     pub producer_ids: ProducerIdPool,
     pub fetch_sessions: FetchSessionCache,

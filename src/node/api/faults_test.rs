@@ -84,6 +84,8 @@ async fn the_request_of_each_api_gets_the_error_or_is_exempt() {
                 "AddPartitionsToTxn",
                 "RegistryMessage",
                 "ConsoleMessage",
+                "BackupMessage",
+                "RestoreRecords",
             ]
             .contains(&api.name());
         assert_eq!(

@@ -64,7 +64,8 @@ use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
 use barnabas_protocol::newer::txn_markers::WriteTxnMarkersRequest;
 use barnabas_protocol::newer::unregister_controller::UnregisterControllerRequest;
 use barnabas_protocol::private_apis::{
-    ConsoleMessageRequest, PrivateResponse, RegistryMessageRequest, VoterMessageRequest,
+    BackupMessageRequest, ConsoleMessageRequest, PrivateResponse, RegistryMessageRequest,
+    RestoreRecordsRequest, VoterMessageRequest,
 };
 
 macro_rules! apis {
@@ -167,6 +168,12 @@ macro_rules! of_clients {
         None
     };
     (RegistryMessageRequest, $($rest:tt)+) => {
+        None
+    };
+    (BackupMessageRequest, $($rest:tt)+) => {
+        None
+    };
+    (RestoreRecordsRequest, $($rest:tt)+) => {
         None
     };
     (ConsoleMessageRequest, $($rest:tt)+) => {
@@ -329,6 +336,8 @@ apis! {
     VoterMessageRequest              16962 [0..=0]                 Controller; cluster::metadata_log::voter_message;
     RegistryMessageRequest           16963 [0..=0]                 Broker; cluster::registry::registry_message;
     ConsoleMessageRequest            16964 [0..=0]                 Broker; console_message;
+    BackupMessageRequest             16965 [0..=0]                 Broker; cluster::backup::backup_message;
+    RestoreRecordsRequest            16966 [0..=0]                 Broker; cluster::backup::restore_records;
 }
 
 /// ApiVersions lists this table.

@@ -15,8 +15,8 @@ use super::parts::NodeParts;
 use super::publish::Publisher;
 use super::running_listeners::RunningListeners;
 use super::{
-    assignments, authorization, broker_services, console, disks, registration, security_hints,
-    settings, tiered, unsupported,
+    assignments, authorization, backup, broker_services, console, disks, registration,
+    security_hints, settings, tiered, unsupported,
 };
 use barnabas_api::context::BrokerServices;
 use barnabas_api::{APIS, new_interceptor};
@@ -108,10 +108,12 @@ impl Broker {
         let tiered =
             tiered::create(node, route, &services, &brokers, &listeners.advertised).await?;
         load_logs(&replicas, node.quorum.clone(), applied, tiered.is_some()).await?;
+        backup::load_restored_replicas(node, tiered.as_deref(), &replicas, &image).await?;
         disks::watch_log_dirs(node, &replicas);
         replicas.start_background_tasks(&node.tasks);
         if let Some(tiered) = &tiered {
             tiered.start(&node.tasks);
+            services.backup = backup::start(node, tiered, &services)?;
         }
         replicas.start_replication(epoch, brokers, route.channel(), &node.tasks, &node.workers);
         share_states.start(&image);

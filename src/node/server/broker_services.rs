@@ -102,6 +102,7 @@ pub(super) fn create(
         shares,
         lag,
         lost_tails,
+        backup: None,
         registry,
         producer_ids: Default::default(),
         reachability: Default::default(),

@@ -31,6 +31,7 @@
 //! - `console`: the console of a node, and its port.
 //! - `registry`: the schema registry of a broker, and its port.
 //! - `tiered`: starts tiered storage, and refuses logs whose remote records it cannot reach.
+//! - `backup`: starts the backup, and loads the replicas of a restored cluster.
 //! - `unsupported`: warnings about requested features that this release does not support.
 //! - `security_hints`: warnings about options that seem to protect a node, but do not.
 //! - `settings`: derives the settings of the quorum and the controller from the options.
@@ -38,6 +39,7 @@
 mod assignments;
 mod authentication;
 mod authorization;
+mod backup;
 mod broker;
 mod broker_services;
 mod cluster_levels;

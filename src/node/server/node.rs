@@ -21,7 +21,8 @@ use super::preflight::StartPlan;
 use super::publish::Publisher;
 use super::registry::BoundPorts;
 use super::{
-    authorization, controller, dirs, disks, preflight, registration, security_hints, settings,
+    authorization, backup, controller, dirs, disks, preflight, registration, security_hints,
+    settings,
 };
 use barnabas_api::stats::RequestStats;
 use barnabas_authentication::tls::TlsListeners;
@@ -251,6 +252,7 @@ async fn check(
     }
     let dev_topics = dev.map_or(&[][..], |it| &it.topics);
     let declared = Declarations::read(&config, authorizer.is_some(), dev_topics)?;
+    backup::check_options(&config).map_err(Fault::Option)?;
     let mut plan = preflight::check(&config)?;
     authorization::check_acls_on_disk(&config, &plan)?;
     let tls = TlsListeners::load(&config).and_then(|tls| {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 use super::membership::{self, DirectoryMarks, likely_cause};
+use barnabas_backup::restoring::UNFINISHED_FILE;
 use barnabas_base::logging::{info, warn};
 use barnabas_config::origin::unexpanded_part;
 use barnabas_config::spelling::Misspelling;
@@ -91,6 +92,8 @@ pub enum Fault {
         .0.display()
     )]
     MissingMetadata(PathBuf),
+    #[error("the restore into {} has not finished: run `barnabas restore` again, or empty all data directories", .0.display())]
+    UnfinishedRestore(PathBuf),
     #[error(
         "Found unexpected metadata location in data directory `{}` (the configured metadata \
          directory is {}).",
@@ -201,6 +204,13 @@ pub(super) struct StartPlan {
 pub(super) fn check(config: &BrokerConfig) -> Result<StartPlan, Fault> {
     let log_dirs: Vec<PathBuf> = config.data_dirs().iter().map(|it| absolute(it)).collect();
     let metadata_dir = absolute(&config.metadata_dir().unwrap_or_default());
+    if let Some(dir) = log_dirs
+        .iter()
+        .chain([&metadata_dir])
+        .find(|it| Disk.exists(&it.join(UNFINISHED_FILE)))
+    {
+        return Err(Fault::UnfinishedRestore(dir.clone()));
+    }
     let found = FoundDirectories::read(&log_dirs, &metadata_dir)?;
     found.check_id_of_bitnami_variable(config)?;
     found.check_identities(config.node_id)?;

@@ -6,7 +6,7 @@ use super::authentication::NodeSasl;
 use super::declared::Declarations;
 use super::fault::Fault;
 use super::preflight::{self, StartPlan};
-use super::{authorization, membership, security_hints};
+use super::{authorization, backup, membership, security_hints};
 use barnabas_authentication::tls::TlsListeners;
 use barnabas_config::{BrokerConfig, Membership};
 use barnabas_log::layout::META_PROPERTIES;
@@ -55,6 +55,7 @@ impl Rehearsal {
         rehearsal.note(Step::Tls, tls);
         let sasl = NodeSasl::load(config, membership.is_only_voter());
         rehearsal.note(Step::Sasl, sasl);
+        rehearsal.note(Step::Store, backup::check_options(config));
         if let Some(location) = config.remote_store().filter(|_| config.roles.broker) {
             rehearsal.note(Step::Store, store::check(&location, config));
         }

@@ -54,6 +54,12 @@ pub(super) async fn create(
         cluster_id: node.cluster_id.clone(),
         advertised: advertised.to_vec(),
         place,
+        is_rehearsal: node
+            .applied
+            .borrow()
+            .image
+            .restore()
+            .is_some_and(|it| it.is_rehearsal),
         options: node.options.clone(),
         replicas: services.replicas.clone(),
         brokers: brokers.clone(),

@@ -32,7 +32,7 @@ pub struct RemoteSegment {
     /// The leader epochs of its records, each with its first offset in the segment.
     pub epochs: Vec<(i32, i64)>,
     pub has_aborted: bool,
-    /// The broker that has copied it, and when that has begun.
+    /// The broker that has copied it, and when that has begun; once it is being deleted, when that has.
     pub broker: NodeId,
     pub started_ms: i64,
     /// `None` if a plug-in of Apache Kafka has copied it.
@@ -40,7 +40,7 @@ pub struct RemoteSegment {
 }
 
 impl RemoteSegment {
-    fn from_record(record: &RemoteLogSegmentMetadataRecord) -> Option<Self> {
+    pub fn from_record(record: &RemoteLogSegmentMetadataRecord) -> Option<Self> {
         let offsets = record.start_offset..record.end_offset.checked_add(1)?;
         let epochs = record.segment_leader_epochs.iter();
         (offsets.start >= 0 && !offsets.is_empty()).then_some(Self {
@@ -156,7 +156,8 @@ impl PartitionSegments {
             record::DELETE_STARTED => {
                 // No replica relies on an unfinished copy, so the condition does not protect it.
                 self.deleting.extend(self.copying.remove_entry(&id));
-                if !spares_finished && let Some(segment) = self.finished.remove(&id) {
+                if !spares_finished && let Some(mut segment) = self.finished.remove(&id) {
+                    Arc::make_mut(&mut segment).started_ms = update.event_timestamp_ms;
                     self.deleted_below = self.deleted_below.max(segment.offsets.end);
                     self.deleting.insert(id, segment);
                     self.changed_at = offset;

@@ -1,4 +1,4 @@
-//! The options of tiered storage.
+//! The options of tiered storage, and of the backup in its store.
 
 macro_rules! tiered_storage_keys {
     ($next:ident! $($others:tt)*) => { $next! { $($others)*
@@ -142,5 +142,13 @@ macro_rules! tiered_storage_keys {
     /// The longest time for which ListOffsets waits for remote storage.
     "remote.list.offsets.request.timeout.ms"
                 remote_list_offsets_request_timeout_ms: i64 = "30000", AtLeast(1), ClusterWide;
+        /// Whether the cluster keeps a backup of itself in the store of `remote.log.storage.url`.
+        "backup.enable" backup_enable: bool = "false", Any, ReadOnly, Own;
+        /// The file with the key that encrypts the backup, such as the output of `openssl rand -base64 32`.
+        "backup.key.file" backup_key_file: String = "", Any, ReadOnly, Own;
+        /// The time between two cuts of the backup.
+        "backup.interval.ms" backup_interval_ms: i32 = "20000", AtLeast(100), ReadOnly, Own;
+        /// How far back a restore can go.
+        "backup.retention.ms" backup_retention_ms: i64 = "86400000", AtLeast(0), ReadOnly, Own;
     } };
 }

@@ -86,7 +86,6 @@ impl BatchBuilder {
         self
     }
 
-    #[cfg(any(test, feature = "sim"))]
     #[must_use]
     pub fn leader_epoch(mut self, epoch: i32) -> Self {
         self.header.partition_leader_epoch = epoch;

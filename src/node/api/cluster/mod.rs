@@ -7,7 +7,9 @@
 //! - `replica_changes`: brokers report ISR changes and the directories of their replicas.
 //! - `metadata_log`: replicates the metadata log.
 //! - `registry`: brokers pass on requests to the schema registry.
+//! - `backup`: the steps of the backup, and the records of a restored topic.
 
+pub(crate) mod backup;
 pub(crate) mod metadata;
 pub(crate) mod metadata_log;
 pub(crate) mod quorum;

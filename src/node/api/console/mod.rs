@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::ApiKey;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use self::task::decode;
 pub use self::task::{Task, encode};
@@ -107,6 +107,12 @@ pub fn execute(
                 None => Value::Null,
             },
             Task::EndSession(id) => sessions().inspect(|it| it.end(&id)).is_some().into(),
+            Task::Backup => ctx
+                .broker
+                .backup
+                .as_ref()
+                .map(|it| json!({"ageMs": it.age().map(|age| age.as_millis())}))
+                .into(),
             Task::HasRegistry => has_registry(&ctx.node).into(),
             Task::Registry(target) => return call_registry(&ctx, &caller, target, None).await,
             Task::RegistryPost(target, body) => {

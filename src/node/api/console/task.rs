@@ -22,6 +22,8 @@ pub enum Task {
     /// Waits briefly until the broker has applied the metadata before this offset.
     CatchUp(i64),
     HasRegistry,
+    /// The age of the backup; null on a broker without one.
+    Backup,
     /// A GET of this path at the schema registry. The answer is not JSON, but the HTTP status in two
     /// bytes and then the body.
     Registry(String),
@@ -49,6 +51,7 @@ pub fn encode(node: NodeId, caller: &Caller, task: &Task) -> ConsoleMessageReque
         }
         Task::Session(id) => (9, id.as_bytes()),
         Task::EndSession(id) => (10, id.as_bytes()),
+        Task::Backup => (11, &[][..]),
         Task::CatchUp(end_offset) => {
             offset = end_offset.to_be_bytes();
             (7, &offset[..])
@@ -93,6 +96,7 @@ pub(super) fn decode(mut message: Bytes) -> Option<(NodeId, Caller, Task)> {
         }
         9 => Task::Session(String::from_utf8(message.into()).ok()?),
         10 => Task::EndSession(String::from_utf8(message.into()).ok()?),
+        11 => Task::Backup,
         _ => return None,
     };
     let host: IpAddr = host.parse().ok()?;
@@ -121,6 +125,7 @@ mod tests {
             Task::Session("1.a".to_owned()),
             Task::EndSession("1.a".to_owned()),
             Task::HasRegistry,
+            Task::Backup,
             Task::Registry("/subjects".to_owned()),
             Task::RegistryPost("/subjects/a".to_owned(), "{ }".to_owned()),
         ] {

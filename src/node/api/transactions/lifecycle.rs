@@ -227,7 +227,12 @@ pub(crate) async fn end(
     if !bumps_epoch {
         Box::pin(transactions.last_decisions.wait_for_turn(producer.id)).await;
     }
+    let mut turn = None;
+    if request.committed && ctx.broker.backup.is_some() {
+        turn = Some(transactions.commits.read().await);
+    }
     let next = ctx.bump_epoch(id, end).await.map_err(for_client)?;
+    drop(turn);
     let mut response = EndTxnResponse::default();
     if bumps_epoch {
         (response.producer_id, response.producer_epoch) = (next.id.0.into(), next.epoch);

@@ -111,6 +111,11 @@ impl Exposition {
     ) {
         let (out, name) = (&mut self.lines[metric as usize], metric.declaration().name);
         let bound = bound.map(|bound| ("le", bound));
+        let value: &dyn std::fmt::Display = if value == f64::INFINITY {
+            &"+Inf"
+        } else {
+            &value
+        };
         write_metric_line(out, name, suffix, labels, bound, value, None);
     }
 

@@ -113,6 +113,18 @@ impl History {
             }
         }
 
+        if let Some(broker) = node.broker.get()
+            && broker.node.options.startup_config().backup_enable
+            && image.restore().is_none_or(|it| !it.is_rehearsal)
+        {
+            let age = broker.backup.as_ref().and_then(|it| it.age());
+            out.add(
+                Metric::BackupAge,
+                &[],
+                age.map_or(f64::INFINITY, |it| it.as_secs_f64()),
+            );
+        }
+
         for listener in node.listeners.lock().iter() {
             requests::collect_listener(out, listener);
         }

@@ -363,6 +363,10 @@ metrics! {
         /// 1 if the cluster is behind its store or shares it with a copy, so that it cannot delete there.
         RemoteNeedsTakeOver: Gauge "barnabas_remote_store_needs_take_over";
     }
+    "Backup" {
+        /// The age of the oldest change that a restore may lose; `+Inf` without a complete backup.
+        BackupAge: Gauge "barnabas_backup_age_seconds";
+    }
     "Schema registry" {
         /// Responses to the clients of this broker, by HTTP status.
         RegistryResponses: Counter "barnabas_registry_responses_total" [status];

@@ -11,6 +11,7 @@ use crate::values::Nothing;
 use barnabas_admin::configs;
 use barnabas_admin::sampling::sample::{BrokerState, Partition, Sample};
 use barnabas_admin::sampling::sampler::GroupScope;
+use barnabas_api::console::Task;
 use barnabas_base::NodeId;
 use barnabas_config::listeners::HttpAddress;
 use barnabas_os::clock;
@@ -27,7 +28,27 @@ pub(super) async fn describe(ctx: &Context, _: Nothing) -> Answer {
         answer["voters"] = quorum::describe(ctx, &mut warnings).await;
         answer["warnings"] = warnings.into();
     }
+    if ctx.sees(Resource::Cluster) {
+        answer["backup"] = backup(ctx).await;
+    }
     Ok(answer)
+}
+
+/// Each broker knows the age of the backup.
+async fn backup(ctx: &Context) -> Value {
+    let config = ctx.node.options.startup_config();
+    let broker = config
+        .roles
+        .broker
+        .then_some(ctx.node.node_id)
+        .or_else(|| ctx.shared.brokers.alive().pop());
+    match broker.filter(|_| config.backup_enable) {
+        Some(broker) => ctx
+            .ask(broker, Task::Backup)
+            .await
+            .unwrap_or_else(|_| json!({"ageMs": null})),
+        None => Value::Null,
+    }
 }
 
 /// Describes what the metadata of this node contains, which lacks disks and groups.

@@ -12,7 +12,7 @@
 /** @typedef {{id: number, state: string, lag: number?, silentMs: number?}} Voter */
 /** @typedef {{index: number, leader: number?, replicas: number[], isr: number[], belowMinimum: boolean}} Placement */
 /**
- * @typedef {Sample & {controller: number?, voters: Voter[] | null, belowMinimum: number,
+ * @typedef {Sample & {controller: number?, voters: Voter[] | null, belowMinimum: number, backup?: {ageMs: number?} | null,
  *   hasController: boolean, topics: number, partitions: number, groups: number?, offline: number,
  *   underReplicated: number, troubled: (Placement & {topic: string})[],
  *   brokers: (Broker & {address: string?, replicas: number, leaders: number, disks: Disk[]})[]}} Cluster

@@ -26,6 +26,7 @@ export const ClusterView = component((/** @type {{session: Session}} */ { sessio
         ["Without a leader", count(offline), offline > 0 ? "bad" : ""],
         ["Below minimum", count(belowMinimum), belowMinimum > 0 ? "bad" : ""],
         ["Online, but out of sync", count(underReplicated - belowMinimum), underReplicated > belowMinimum ? "warning" : ""],
+        ...backupAge(cluster),
       ]),
       h("h2", "Brokers"),
       h("div.racks", byRack(brokers).map(({ title, brokers }) => h("div", { style: { flexGrow: brokers.length } },
@@ -59,6 +60,13 @@ export const ClusterView = component((/** @type {{session: Session}} */ { sessio
     ];
   }),
 ]);
+
+/** @param {Cluster} cluster @returns {[string, string, "bad" | ""][]} */
+function backupAge({ backup }) {
+  if (!backup) return [];
+  const { ageMs } = backup;
+  return [["Age of the backup", ageMs === null ? "None known" : duration(ageMs), ageMs === null || ageMs > 60_000 ? "bad" : ""]];
+}
 
 /** @param {Cluster["brokers"][0]} broker @param {Cluster} cluster */
 function brokerCard({ id, state, address, replicas, leaders, disks }, { brokers, controller }) {

@@ -1,0 +1,130 @@
+//! Reads and writes the objects of the backup. A cut is compressed with zstd; an object of a pack is a
+//! sequence of slices.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::{Buf, BufMut, Bytes};
+
+use crate::catalog::{CUTS, Catalog, CutName};
+use crate::cut::{self, Cut};
+use crate::fault::{Fault, blocking};
+use crate::key::Key;
+use barnabas_base::Uuid;
+use barnabas_protocol::records::compress::{Codec, Compression, decompress};
+use barnabas_tiered_storage::fault::Fault as StoreFault;
+use barnabas_tiered_storage::objects::Objects;
+
+/// An object holds at least one batch, whatever its size.
+const OBJECT_BYTES_MAX: u64 = i32::MAX as u64;
+
+/// The backup in a store.
+#[derive(Clone)]
+pub struct Archive {
+    pub objects: Objects,
+    pub key: Arc<Key>,
+}
+
+impl Archive {
+    /// Lists the whole store. A cut that is written meanwhile is left out, since its packs may be.
+    pub async fn list_all(&self) -> Result<Catalog, Fault> {
+        let cuts = self.list(CUTS).await?.cuts;
+        Ok(Catalog {
+            cuts,
+            ..self.list("").await?
+        })
+    }
+
+    /// This has no deadline, since a large bucket takes
+    /// many requests, each with its own.
+    pub(crate) async fn list(&self, folder: &str) -> Result<Catalog, Fault> {
+        let failed = |source| StoreFault::Store {
+            key: format!("{folder}/"),
+            source,
+        };
+        Ok(Catalog::new(
+            self.objects.0.list(folder).await.map_err(failed)?,
+        ))
+    }
+
+    pub async fn read_cut(&self, name: CutName) -> Result<Cut, Fault> {
+        let compressed = self.read(name.to_string()).await?;
+        blocking(move || {
+            let bytes = decompress(Codec::Zstd, &compressed, OBJECT_BYTES_MAX).ok();
+            bytes
+                .and_then(|it| cut::decode(&it).ok())
+                .ok_or_else(|| Fault::LaterFormat(name.to_string()))
+        })
+        .await
+    }
+
+    /// The newest cut that is not damaged.
+    pub(crate) async fn read_newest(&self, catalog: &Catalog) -> Result<Option<Cut>, Fault> {
+        let mut result = Ok(None);
+        for name in catalog.cuts.iter().rev() {
+            result = self.read_cut(*name).await.map(Some);
+            if !result.as_ref().is_err_and(Fault::is_loss) {
+                break;
+            }
+        }
+        result
+    }
+
+    pub(crate) async fn write_cut(&self, cut: &Cut) -> Result<(), Fault> {
+        let bytes = cut::encode(cut);
+        let compress = move || {
+            Compression::from(Codec::Zstd)
+                .compress(&bytes)
+                .or(Err(Fault::Interrupted))
+        };
+        self.write(cut.name().to_string(), blocking(compress).await?)
+            .await
+    }
+
+    pub(crate) async fn read(&self, name: String) -> Result<Bytes, Fault> {
+        let object = match self.objects.get(&name, 0..OBJECT_BYTES_MAX).await {
+            Err(fault) if fault.is_loss() => return Err(Fault::Missing(name)),
+            // No range fits an empty object.
+            Err(_) if self.objects.is_shorter(&name, 1).await => Bytes::new(),
+            object => object?,
+        };
+        let key = self.key.clone();
+        blocking(move || key.open(&name, object.into()).map(Bytes::from)).await
+    }
+
+    pub(crate) async fn write(&self, name: String, content: Vec<u8>) -> Result<(), Fault> {
+        let key = self.key.clone();
+        let (object, name) = blocking(move || Ok((key.seal(&name, content), name))).await?;
+        self.objects.put(&name, object.into()).await?;
+        Ok(())
+    }
+}
+
+/// All batches that a log had for some offsets.
+pub(crate) struct Slice {
+    /// The tail to which it belongs, in a shared pack.
+    pub(crate) tail: Uuid,
+    pub(crate) offsets: Range<i64>,
+    pub(crate) batches: Bytes,
+}
+
+impl Slice {
+    pub(crate) fn append_to(&self, object: &mut Vec<u8>) {
+        object.put_slice(&self.tail.0);
+        object.put_i64(self.offsets.start);
+        object.put_i64(self.offsets.end);
+        object.put_u64(self.batches.len() as u64);
+        object.put_slice(&self.batches);
+    }
+
+    pub(crate) fn take(object: &mut Bytes) -> Option<Self> {
+        let tail = Uuid(object.try_get_u128().ok()?.to_be_bytes());
+        let offsets = object.try_get_i64().ok()?..object.try_get_i64().ok()?;
+        let len = usize::try_from(object.try_get_u64().ok()?).ok()?;
+        (len <= object.len()).then(|| Self {
+            tail,
+            offsets,
+            batches: object.split_to(len),
+        })
+    }
+}

@@ -1,0 +1,275 @@
+//! The names of the objects, and what follows from a list of them: which cut a restore takes, what is
+//! missing, and what may be deleted.
+//!
+//! ```text
+//! backup/cuts/GENERATION-EPOCH-NUMBER-TIME.KIND
+//! backup/packs/GENERATION-EPOCH-NUMBER-ID.PART
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use crate::cut::{Cut, CutId, Pack};
+use crate::fault::Fault;
+use barnabas_base::Uuid;
+
+pub(crate) const CUTS: &str = "backup/cuts";
+const PACKS: &str = "backup/packs";
+/// The epoch of the cut that a restore writes. A broker takes its leader epoch plus one.
+pub(crate) const FOUNDING_EPOCH: i32 = 0;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CutName {
+    pub id: CutId,
+    pub time_ms: i64,
+    /// Otherwise some logs end earlier than the others, so transactions may be torn.
+    pub is_complete: bool,
+}
+
+impl fmt::Display for CutId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{:04}-{:010}-{:010}",
+            self.generation, self.epoch, self.number
+        )
+    }
+}
+
+impl fmt::Display for CutName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = if self.is_complete {
+            "complete"
+        } else {
+            "incomplete"
+        };
+        write!(f, "{CUTS}/{}-{}.{kind}", self.id, self.time_ms)
+    }
+}
+
+impl CutName {
+    pub(crate) fn parse(key: &str) -> Option<Self> {
+        let (id, time, kind) = split(key, CUTS)?;
+        let name = Self {
+            id,
+            time_ms: time.parse().ok()?,
+            is_complete: kind == "complete",
+        };
+        (name.to_string() == key).then_some(name)
+    }
+
+    fn is_founding(self) -> bool {
+        self.id.epoch == FOUNDING_EPOCH
+    }
+}
+
+fn split<'a>(key: &'a str, folder: &str) -> Option<(CutId, &'a str, &'a str)> {
+    let (stem, suffix) = key
+        .strip_prefix(folder)?
+        .strip_prefix('/')?
+        .split_once('.')?;
+    let mut fields = stem.splitn(4, '-');
+    let id = CutId {
+        generation: fields.next()?.parse::<u16>().ok()?.into(),
+        epoch: fields.next()?.parse().ok()?,
+        number: fields.next()?.parse::<u32>().ok()?.into(),
+    };
+    Some((id, fields.next()?, suffix))
+}
+
+impl Cut {
+    pub fn name(&self) -> CutName {
+        CutName {
+            id: self.id,
+            time_ms: self.time_ms,
+            is_complete: self.is_complete,
+        }
+    }
+}
+
+impl Pack {
+    pub(crate) fn key(&self, part: i32) -> String {
+        format!("{PACKS}/{}-{}.{part}", self.cut, self.id)
+    }
+
+    pub(crate) fn keys(self) -> impl Iterator<Item = String> {
+        (0..self.objects).map(move |it| self.key(it))
+    }
+}
+
+/// The objects in a store.
+pub struct Catalog {
+    /// Oldest first.
+    pub cuts: Vec<CutName>,
+    pub sizes: BTreeMap<String, u64>,
+}
+
+impl Catalog {
+    pub(crate) fn new(objects: impl IntoIterator<Item = (String, u64)>) -> Self {
+        let sizes = BTreeMap::from_iter(objects);
+        let mut cuts = Vec::from_iter(sizes.keys().filter_map(|it| CutName::parse(it)));
+        cuts.sort_unstable();
+        Self { cuts, sizes }
+    }
+
+    /// The cuts that a restore can take, the best one first.
+    pub fn choices(&self, at_ms: Option<i64>, allows_incomplete: bool) -> Vec<CutName> {
+        let fits = |it: &CutName| {
+            !it.is_founding()
+                && (it.is_complete || allows_incomplete)
+                && at_ms.is_none_or(|at| it.time_ms <= at)
+        };
+        self.cuts.iter().rev().copied().filter(fits).collect()
+    }
+
+    pub(crate) fn check(&self, pack: &Pack) -> Result<(), Fault> {
+        let mut bytes = 0;
+        for key in pack.keys() {
+            bytes += *self
+                .sizes
+                .get(&key)
+                .ok_or_else(|| Fault::Missing(key.clone()))?;
+        }
+        match pack.objects {
+            _ if bytes.cast_signed() == pack.bytes => Ok(()),
+            1 => Err(Fault::Damaged(pack.key(0))),
+            _ => Err(Fault::Damaged(format!("{} or a later part", pack.key(0)))),
+        }
+    }
+
+    /// The expired cuts, and those that a restore to any time since `since_ms` may need.
+    pub(crate) fn split_at(&self, since_ms: i64) -> (&[CutName], &[CutName]) {
+        let replaces_earlier =
+            |it: &CutName| it.is_complete && !it.is_founding() && it.time_ms <= since_ms;
+        self.cuts
+            .split_at(self.cuts.iter().rposition(replaces_earlier).unwrap_or(0))
+    }
+
+    /// The objects of the packs up to the cut `last` that no kept cut needs. Each cut of a writer adds
+    /// only its own packs to its predecessor, so it is enough to know those `used` by its first kept cut.
+    pub(crate) fn garbage(
+        &self,
+        first_kept: &[CutName],
+        used: &BTreeSet<Uuid>,
+        last: CutId,
+    ) -> Vec<String> {
+        let is_garbage = |key: &&String| {
+            split(key, PACKS).is_some_and(|(cut, id, _)| {
+                cut <= last
+                    && id.parse().is_ok_and(|id| !used.contains(&id))
+                    && !first_kept
+                        .iter()
+                        .any(|it| have_same_writer(it.id, cut) && it.id < cut)
+            })
+        };
+        self.sizes.keys().filter(is_garbage).cloned().collect()
+    }
+}
+
+pub(crate) fn first_of_each_writer(cuts: &[CutName]) -> Vec<CutName> {
+    cuts.chunk_by(|a, b| have_same_writer(a.id, b.id))
+        .map(|it| it[0])
+        .collect()
+}
+
+pub(crate) fn have_same_writer(one: CutId, other: CutId) -> bool {
+    (one.generation, one.epoch) == (other.generation, other.epoch)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use barnabas_os::random::TestRng;
+
+    fn name(generation: i32, epoch: i32, time_ms: i64, is_complete: bool) -> CutName {
+        CutName {
+            id: CutId {
+                generation,
+                epoch,
+                number: time_ms,
+            },
+            time_ms,
+            is_complete,
+        }
+    }
+
+    #[test]
+    fn a_restore_takes_the_last_complete_cut_of_the_last_writer() {
+        let cuts = [
+            name(0, 1, 10, true),
+            name(0, 1, 50, true),
+            name(0, 2, 20, true),
+            name(0, 2, 30, false),
+            name(1, 0, 10, true),
+        ];
+        let foreign = ["backup/cuts/notes.txt", "backup/cuts/9-9-9-9.complete"].map(String::from);
+        let catalog = Catalog::new(
+            cuts.iter()
+                .map(ToString::to_string)
+                .chain(foreign)
+                .map(|it| (it, 1)),
+        );
+        assert_eq!(catalog.choices(None, false)[0], cuts[2]);
+        assert_eq!(catalog.choices(None, true)[0], cuts[3]);
+        assert_eq!(catalog.choices(Some(19), false), cuts[..1]);
+        assert_eq!(catalog.split_at(19).1, cuts);
+        assert_eq!(catalog.split_at(i64::MAX).1, &cuts[2..]);
+    }
+
+    #[test]
+    fn no_kept_cut_loses_a_pack_and_all_others_go_in_the_end() {
+        for seed in 1..300 {
+            let (mut random, mut cuts, mut keys, mut epoch) =
+                (TestRng(seed), vec![Cut::default()], Vec::new(), 1);
+            for number in 1..40_u8 {
+                // A new writer may continue any cut, as after a restore.
+                let is_new = random.chance_one_in(6);
+                epoch += i32::from(is_new);
+                let mut cut = cuts[if is_new {
+                    random.next_below(cuts.len())
+                } else {
+                    cuts.len() - 1
+                }]
+                .clone();
+                CutName {
+                    id: cut.id,
+                    time_ms: cut.time_ms,
+                    is_complete: cut.is_complete,
+                } = name(0, epoch, number.into(), true);
+                let pack = Pack {
+                    cut: cut.id,
+                    id: Uuid([number; 16]),
+                    objects: 2,
+                    bytes: 2,
+                };
+                cut.shared.push(pack);
+                cut.shared.retain(|_| !random.chance_one_in(5));
+                keys.extend(pack.keys().chain([cut.name().to_string()]));
+                cuts.push(cut);
+            }
+            let mut catalog = Catalog::new(keys.into_iter().map(|it| (it, 1)));
+            for since in [1 + random.next_below(38), 39] {
+                let first = first_of_each_writer(catalog.split_at(cuts[since].time_ms).1);
+                let used = cuts
+                    .iter()
+                    .filter(|it| first.contains(&it.name()))
+                    .flat_map(Cut::packs);
+                for key in catalog.garbage(&first, &used.map(|it| it.id).collect(), cuts[39].id) {
+                    catalog.sizes.remove(&key);
+                }
+                assert!(
+                    cuts[since..]
+                        .iter()
+                        .flat_map(Cut::packs)
+                        .all(|it| catalog.check(it).is_ok()),
+                    "seed {seed}"
+                );
+            }
+            assert_eq!(
+                catalog.sizes.len(),
+                39 + 2 * cuts[39].shared.len(),
+                "seed {seed}"
+            );
+        }
+    }
+}

@@ -1,0 +1,398 @@
+//! What a cut contains. It is one message in Kafka's flexible encoding, and depends on no other cut.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use crate::fault::Fault;
+use barnabas_base::{TopicId, Uuid};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::names::{
+    CLUSTER_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, TRANSACTION_STATE_TOPIC,
+};
+use barnabas_metadata::record::{PartitionRecord, Record};
+use barnabas_metadata::remote_segments::{
+    RemoteLogSegmentMetadataRecord, SegmentLeaderEpochEntry, TopicIdPartitionEntry,
+};
+use barnabas_protocol::codec::{self, Field, message};
+
+pub(crate) type PartitionKey = (TopicId, i32);
+
+message! {
+    /// Orders all cuts in a store: by the number of restores, then by the leader epoch of their writer.
+    /// The late cut of a replaced writer therefore never counts as the newest.
+    #[derive(Copy, Eq, PartialOrd, Ord)]
+    pub struct CutId {
+        generation: i32,
+        epoch: i32,
+        number: i64,
+    }
+
+    /// Batches in a series of objects, which were written for one cut.
+    #[derive(Copy)]
+    pub struct Pack {
+        cut: CutId,
+        id: Uuid,
+        objects: i32,
+        bytes: i64,
+    }
+
+    /// A pack with the batches of only one partition.
+    #[derive(Copy)]
+    pub struct OwnPack {
+        pack: Pack,
+        end: i64,
+        last_epoch: i32,
+        batch_bytes: i64,
+    }
+
+    /// The newest batches of a copy. They are in the shared packs from one cut on, under this id.
+    #[derive(Copy)]
+    pub struct Tail {
+        id: Uuid,
+        first_cut: i64,
+        since_ms: i64,
+        bytes: i64,
+    }
+
+    /// The batches of a log from `start` to `end`: first in packs of their own, then in the tail.
+    pub struct LogCopy {
+        start: i64,
+        end: i64,
+        last_epoch: i32 = -1,
+        // The size of all batches that were ever added. An own pack has the same three values for its end.
+        batch_bytes: i64,
+        own: Vec<OwnPack>,
+        tail: Tail,
+        // At the first batch: the time, the leader epoch, the steps of the cleaner and the size of the log.
+        since_ms: i64,
+        first_epoch: i32 = -1,
+        first_compactions: i64,
+        first_size: i64,
+        // Whether the copy has reached the end of its log, and when it last did so with new batches.
+        was_whole: bool,
+        whole_ms: i64,
+    }
+
+    /// One partition. The offsets from `log_start` to the start of the copy are in remote segments.
+    pub struct SavedLog {
+        partition: TopicIdPartitionEntry,
+        log_start: i64,
+        remote: Vec<RemoteLogSegmentMetadataRecord>,
+        remote_epochs: Vec<SegmentLeaderEpochEntry>,
+        copy: LogCopy,
+        // At most one copy, which takes the place of the other when it has caught up.
+        renewal: Vec<LogCopy>,
+        is_behind: bool,
+    }
+
+    /// The highest values that a cluster has used, which a restored one must not use again.
+    #[derive(Copy)]
+    pub struct Counters {
+        metadata_offset: i64,
+        leader_epoch: i32,
+        producer_id: i64,
+    }
+
+    pub struct Cut {
+        id: CutId,
+        time_ms: i64,
+        // The time of the last cut in which the cluster had changed, and not only its copies.
+        changed_ms: i64,
+        is_complete: bool,
+        cluster_id: String,
+        // The id of `__remote_log_metadata`, which unlike the cluster id no configuration can repeat.
+        list_id: TopicId,
+        store_id: Uuid,
+        // A record in that topic, which a copy of the disks lacks unless it was made afterwards.
+        mark_offset: i64 = -1,
+        mark_id: Uuid,
+        counters: Counters,
+        metadata: Vec<Bytes>,
+        logs: Vec<SavedLog>,
+        shared: Vec<Pack>,
+        // Only in the cut that founds a generation: the remote segments that it has no use for.
+        unused_segments: Vec<RemoteLogSegmentMetadataRecord>,
+    }
+}
+
+/// A restore aborts the open transactions and lists the remote segments anew, so it needs the
+/// records of neither topic.
+pub(crate) fn is_saved(topic: &str) -> bool {
+    ![TRANSACTION_STATE_TOPIC, REMOTE_LOG_METADATA_TOPIC].contains(&topic)
+}
+
+impl LogCopy {
+    pub(crate) fn empty_at(offset: i64) -> Self {
+        Self {
+            start: offset,
+            end: offset,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.start == self.end
+    }
+
+    pub(crate) fn has_tail(&self) -> bool {
+        self.tail.id != Uuid::ZERO
+    }
+
+    /// The part that is of use for a log from `start` on. `has_prefix` says whether that log has a
+    /// leader epoch just before an offset, and so all that the copy has up to there.
+    pub(crate) fn fit_to(mut self, start: i64, has_prefix: &dyn Fn(i64, i32) -> bool) -> Self {
+        if !has_prefix(self.end, self.last_epoch) {
+            while self
+                .own
+                .pop_if(|it| !has_prefix(it.end, it.last_epoch))
+                .is_some()
+            {}
+            self = self.without_tail();
+        }
+        if !(self.start..self.end).contains(&start) {
+            return Self::empty_at(start);
+        }
+        self.own.retain(|it| it.end > start);
+        Self { start, ..self }
+    }
+
+    pub(crate) fn without_tail(self) -> Self {
+        match self.own.last() {
+            Some(&OwnPack {
+                end,
+                last_epoch,
+                batch_bytes,
+                ..
+            }) => Self {
+                end,
+                last_epoch,
+                batch_bytes,
+                tail: Tail::default(),
+                was_whole: false,
+                ..self
+            },
+            None => Self::empty_at(self.start),
+        }
+    }
+}
+
+impl SavedLog {
+    pub fn name(&self) -> String {
+        format!("{}-{}", self.partition.name, self.partition.partition)
+    }
+
+    /// Fails unless the remote segments have all offsets before the copy.
+    pub(crate) fn check_remote_part(&self) -> Result<(), Fault> {
+        let mut offset = self.log_start;
+        for it in &self.remote {
+            if it.start_offset <= offset {
+                offset = offset.max(it.end_offset + 1);
+            }
+        }
+        (offset >= self.copy.start)
+            .then_some(())
+            .ok_or_else(|| Fault::Gap {
+                partition: self.name(),
+                offset,
+            })
+    }
+
+    fn copies(&self) -> impl Iterator<Item = &LogCopy> {
+        [&self.copy].into_iter().chain(&self.renewal)
+    }
+}
+
+impl Cut {
+    /// Takes over the metadata but for leaders and registrations, whose changes need no cut.
+    pub(crate) fn set_metadata(&mut self, image: &MetadataImage, end_offset: i64) {
+        let mut leader_epoch = self.counters.leader_epoch;
+        self.metadata.clear();
+        for mut record in image.records() {
+            if let Record::Partition(it) = &mut record {
+                leader_epoch = leader_epoch
+                    .max(it.leader_epoch.0)
+                    .max(it.partition_epoch.0);
+                it.replicas.retain(|id| !it.removing_replicas.contains(id));
+                *it = PartitionRecord {
+                    topic_id: it.topic_id,
+                    partition_id: it.partition_id,
+                    replicas: it.replicas.clone(),
+                    unclean_elections: it.unclean_elections.clone(),
+                    ..PartitionRecord::default()
+                };
+            }
+            let is_left_out = matches!(
+                record,
+                Record::RegisterBroker(_) | Record::RegisterController(_) | Record::ProducerIds(_)
+            ) || matches!(&record, Record::Config(it) if it.resource_name == CLUSTER_METADATA_TOPIC);
+            if !is_left_out {
+                self.metadata
+                    .push(record.encode(image.features.metadata_version()).into());
+            }
+        }
+        let producer_id = image.next_producer_id.map_or(0, |it| it.0);
+        self.counters = Counters {
+            metadata_offset: end_offset,
+            leader_epoch,
+            producer_id,
+        };
+    }
+
+    pub fn image(&self) -> Result<MetadataImage, Fault> {
+        let records = self.metadata.iter().map(|it| Record::decode(it).ok());
+        let image = records
+            .collect::<Option<Vec<_>>>()
+            .and_then(|it| image_of(&it));
+        image.ok_or_else(|| Fault::LaterFormat(self.name().to_string()))
+    }
+
+    pub(crate) fn packs(&self) -> impl Iterator<Item = &Pack> {
+        let own = self
+            .logs
+            .iter()
+            .flat_map(SavedLog::copies)
+            .flat_map(|it| &it.own);
+        own.map(|it| &it.pack).chain(&self.shared)
+    }
+
+    /// The shared packs that may have the tails of these copies, oldest first.
+    pub(crate) fn shared_packs_of<'a>(&self, copies: impl Iterator<Item = &'a LogCopy>) -> &[Pack] {
+        let first = copies
+            .filter(|it| it.has_tail())
+            .map(|it| it.tail.first_cut)
+            .min();
+        let unused = self
+            .shared
+            .partition_point(|it| first.is_none_or(|first| it.cut.number < first));
+        &self.shared[unused..]
+    }
+
+    pub(crate) fn drop_unused_packs(&mut self) {
+        self.shared = self
+            .shared_packs_of(self.logs.iter().flat_map(SavedLog::copies))
+            .to_vec();
+    }
+
+    /// Cuts all copies back to what precedes these packs, so that leaders save the rest again.
+    pub(crate) fn forget(&mut self, lost: &BTreeSet<Uuid>) {
+        let last_lost = self
+            .shared
+            .iter()
+            .rfind(|it| lost.contains(&it.id))
+            .map(|it| it.cut.number);
+        for log in &mut self.logs {
+            for copy in [&mut log.copy].into_iter().chain(&mut log.renewal) {
+                let intact = copy
+                    .own
+                    .iter()
+                    .take_while(|it| !lost.contains(&it.pack.id))
+                    .count();
+                if intact < copy.own.len()
+                    || (copy.has_tail() && Some(copy.tail.first_cut) <= last_lost)
+                {
+                    copy.own.truncate(intact);
+                    *copy = std::mem::take(copy).without_tail();
+                }
+            }
+        }
+    }
+
+    /// Whether both have the same metadata and the same records, in whichever packs.
+    pub(crate) fn has_state_of(&self, other: &Self) -> bool {
+        let bounds = |it: &SavedLog| (it.log_start, it.copy.start, it.copy.end, it.copy.last_epoch);
+        self.metadata == other.metadata
+            && self
+                .logs
+                .iter()
+                .map(bounds)
+                .eq(other.logs.iter().map(bounds))
+    }
+}
+
+pub(crate) fn image_of(records: &[Record]) -> Option<MetadataImage> {
+    let mut image = MetadataImage::default();
+    records.iter().try_for_each(|it| image.replay(it).ok())?;
+    Some(image)
+}
+
+pub(crate) fn encode(message: &impl Field) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    codec::encode(message, 0, true, &mut bytes);
+    bytes
+}
+
+pub(crate) fn decode<T: Field>(bytes: &[u8]) -> Result<T, Fault> {
+    codec::decode(bytes, 0, true).or(Err(Fault::Malformed))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pack(number: u8) -> Pack {
+        let cut = CutId {
+            number: number.into(),
+            ..CutId::default()
+        };
+        Pack {
+            cut,
+            id: Uuid([number; 16]),
+            ..Pack::default()
+        }
+    }
+
+    /// Own packs up to the offsets 10 and 20, and a tail up to 30, all of epoch 1.
+    fn copy(first_cut: i64) -> LogCopy {
+        let own = [10, 20].map(|end| OwnPack {
+            pack: pack(end),
+            end: end.into(),
+            last_epoch: 1,
+            batch_bytes: 0,
+        });
+        let tail = Tail {
+            id: Uuid([1; 16]),
+            first_cut,
+            ..Tail::default()
+        };
+        LogCopy {
+            end: 30,
+            last_epoch: 1,
+            own: own.into(),
+            tail,
+            was_whole: true,
+            ..LogCopy::default()
+        }
+    }
+
+    #[test]
+    fn a_copy_keeps_only_what_its_log_still_has() {
+        let fitted = |start, agreed_end| {
+            let copy = copy(1).fit_to(start, &|end, _| end <= agreed_end);
+            (copy.start..copy.end, copy.own.len(), copy.has_tail())
+        };
+        assert_eq!(fitted(0, 30), (0..30, 2, true));
+        assert_eq!(fitted(10, 30), (10..30, 1, true));
+        assert_eq!(fitted(0, 15), (0..10, 1, false));
+        assert_eq!(fitted(12, 15), (12..12, 0, false));
+        assert_eq!(fitted(35, 40), (35..35, 0, false));
+    }
+
+    #[test]
+    fn a_lost_pack_costs_the_tails_that_had_begun() {
+        let logs = [1, 3].map(|it| SavedLog {
+            copy: copy(it),
+            ..SavedLog::default()
+        });
+        let mut cut = Cut {
+            logs: logs.into(),
+            shared: [1, 2, 3].map(pack).into(),
+            ..Cut::default()
+        };
+        cut.forget(&[pack(2).id].into());
+        cut.drop_unused_packs();
+        assert_eq!([cut.logs[0].copy.end, cut.logs[1].copy.end], [20, 30]);
+        assert_eq!(cut.shared, [pack(3)]);
+        assert_eq!(decode::<Cut>(&encode(&cut)).unwrap(), cut);
+    }
+}

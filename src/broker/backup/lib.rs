@@ -1,0 +1,27 @@
+//! A continuous backup of the whole cluster in the store of tiered storage, and the restore from it.
+//! A node without `backup.enable` runs nothing of this.
+//!
+//! A *cut* is the state of the cluster at one moment: its metadata, the bounds of each log, and the
+//! objects with their batches. Each broker writes the new batches of all partitions that it leads into
+//! one *pack*, so the requests grow with bytes and not with partitions. The cut is written last.
+//!
+//! - `cut`: what a cut contains.
+//! - `catalog`: the names of objects, and which of them may be deleted.
+//! - `key`: encrypts and authenticates each object.
+//! - `archive`: reads and writes the objects.
+//! - `saving`: the work of a running cluster.
+//! - `restoring`: brings a cluster or a topic back.
+//! - `fault`: why either has failed.
+
+mod archive;
+pub mod catalog;
+pub mod cut;
+mod fault;
+mod key;
+pub mod restoring;
+mod saving;
+
+pub use self::archive::Archive;
+pub use self::fault::Fault;
+pub use self::key::Key;
+pub use self::saving::Backup;

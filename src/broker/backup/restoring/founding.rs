@@ -1,0 +1,251 @@
+//! Prepares the first controller of a restored cluster. The store changes only after all packs were
+//! read, and the node starts only after the last step, so each failure can be followed by another attempt.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::loading::Loader;
+use super::plan::Layout;
+use super::reading::{Progress, Selection, with_retries};
+use crate::archive::Archive;
+use crate::catalog::{Catalog, FOUNDING_EPOCH};
+use crate::cut::{Counters, Cut, CutId};
+use crate::fault::{Fault, blocking};
+use barnabas_base::{LeaderEpoch, NodeId, TopicId};
+use barnabas_config::BrokerConfig;
+use barnabas_config::options::Options;
+use barnabas_log::dirs::LogDirs;
+use barnabas_log::dirs::log_dir::{LockedDir, NodeIdentity};
+use barnabas_log::file_cache::FileLimits;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::remote_segments::{RemoteLogSegmentIdEntry, RemoteLogSegmentMetadataRecord};
+use barnabas_metadata::restores::{REHEARSAL_LIST_ID, Restore};
+use barnabas_os::disk::{Disk, FileLock};
+use barnabas_os::{clock, random};
+use barnabas_quorum::{OFFSET_GAP, found_quorum};
+use barnabas_replica::manager::ReplicaManager;
+use barnabas_tiered_storage::objects::{BACKUP_FOLDER, parse_key};
+use barnabas_tiered_storage::owner::{Mark, Owner};
+
+/// In each data directory during a restore. It keeps the node from starting, and lets the next attempt
+/// empty the directory.
+pub const UNFINISHED_FILE: &str = "restore-unfinished";
+/// What a new file system has.
+const LOST_AND_FOUND: &str = "lost+found";
+
+/// A cluster that is about to be restored.
+pub struct Founding {
+    /// The chosen cut as the first of a new generation.
+    pub cut: Cut,
+    pub image: Arc<MetadataImage>,
+    pub layout: Layout,
+    is_rehearsal: bool,
+}
+
+impl Founding {
+    /// `catalog` lists the whole store.
+    pub async fn plan(
+        (archive, catalog): (&Archive, &Catalog),
+        mut cut: Cut,
+        layout: Layout,
+        cluster_id: String,
+        is_rehearsal: bool,
+    ) -> Result<Self, Fault> {
+        let newest = archive.read_newest(catalog).await?.unwrap_or_default();
+        let last = catalog.cuts.last().map_or(cut.id, |it| it.id);
+        let jumps = 1 + last.generation - newest.id.generation;
+        cut.counters = Counters {
+            metadata_offset: newest.counters.metadata_offset + i64::from(jumps) * OFFSET_GAP,
+            leader_epoch: (newest.counters.leader_epoch)
+                .saturating_add(jumps.saturating_mul(LeaderEpoch::REBUILD_GAP)),
+            producer_id: newest.counters.producer_id + i64::from(jumps) * OFFSET_GAP,
+        };
+        (cut.cluster_id, cut.list_id) = (cluster_id, REHEARSAL_LIST_ID);
+        if !is_rehearsal {
+            cut.id = CutId {
+                generation: last.generation + 1,
+                epoch: FOUNDING_EPOCH,
+                number: last.number.max(cut.id.number) + 1,
+            };
+            cut.list_id = TopicId(random::random_uuid());
+            (cut.mark_offset, cut.mark_id) = (0, cut.list_id.0);
+            cut.unused_segments = unused_segments(&cut, catalog);
+        }
+        let restore = Restore {
+            cut: cut.name().to_string(),
+            epoch: LeaderEpoch(cut.counters.leader_epoch),
+            metadata_offset: cut.counters.metadata_offset,
+            is_rehearsal,
+        };
+        let image = Arc::new(layout.image(&cut, &restore, clock::wall_ms())?);
+        Ok(Self {
+            cut,
+            image,
+            layout,
+            is_rehearsal,
+        })
+    }
+
+    /// Blocks on disk I/O at times.
+    pub async fn execute(
+        &self,
+        archive: &Archive,
+        config: BrokerConfig,
+        progress: Progress<'_>,
+    ) -> Result<(), Fault> {
+        let (cut, dirs) = (&self.cut, check_directories(&config)?);
+        let _locks: Vec<_> = dirs.iter().map(|it| claim(it)).collect::<Result<_, _>>()?;
+        let identity = NodeIdentity {
+            cluster_id: cut.cluster_id.clone(),
+            node_id: config.node_id,
+        };
+        let locked = LockedDir::lock(Disk, &dirs[0], &identity)?;
+        let directory_id = locked.id();
+        locked.hand_over();
+        if config.roles.broker {
+            self.load_replicas(archive, config, &identity, progress)
+                .await?;
+        } else {
+            let (nowhere, _) = tokio::sync::mpsc::channel(1);
+            Selection::new(cut, None)
+                .read(archive, nowhere, progress)
+                .await?;
+        }
+        found_quorum(
+            Disk,
+            (&dirs[0], directory_id),
+            &self.image,
+            cut.counters.metadata_offset,
+            &self.layout.voters,
+        )?;
+        if !self.is_rehearsal {
+            let mark = Mark {
+                list: cut.list_id,
+                offset: cut.mark_offset,
+                id: cut.mark_id,
+                written_ms: clock::wall_ms(),
+            };
+            with_retries(|| async {
+                Ok(Owner::hand_over(&archive.objects, &cut.cluster_id, cut.store_id, mark).await?)
+            })
+            .await?;
+            with_retries(|| archive.write_cut(cut)).await?;
+            // Until then the former owner could still delete what had expired.
+            let catalog = with_retries(|| archive.list(BACKUP_FOLDER)).await?;
+            Selection::new(cut, None).check_packs(&catalog)?;
+        }
+        for dir in dirs {
+            let removed = Disk
+                .remove_file(&dir.join(UNFINISHED_FILE))
+                .and_then(|()| Disk.sync_dir(&dir));
+            removed.map_err(|why| Fault::Disk(dir, why))?;
+        }
+        Ok(())
+    }
+
+    /// Reads the logs of the other brokers too, since damage must show before the cluster exists.
+    async fn load_replicas(
+        &self,
+        archive: &Archive,
+        config: BrokerConfig,
+        identity: &NodeIdentity,
+        progress: Progress<'_>,
+    ) -> Result<(), Fault> {
+        let paths = Vec::from_iter(config.data_dirs().iter().map(PathBuf::from));
+        let (dirs, mut failed) = LogDirs::open(Disk, &paths, identity, FileLimits::of_process());
+        failed.pop().map_or(Ok(()), |it| Err(it.fault))?;
+        let (node, options) = (NodeId(identity.node_id), Arc::new(Options::new(config)));
+        let replicas = Arc::new(ReplicaManager::new(node, options.clone(), dirs));
+        replicas.load_logs(&self.image, &|_| false);
+        let loader = Loader::new(&replicas, &self.image, options.startup_config())?;
+        loader
+            .load(archive, &Selection::new(&self.cut, None), progress)
+            .await?;
+        blocking(move || {
+            replicas.close_logs(-1);
+            Ok(())
+        })
+        .await
+    }
+}
+
+/// The remote segments that are newer or older than the cut. The restored cluster deletes them when the
+/// cuts of its predecessor have expired.
+fn unused_segments(cut: &Cut, catalog: &Catalog) -> Vec<RemoteLogSegmentMetadataRecord> {
+    let mut seen = BTreeSet::from_iter(
+        cut.logs
+            .iter()
+            .flat_map(|it| &it.remote)
+            .map(|it| it.remote_log_segment_id.id),
+    );
+    let unused = catalog
+        .sizes
+        .keys()
+        .filter_map(|it| parse_key(it))
+        .filter(|it| seen.insert(it.id));
+    let records = unused.map(|it| RemoteLogSegmentMetadataRecord {
+        remote_log_segment_id: RemoteLogSegmentIdEntry {
+            topic_id_partition: it.partition,
+            id: it.id,
+        },
+        start_offset: it.start,
+        end_offset: it.start,
+        event_timestamp_ms: clock::wall_ms(),
+        ..Default::default()
+    });
+    records.collect()
+}
+
+/// Returns the data directories, that of the metadata first. Fails if one has anything but the remains
+/// of a restore.
+pub fn check_directories(config: &BrokerConfig) -> Result<Vec<PathBuf>, Fault> {
+    let of_logs = config
+        .data_dirs()
+        .into_iter()
+        .filter(|_| config.roles.broker);
+    let mut dirs = Vec::from_iter(
+        config
+            .metadata_dir()
+            .into_iter()
+            .chain(of_logs)
+            .map(|it| Disk.absolute(it.as_ref())),
+    );
+    let mut seen = BTreeSet::new();
+    dirs.retain(|it| seen.insert(it.clone()));
+    for dir in dirs
+        .iter()
+        .filter(|it| Disk.exists(it) && !Disk.exists(&it.join(UNFINISHED_FILE)))
+    {
+        let entries = Disk
+            .list(dir)
+            .map_err(|why| Fault::Disk(dir.clone(), why))?;
+        if entries.iter().any(|it| it.name != LOST_AND_FOUND) {
+            return Err(Fault::NotEmpty(dir.clone()));
+        }
+    }
+    Ok(dirs)
+}
+
+/// Marks a directory, and removes what an earlier attempt has left. The lock keeps a second command out.
+fn claim(dir: &Path) -> Result<FileLock, Fault> {
+    let claim = || {
+        Disk.create_dir_all(dir)?;
+        let lock = Disk.lock(&dir.join(UNFINISHED_FILE))?;
+        Disk.sync_dir(dir)?;
+        for entry in Disk
+            .list(dir)?
+            .iter()
+            .filter(|it| it.name != UNFINISHED_FILE && it.name != LOST_AND_FOUND)
+        {
+            let path = dir.join(&entry.name);
+            if entry.is_dir {
+                Disk.remove_dir_all(&path)?
+            } else {
+                Disk.remove_file(&path)?
+            }
+        }
+        Ok(lock)
+    };
+    claim().map_err(|why| Fault::Disk(dir.to_owned(), why))
+}

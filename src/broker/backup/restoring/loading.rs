@@ -1,0 +1,348 @@
+//! Fills the replicas of a broker from the cut of a restore, while the broker is still fenced.
+//!
+//! That applies to the partitions that have had no leader since the restore, so whichever replica is
+//! elected has all records. Each loads the same bytes. Later replicas copy the log from its leader.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
+
+use super::reading::{Batches, Progress, Selection, with_retries};
+use crate::archive::Archive;
+use crate::catalog::CutName;
+use crate::cut::{Cut, PartitionKey, SavedLog};
+use crate::fault::{Fault, blocking};
+use barnabas_base::logging::info;
+use barnabas_base::{LeaderEpoch, NodeId};
+use barnabas_config::BrokerConfig;
+use barnabas_log::remote_part::History;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
+use barnabas_metadata::remote_segments::{DELETE_STARTED, ListRecord, Origin, list_partition_of};
+use barnabas_metadata::restores::Restore;
+use barnabas_os::disk::Disk;
+use barnabas_os::{clock, tasks};
+use barnabas_protocol::records::build::BatchBuilder;
+use barnabas_protocol::records::control::ControlRecord;
+use barnabas_replica::manager::ReplicaManager;
+use barnabas_replica::partition::Partition;
+use barnabas_tiered_storage::list::state::RemoteSegment;
+use barnabas_tiered_storage::owner::{MARK_PARTITION, mark_record};
+
+const LOGGER: &str = "barnabas::backup";
+
+/// In the directory of the metadata: the epoch of a restore, and `loading` or `loaded`.
+const STATE_FILE: &str = "restore-state";
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+/// Each log syncs a few files, and a disk does many syncs at once.
+const THREADS: usize = 8;
+
+/// Whether a broker has replicas that have had no leader since a restore.
+pub fn awaits_restore(image: &MetadataImage, node: NodeId) -> bool {
+    image.restore().is_some_and(|restore| {
+        image
+            .partitions_on_broker(node)
+            .any(|it| restore.awaits_leader(it.2))
+    })
+}
+
+/// Loads these replicas, unless an earlier process has.
+pub fn load_at_start<'a>(
+    archive: &'a Archive,
+    replicas: &'a Arc<ReplicaManager>,
+    image: &'a Arc<MetadataImage>,
+    config: &'a BrokerConfig,
+) -> BoxFuture<'a, Result<(), Fault>> {
+    Box::pin(async move {
+        let loader = Loader::new(replicas, image, config)?;
+        let name = CutName::parse(&loader.restore.cut).ok_or(Fault::Malformed)?;
+        let cut = with_retries(|| archive.read_cut(name)).await?;
+        let mut selection = Selection::new(&cut, None);
+        selection
+            .logs
+            .retain(|it| loader.partitions.contains_key(&it.partition.key()));
+        if loader.is_loaded(&selection).await? {
+            return Ok(());
+        }
+        let logged = Mutex::new(None);
+        let progress = |bytes, total_bytes| {
+            let mut logged = logged.lock();
+            if bytes == total_bytes
+                || logged.is_none_or(|at| clock::now() >= at + PROGRESS_INTERVAL)
+            {
+                *logged = Some(clock::now());
+                info!(
+                    bytes,
+                    total_bytes, "loading the replicas of this broker from the backup"
+                );
+            }
+        };
+        loader.load(archive, &selection, &progress).await
+    })
+}
+
+pub(super) struct Loader {
+    replicas: Arc<ReplicaManager>,
+    image: Arc<MetadataImage>,
+    restore: Restore,
+    partitions: BTreeMap<PartitionKey, Arc<Partition>>,
+    dir: PathBuf,
+}
+
+impl Loader {
+    pub(super) fn new(
+        replicas: &Arc<ReplicaManager>,
+        image: &Arc<MetadataImage>,
+        config: &BrokerConfig,
+    ) -> Result<Self, Fault> {
+        let (restore, mut partitions) = (image.restore().ok_or(Fault::Malformed)?, BTreeMap::new());
+        for (topic, index, _) in image
+            .partitions_on_broker(NodeId(config.node_id))
+            .filter(|it| restore.awaits_leader(it.2))
+        {
+            partitions.insert(
+                (topic.id, index),
+                replicas.hosted_partition(topic.id, index)?,
+            );
+        }
+        let dir = config.metadata_dir().unwrap_or_default().into();
+        Ok(Self {
+            replicas: replicas.clone(),
+            image: image.clone(),
+            restore,
+            partitions,
+            dir,
+        })
+    }
+
+    /// Fails if a log has records that no restore has loaded. They may be newer than the backup.
+    async fn is_loaded(&self, selection: &Selection<'_>) -> Result<bool, Fault> {
+        let path = self.dir.join(STATE_FILE);
+        let state = blocking(move || Ok(Disk.read(&path).unwrap_or_default())).await?;
+        let (epoch, stage) = str::from_utf8(&state)
+            .unwrap_or_default()
+            .trim()
+            .split_once(' ')
+            .unwrap_or_default();
+        let epoch = epoch.parse().ok().map(LeaderEpoch);
+        if let Some(used) = self
+            .partitions
+            .values()
+            .find(|it| it.reader().latest_epoch() > epoch)
+        {
+            return Err(Fault::NotEmpty(used.dir().path().to_owned()));
+        }
+        let is_whole =
+            |it: &&SavedLog| self.partitions[&it.partition.key()].high_watermark() >= it.copy.end;
+        Ok(epoch == Some(self.restore.epoch)
+            && stage == "loaded"
+            && selection.logs.iter().all(is_whole))
+    }
+
+    async fn store_state(&self, stage: &str) -> Result<(), Fault> {
+        let (path, state) = (
+            self.dir.join(STATE_FILE),
+            format!("{} {stage}\n", self.restore.epoch.0),
+        );
+        blocking(move || {
+            Disk.write_atomically(&path, state.as_bytes())
+                .map_err(|why| Fault::Disk(path, why))
+        })
+        .await
+    }
+
+    pub(super) async fn load(
+        &self,
+        archive: &Archive,
+        selection: &Selection<'_>,
+        progress: Progress<'_>,
+    ) -> Result<(), Fault> {
+        self.store_state("loading").await?;
+        let replicas = self.replicas.clone();
+        let _ = tasks::spawn_blocking(move || replicas.dirs().sync_new_logs()).await;
+        let logs = BTreeMap::from_iter(selection.logs.iter().map(|it| (it.partition.key(), *it)));
+        let histories = self
+            .partitions
+            .keys()
+            .map(|key| (*key, history_of(logs.get(key).copied())))
+            .collect();
+        self.for_each(histories, |partition, history| {
+            Ok(partition.begin_restore(history)?)
+        })
+        .await?;
+
+        let append: fn(&Partition, &Vec<Bytes>) -> _ = |partition, all| {
+            all.iter()
+                .try_for_each(|it| Ok(partition.append_restored(it, None)?))
+        };
+        let (sender, mut receiver) = mpsc::channel::<Batches>(1);
+        let write = async {
+            while let Some(batches) = receiver.recv().await {
+                let mut by_log = BTreeMap::<_, Vec<_>>::new();
+                for (at, bytes) in batches {
+                    by_log
+                        .entry(selection.logs[at].partition.key())
+                        .or_default()
+                        .push(bytes);
+                }
+                self.for_each(by_log, append).await?;
+            }
+            Ok(())
+        };
+        tokio::try_join!(selection.read(archive, sender, progress), write)?;
+        self.for_each(self.list_of_segments(selection.cut), append)
+            .await?;
+
+        let ending = |key| Ending {
+            end: logs.get(key).map_or(0, |it| it.copy.end),
+            last_epoch: logs.get(key).map_or(-1, |it| it.copy.last_epoch),
+            epoch: self.restore.epoch,
+            time_ms: selection.cut.time_ms,
+        };
+        let endings = self
+            .partitions
+            .keys()
+            .map(|key| (*key, ending(key)))
+            .collect();
+        self.for_each(endings, |partition, ending| {
+            partition.append_restored(&ending.batches(partition).into(), None)?;
+            Ok(partition.finish_restore()?)
+        })
+        .await?;
+        let replicas = self.replicas.clone();
+        blocking(move || Ok(replicas.checkpoint_restored_logs()?)).await?;
+        self.store_state("loaded").await
+    }
+
+    /// Works on those of the partitions that are loaded here, side by side.
+    async fn for_each<T: Send + Sync + 'static>(
+        &self,
+        items: BTreeMap<PartitionKey, T>,
+        work: fn(&Partition, &T) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        let items = Vec::from_iter(
+            items
+                .into_iter()
+                .filter_map(|(key, it)| Some((self.partitions.get(&key)?.clone(), it))),
+        );
+        blocking(move || {
+            let result = Mutex::new(Ok(()));
+            tasks::for_each_on_threads(
+                &items,
+                || THREADS,
+                |(partition, item)| {
+                    if let Err(fault) = work(partition, item) {
+                        *result.lock() = Err(fault);
+                    }
+                },
+            );
+            result.into_inner()
+        })
+        .await
+    }
+
+    /// The batches of `__remote_log_metadata`: the mark that the owner of the store names, and the segments.
+    fn list_of_segments(&self, cut: &Cut) -> BTreeMap<PartitionKey, Vec<Bytes>> {
+        let Some(list) = self.image.topics.topic_by_name(REMOTE_LOG_METADATA_TOPIC) else {
+            return BTreeMap::new();
+        };
+        let mut mark = mark_record(list.id, list.id.0, NodeId(-1), "");
+        if let ListRecord::Update(it) = &mut mark {
+            it.event_timestamp_ms = cut.time_ms;
+        }
+        let mut records = vec![(MARK_PARTITION, mark)];
+        let origin = Origin {
+            store: cut.store_id,
+            metadata_offset: self.restore.metadata_offset,
+        };
+        let used = cut
+            .logs
+            .iter()
+            .flat_map(|it| &it.remote)
+            .map(|it| (it, true));
+        for (record, is_used) in used.chain(cut.unused_segments.iter().map(|it| (it, false))) {
+            let name = &record.remote_log_segment_id.topic_id_partition;
+            for mut record in RemoteSegment::from_record(record)
+                .into_iter()
+                .flat_map(|it| it.adoption(name, origin))
+            {
+                if !is_used && let ListRecord::Update(it) = &mut record {
+                    it.remote_log_segment_state = DELETE_STARTED;
+                }
+                records.push((list_partition_of(name.key(), list.partitions.len()), record));
+            }
+        }
+        let mut all = BTreeMap::<_, Vec<Bytes>>::new();
+        for (index, record) in records {
+            let batches = all.entry((list.id, index)).or_default();
+            let mut batch = BatchBuilder::new((batches.len() as u64).cast_signed())
+                .leader_epoch(self.restore.epoch.0);
+            batch.append(cut.time_ms, None, Some(&record.encode()), &[]);
+            batches.push(built(batch).into());
+        }
+        all
+    }
+}
+
+/// No producer outlasts a restore, and the remote part has no open transaction.
+fn history_of(log: Option<&SavedLog>) -> History {
+    let (log_start, end_offset, epochs) = log
+        .map(|it| (it.log_start, it.copy.start, it.epochs()))
+        .unwrap_or_default();
+    let mut history = History {
+        log_start,
+        end_offset,
+        epochs,
+        producers: Vec::new(),
+    };
+    history.forget_producers();
+    history
+}
+
+/// What follows the saved batches of a log.
+pub(super) struct Ending {
+    pub(super) end: i64,
+    pub(super) last_epoch: i32,
+    /// The leader epoch and the time of the markers.
+    pub(super) epoch: LeaderEpoch,
+    pub(super) time_ms: i64,
+}
+
+impl Ending {
+    /// An empty batch if the last records were removed, and a marker that aborts each open transaction.
+    pub(super) fn batches(&self, partition: &Partition) -> Vec<u8> {
+        let (log_end, mut bytes) = (partition.reader().log_end_offset(), Vec::new());
+        if log_end < self.end {
+            let latest = partition.reader().latest_epoch().map_or(-1, |it| it.0);
+            bytes =
+                built(BatchBuilder::new(self.end - 1).leader_epoch(self.last_epoch.max(latest)));
+        }
+        let mut open = partition.with_log(|log| log.open_transactions_below(i64::MAX));
+        open.sort_by_key(|it| it.producer_id);
+        for (it, offset) in open.into_iter().zip(log_end.max(self.end)..) {
+            let abort = ControlRecord::EndTransaction {
+                committed: false,
+                coordinator_epoch: it.coordinator_epoch.max(0),
+            };
+            let batch = BatchBuilder::new(offset)
+                .leader_epoch(self.epoch.0)
+                .producer(it.producer_id, it.epoch, -1);
+            let mut batch = batch.transactional().control();
+            batch.append(self.time_ms, Some(&abort.key()), Some(&abort.value()), &[]);
+            bytes.extend(built(batch));
+        }
+        bytes
+    }
+}
+
+fn built(batch: BatchBuilder) -> Vec<u8> {
+    batch
+        .build()
+        .expect("building a batch in memory never fails")
+}

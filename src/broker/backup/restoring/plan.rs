@@ -1,0 +1,165 @@
+//! Decides the metadata of a restored cluster.
+
+use std::collections::BTreeSet;
+
+use crate::cut::{Cut, image_of};
+use crate::fault::Fault;
+use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, ProducerId, TopicId};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::configs::ResourceType;
+use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
+use barnabas_metadata::own_topics::is_internal_for_tools;
+use barnabas_metadata::record::{ConfigRecord, Record, UncleanElection};
+use barnabas_metadata::restores::Restore;
+
+/// The stored options of a broker that describe its machine.
+const MACHINE_OPTIONS: [&str; 4] = [
+    "listeners",
+    "advertised.listeners",
+    "listener.security.protocol.map",
+    "cordoned.log.dirs",
+];
+/// Kafka's default for the internal topics.
+const INTERNAL_REPLICAS: usize = 3;
+
+/// The nodes of the restored cluster.
+pub struct Layout {
+    /// Both in ascending order.
+    pub voters: Vec<NodeId>,
+    pub brokers: Vec<NodeId>,
+    /// `default.replication.factor`
+    pub default_replicas: usize,
+}
+
+impl Layout {
+    /// The brokers that have replicas in an image, in ascending order.
+    pub fn brokers_of(image: &MetadataImage) -> Vec<NodeId> {
+        let partitions = image.topics.iter().flat_map(|it| it.partitions.values());
+        BTreeSet::from_iter(partitions.flat_map(|it| it.replicas.iter().copied()))
+            .into_iter()
+            .collect()
+    }
+
+    /// The replicas of the partition with this number. The same brokers keep theirs, and so their racks.
+    fn place(
+        &self,
+        topic: &str,
+        number: usize,
+        replicas: &[NodeId],
+        former: &[NodeId],
+    ) -> Vec<NodeId> {
+        if former == self.brokers {
+            return replicas.to_vec();
+        }
+        let usual = if is_internal_for_tools(topic) {
+            INTERNAL_REPLICAS
+        } else {
+            self.default_replicas
+        };
+        // A topic that was on all brokers may have had so few replicas only for want of more.
+        let count = replicas.len().max(if replicas.len() == former.len() {
+            usual
+        } else {
+            1
+        });
+        let brokers = self
+            .brokers
+            .iter()
+            .copied()
+            .cycle()
+            .skip(number % self.brokers.len());
+        brokers.take(count.min(self.brokers.len())).collect()
+    }
+
+    fn keeps(&self, option: &ConfigRecord) -> bool {
+        if option.resource_type != ResourceType::Broker.code() || option.resource_name.is_empty() {
+            return !option.name.ends_with(".replication.throttled.replicas");
+        }
+        !MACHINE_OPTIONS.contains(&option.name.as_str())
+            && self
+                .brokers
+                .iter()
+                .any(|it| it.to_string() == option.resource_name)
+    }
+
+    /// The image with which the cluster of a founding cut begins. No partition has a leader, and only its
+    /// first replica counts as in sync, so no producer waits for a broker that still loads.
+    pub(super) fn image(
+        &self,
+        cut: &Cut,
+        restore: &Restore,
+        now_ms: i64,
+    ) -> Result<MetadataImage, Fault> {
+        let saved = cut.image()?;
+        let (former, former_list) = (
+            Self::brokers_of(&saved),
+            saved.topics.topic_id(REMOTE_LOG_METADATA_TOPIC),
+        );
+        let new_id = |id: TopicId| {
+            if Some(id) == former_list {
+                cut.list_id
+            } else {
+                id
+            }
+        };
+        let (mut records, mut number, leader_epoch) = (saved.records(), 0, restore.epoch);
+        records.retain(|it| !matches!(it, Record::Config(option) if !self.keeps(option)));
+        for record in &mut records {
+            if let Record::Topic(it) = record {
+                it.topic_id = new_id(it.topic_id);
+            } else if let Record::Partition(it) = record
+                && let Some(topic) = saved.topics.topic_by_id(it.topic_id)
+            {
+                it.replicas = self.place(&topic.name, number, &it.replicas, &former);
+                it.isr = it.replicas.iter().copied().take(1).collect();
+                it.directories = vec![DirectoryId::UNASSIGNED; it.replicas.len()];
+                (it.topic_id, it.leader_epoch, it.partition_epoch) = (
+                    new_id(topic.id),
+                    leader_epoch,
+                    PartitionEpoch(leader_epoch.0),
+                );
+                if !cut.is_complete {
+                    // Groups may be beyond the end of the log, which is mended as after such an election.
+                    it.unclean_elections.push(UncleanElection {
+                        leader_epoch: LeaderEpoch(leader_epoch.0 + 1),
+                        timestamp: now_ms,
+                    });
+                }
+                number += 1;
+            }
+        }
+        records.push(restore.to_record());
+        let mut image = image_of(&records).ok_or(Fault::Malformed)?;
+        image.next_producer_id = Some(ProducerId(cut.counters.producer_id));
+        Ok(image)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replicas_fit_the_size_of_the_new_cluster() {
+        let place = |topic, replicas: &[i32], former: &[i32], brokers: &[i32]| {
+            let [replicas, former, brokers] = [replicas, former, brokers]
+                .map(|ids| Vec::from_iter(ids.iter().copied().map(NodeId)));
+            let layout = Layout {
+                voters: Vec::new(),
+                brokers,
+                default_replicas: 2,
+            };
+            Vec::from_iter(
+                layout
+                    .place(topic, 1, &replicas, &former)
+                    .iter()
+                    .map(|it| it.0),
+            )
+        };
+        assert_eq!(place("t", &[3, 1], &[1, 2, 3], &[1, 2, 3]), [3, 1]);
+        assert_eq!(place("t", &[3, 1, 2], &[1, 2, 3], &[7]), [7]);
+        assert_eq!(place("t", &[3], &[1, 2, 3], &[4, 5, 6]), [5]);
+        assert_eq!(place("t", &[1], &[1], &[1, 2, 3]), [2, 3]);
+        assert_eq!(place("_schemas", &[1], &[1], &[1, 2, 3]), [2, 3, 1]);
+    }
+}

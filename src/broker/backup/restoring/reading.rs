@@ -1,0 +1,226 @@
+//! Checks and downloads the records of some logs in a cut. Whole objects are read, several at a time, so
+//! the requests do not grow with the partitions.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use futures_util::{StreamExt, stream};
+use tokio::sync::mpsc;
+
+use crate::archive::{Archive, Slice};
+use crate::catalog::Catalog;
+use crate::cut::{Cut, Pack, SavedLog};
+use crate::fault::Fault;
+use crate::key;
+use barnabas_os::clock;
+use barnabas_protocol::records::any_batch::AnyBatches;
+use barnabas_tiered_storage::list::state::RemoteSegment;
+use barnabas_tiered_storage::objects::{self, INDEXES, LOG};
+
+const DOWNLOADS: usize = 8;
+/// The pauses before the repetitions of a download. One failure must not undo hours of a restore.
+const RETRY_SECONDS: [u64; 5] = [1, 2, 4, 8, 16];
+
+/// The next batches of some logs, each with its place in the selection.
+pub type Batches = Vec<(usize, Bytes)>;
+
+/// Receives the bytes that are read, and those of all objects.
+pub type Progress<'a> = &'a (dyn Fn(i64, i64) + Sync);
+
+/// Some logs of a cut.
+pub struct Selection<'a> {
+    pub cut: &'a Cut,
+    pub logs: Vec<&'a SavedLog>,
+}
+
+impl<'a> Selection<'a> {
+    /// The logs of one topic, or all.
+    pub fn new(cut: &'a Cut, topic: Option<&str>) -> Self {
+        let logs = cut
+            .logs
+            .iter()
+            .filter(|it| topic.is_none_or(|name| it.partition.name == name));
+        Self {
+            cut,
+            logs: logs.collect(),
+        }
+    }
+
+    /// The packs in the order of their offsets, each with the place of its log unless it is shared.
+    fn packs(&self) -> Vec<(Pack, Option<usize>)> {
+        let own = self
+            .logs
+            .iter()
+            .enumerate()
+            .flat_map(|(at, log)| log.copy.own.iter().map(move |it| (it.pack, Some(at))));
+        let shared = self
+            .cut
+            .shared_packs_of(self.logs.iter().map(|it| &it.copy));
+        own.chain(shared.iter().map(|it| (*it, None))).collect()
+    }
+
+    /// The bytes to download.
+    pub fn bytes(&self) -> i64 {
+        self.packs().iter().map(|it| it.0.bytes).sum()
+    }
+
+    /// Checks that all packs exist, and have their sizes.
+    pub fn check_packs(&self, catalog: &Catalog) -> Result<(), Fault> {
+        self.packs().iter().try_for_each(|it| catalog.check(&it.0))
+    }
+
+    /// The same for the remote segments of tiered topics.
+    pub fn check_segments(&self, catalog: &Catalog) -> Result<(), Fault> {
+        for log in &self.logs {
+            log.check_remote_part()?;
+            for segment in log.segments() {
+                let [records, indexes] =
+                    [LOG, INDEXES].map(|it| objects::key(&log.partition, &segment, it));
+                match catalog.sizes.get(&records) {
+                    None => return Err(Fault::Missing(records)),
+                    Some(size) if *size != segment.size => return Err(Fault::Damaged(records)),
+                    Some(_) if !catalog.sizes.contains_key(&indexes) => {
+                        return Err(Fault::Missing(indexes));
+                    }
+                    Some(_) => {}
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Downloads the copies, and fails unless each has all its offsets. `out` gets their batches, if it
+    /// has a receiver.
+    pub fn read(
+        &'a self,
+        archive: &'a Archive,
+        out: mpsc::Sender<Batches>,
+        progress: Progress<'a>,
+    ) -> BoxFuture<'a, Result<(), Fault>> {
+        let keys = self
+            .packs()
+            .into_iter()
+            .flat_map(|(pack, log)| pack.keys().map(move |it| (it, log)));
+        let download = move |(key, log): (String, _)| async move {
+            (with_retries(|| archive.read(key.clone())).await, log)
+        };
+        let mut objects = stream::iter(keys).map(download).buffered(DOWNLOADS).boxed();
+        let tails = BTreeMap::from_iter(
+            self.logs
+                .iter()
+                .enumerate()
+                .map(|(at, it)| (it.copy.tail.id, at)),
+        );
+        let mut ends = Vec::from_iter(self.logs.iter().map(|it| it.copy.start));
+        let gap = |at: usize, offset| {
+            Err(Fault::Gap {
+                partition: self.logs[at].name(),
+                offset,
+            })
+        };
+        Box::pin(async move {
+            let (mut done, total) = (0, self.bytes());
+            while let Some((object, owner)) = objects.next().await {
+                let (mut object, mut batches) = (object?, Batches::new());
+                done += ((object.len() + key::OVERHEAD) as u64).cast_signed();
+                while let Some(slice) = Slice::take(&mut object) {
+                    let at = owner.or_else(|| tails.get(&slice.tail).copied());
+                    let Some(at) = at.filter(|at| slice.offsets.end > ends[*at]) else {
+                        continue;
+                    };
+                    if slice.offsets.start > ends[at] {
+                        return gap(at, ends[at]);
+                    }
+                    batches.push((
+                        at,
+                        slice.batches.slice(bytes_below(&slice.batches, ends[at])..),
+                    ));
+                    ends[at] = slice.offsets.end;
+                }
+                let _ = out.send(batches).await;
+                progress(done, total);
+            }
+            let short = (0..ends.len()).find(|at| ends[*at] != self.logs[*at].copy.end);
+            short.map_or(Ok(()), |at| gap(at, ends[at]))
+        })
+    }
+
+    /// The same for the remote segments, which precede the copies.
+    pub async fn read_segments(
+        &self,
+        archive: &Archive,
+        out: mpsc::Sender<Batches>,
+        progress: Progress<'_>,
+    ) -> Result<(), Fault> {
+        let (mut done, total) = (0, self.segment_bytes());
+        for (at, log) in self.logs.iter().enumerate() {
+            let (mut offset, epochs) = (log.log_start, log.epochs());
+            for segment in log.segments() {
+                // After an unclean election, a segment may go on with records that the log has replaced.
+                let end = segment
+                    .agreed_end(&epochs)
+                    .unwrap_or(offset)
+                    .min(log.copy.start);
+                let mut chunks = archive
+                    .objects
+                    .chunks(&log.partition, &segment)
+                    .await?
+                    .buffered(DOWNLOADS);
+                while let Some(chunk) = chunks.next().await.transpose()? {
+                    let wanted = bytes_below(&chunk, offset)..bytes_below(&chunk, end.max(offset));
+                    let _ = out.send(vec![(at, chunk.slice(wanted))]).await;
+                    done += (chunk.len() as u64).cast_signed();
+                    progress(done, total);
+                }
+                offset = offset.max(end);
+            }
+        }
+        Ok(())
+    }
+
+    pub fn segment_bytes(&self) -> i64 {
+        self.logs
+            .iter()
+            .flat_map(|it| &it.remote)
+            .map(|it| i64::from(it.segment_size_in_bytes))
+            .sum()
+    }
+}
+
+impl SavedLog {
+    pub(super) fn segments(&self) -> Vec<RemoteSegment> {
+        self.remote
+            .iter()
+            .filter_map(RemoteSegment::from_record)
+            .collect()
+    }
+
+    pub(super) fn epochs(&self) -> Vec<(i32, i64)> {
+        self.remote_epochs
+            .iter()
+            .map(|it| (it.leader_epoch, it.offset))
+            .collect()
+    }
+}
+
+/// The size of the leading batches that end below an offset.
+pub(super) fn bytes_below(batches: &[u8], offset: i64) -> usize {
+    let below = AnyBatches::new(batches)
+        .map_while(Result::ok)
+        .take_while(|it| it.last_offset() < offset);
+    below.map(|it| it.bytes().len()).sum()
+}
+
+pub(super) async fn with_retries<T, F: Future<Output = Result<T, Fault>>>(
+    request: impl Fn() -> F,
+) -> Result<T, Fault> {
+    for seconds in RETRY_SECONDS {
+        match request().await {
+            Err(Fault::Store(_)) => clock::sleep(Duration::from_secs(seconds)).await,
+            result => return result,
+        }
+    }
+    request().await
+}

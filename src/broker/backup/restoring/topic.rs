@@ -1,0 +1,121 @@
+//! Appends saved batches to a new topic of a running cluster, with their offsets. The command sends them
+//! to the leaders. A leader skips what it has, so each request can be repeated, and so can the command.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+
+use super::loading::Ending;
+use super::reading::bytes_below;
+use crate::cut;
+use crate::fault::{Fault, blocking};
+use barnabas_base::{LeaderEpoch, TopicId};
+use barnabas_os::clock;
+use barnabas_protocol::codec::message;
+use barnabas_protocol::private_apis::RestoreRecordsRequest;
+use barnabas_protocol::records::any_batch::{AnyBatch, AnyBatches};
+use barnabas_replica::partition::{Partition, commit};
+
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Sets the saved producers apart from the running ones, whose first batches would pass for repetitions.
+const SAVED_PRODUCER_BIT: i64 = 1 << 62;
+/// Leaves room for all records that can follow.
+const OFFSET_MAX: i64 = 1 << 62;
+
+message! {
+    pub struct Append {
+        topic: TopicId,
+        partition: i32,
+        // The offset after the batches of the earlier requests, which the log must have.
+        after: i64,
+        batches: Bytes,
+        // Only in the last request of a partition, which has no batches: the bounds of its log.
+        log_start: i64 = -1,
+        end: i64 = -1,
+    }
+}
+
+impl Append {
+    pub fn to_request(&self) -> RestoreRecordsRequest {
+        RestoreRecordsRequest(cut::encode(self).into())
+    }
+
+    pub fn of(request: &RestoreRecordsRequest) -> Result<Self, Fault> {
+        cut::decode(&request.0)
+    }
+
+    /// Appends as the leader, and waits for the followers.
+    pub fn apply(self, partition: Arc<Partition>) -> BoxFuture<'static, Result<(), Fault>> {
+        Box::pin(async move {
+            let (role, log_start, target) = (
+                partition.check_leader(-1)?,
+                self.log_start,
+                partition.clone(),
+            );
+            let epoch = role.leader_epoch;
+            blocking(move || {
+                Ok(target
+                    .append_restored(&self.new_batches(&target, epoch)?.into(), Some(&role))?)
+            })
+            .await?;
+            let end = partition.reader().log_end_offset();
+            commit::wait_until_committed_by(
+                partition.clone(),
+                end,
+                epoch,
+                clock::sleep(COMMIT_TIMEOUT),
+            )
+            .await?;
+            if log_start > 0 {
+                partition.delete_records(log_start).await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn new_batches(&self, partition: &Partition, epoch: LeaderEpoch) -> Result<Vec<u8>, Fault> {
+        let log_end = partition.reader().log_end_offset();
+        if log_end < self.after {
+            return Err(Fault::Gap {
+                partition: partition.name.to_string(),
+                offset: log_end,
+            });
+        }
+        if (0..OFFSET_MAX).contains(&self.end) {
+            return Ok(Ending {
+                end: self.end,
+                last_epoch: epoch.0,
+                epoch,
+                time_ms: clock::wall_ms(),
+            }
+            .batches(partition));
+        }
+        let (new, mut bytes) = (
+            &self.batches[bytes_below(&self.batches, log_end)..],
+            Vec::new(),
+        );
+        for batch in AnyBatches::new(new) {
+            let intact = batch
+                .ok()
+                .filter(|it| it.check_crc().is_ok() && it.last_offset() < OFFSET_MAX);
+            match intact.ok_or(Fault::Malformed)? {
+                AnyBatch::Current(batch) => {
+                    let mut header = batch.header;
+                    header.partition_leader_epoch = epoch.0;
+                    if header.has_producer_id() {
+                        header.producer_id |= SAVED_PRODUCER_BIT;
+                        header.set_checksum(batch.records_bytes());
+                    }
+                    bytes.extend(header.to_bytes());
+                    bytes.extend(batch.records_bytes());
+                }
+                legacy @ AnyBatch::Legacy(_) => bytes.extend(legacy.bytes()),
+            }
+        }
+        (bytes.len() == new.len())
+            .then_some(bytes)
+            .ok_or(Fault::Malformed)
+    }
+}

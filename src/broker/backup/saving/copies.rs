@@ -1,0 +1,439 @@
+//! A leader continues the copies of its logs up to the ends of a cut.
+//!
+//! A round has a time limit, and the next one goes on where it has ended, so a large first backup
+//! survives restarts. Spare time *renews* copies: it moves old tails out of the shared packs, and copies
+//! compacted logs anew. That frees the packs, and with them the records that were deleted.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::mpsc;
+
+use super::compaction::{self, Cleaner, Verdict};
+use super::messages::{Context, Position, Save, Saved, Task};
+use super::packing::PackWriter;
+use super::service::Backup;
+use crate::archive::Slice;
+use crate::cut::{LogCopy, OwnPack, SavedLog, Tail};
+use crate::fault::Fault;
+use barnabas_base::Uuid;
+use barnabas_log::fault::WithPath;
+use barnabas_log::read::{LookupResult, ReadRange};
+use barnabas_metadata::remote_segments::{COPY_STARTED, SegmentLeaderEpochEntry};
+use barnabas_os::{clock, random};
+use barnabas_protocol::records::any_batch::AnyBatches;
+use barnabas_replica::partition::Partition;
+
+const TIME_MAX: Duration = Duration::from_secs(15);
+/// Renewals write each byte once more, so they get this time and as much as the new batches have taken.
+const RENEWAL_TIME: Duration = Duration::from_secs(4);
+/// How long segments stay as they are for an unfinished copy, beyond the interval of the cuts.
+const PIN_TIME: Duration = Duration::from_secs(40);
+/// A log is compacted all the same when it has grown by half and by this much, or a slow store would
+/// fill the disk.
+const PINNED_GROWTH_BYTES: i64 = 256 << 20;
+const SLICE_BYTES: usize = 1 << 20;
+/// The backlog from which a log gets packs of its own at once, and the same for a renewal. Each cut
+/// lists all of them, so they must not be small.
+const OWN_BYTES_MIN: u64 = 64 << 20;
+const RENEWED_BYTES_MIN: u64 = 4 << 20;
+const OWN_BYTES_MAX: i64 = 1 << 30;
+/// A copy is renewed early if it exceeds twice its log by this much, which a restore would have to load.
+const WASTE_BYTES_MAX: i64 = 64 << 20;
+
+impl Backup {
+    pub(super) async fn save(&self, Save { context, mut tasks }: Save) -> Result<Saved, Fault> {
+        let (sender, uploads) = mpsc::channel(1);
+        let shared = PackWriter::new(context.cut, sender);
+        let copier = Copier {
+            backup: self,
+            context,
+            shared,
+            deadline: clock::now() + TIME_MAX,
+        };
+        let result = tokio::try_join!(
+            async { Ok(copier.run(&mut tasks).await) },
+            self.upload(context.store_id, uploads)
+        );
+        if result.is_err() {
+            // A store that fails must not keep the disks from being cleaned.
+            self.tiered
+                .links
+                .replicas
+                .partitions()
+                .iter()
+                .for_each(|it| it.pin_segments(None));
+        }
+        Ok(Saved {
+            logs: tasks.into_iter().map(|it| it.log).collect(),
+            ..result?.0
+        })
+    }
+}
+
+struct Copier<'a> {
+    backup: &'a Backup,
+    context: Context,
+    shared: PackWriter,
+    deadline: Instant,
+}
+
+/// A log at its leader, and its bounds in the cut.
+struct Source {
+    partition: Arc<Partition>,
+    position: Position,
+}
+
+impl Copier<'_> {
+    async fn run(mut self, tasks: &mut [Task]) -> Saved {
+        let (mut saved, begun, mut whole) = (Saved::default(), clock::now(), Vec::new());
+        // Copies that only need their newest batches must not fall behind a large one.
+        tasks.sort_by_key(|it| !it.log.copy.was_whole);
+        for Task { position, log } in tasks {
+            match self.continue_log(*position, log).await {
+                Ok(source) if !log.is_behind => whole.push((source, log)),
+                Ok(_) => saved.is_out_of_time |= clock::now() >= self.deadline,
+                Err(fault) => drop(
+                    saved
+                        .first_failure
+                        .get_or_insert_with(|| format!("{}: {fault}", log.name())),
+                ),
+            }
+        }
+        if !saved.is_out_of_time {
+            self.deadline = clock::now() + TIME_MAX.min(RENEWAL_TIME + (clock::now() - begun));
+        }
+        whole.sort_by_key(|(_, log)| (log.renewal.is_empty(), log.copy.tail.since_ms));
+        for (source, log) in whole {
+            // The former copy stays valid.
+            if self.renew(&source, log).await.is_err() {
+                log.renewal.clear();
+            }
+            if log.renewal.is_empty() {
+                source.partition.pin_segments(None);
+            }
+        }
+        Saved {
+            shared: self.shared.finish().await,
+            ..saved
+        }
+    }
+
+    async fn continue_log(
+        &mut self,
+        position: Position,
+        log: &mut SavedLog,
+    ) -> Result<Source, Fault> {
+        log.is_behind = true;
+        let partition = self
+            .backup
+            .tiered
+            .links
+            .replicas
+            .hosted_partition(position.topic, position.index)?;
+        let source = Source {
+            partition,
+            position,
+        };
+        if !self.fit_to_log(&source, log).await? {
+            self.pin(&source);
+            return Ok(source);
+        }
+        let result = self.extend(&source, &mut log.copy, OWN_BYTES_MIN).await;
+        let is_whole = result.inspect_err(|_| source.partition.pin_segments(None))?;
+        log.check_remote_part()?;
+        log.is_behind = !is_whole;
+        Ok(source)
+    }
+
+    /// Drops what the log no longer has on its disk, and notes its remote segments. Returns false if
+    /// they have changed since the cut.
+    async fn fit_to_log(&self, source: &Source, log: &mut SavedLog) -> Result<bool, Fault> {
+        let (
+            Source {
+                partition,
+                position,
+            },
+            tiered,
+        ) = (source, &self.backup.tiered);
+        let epochs = partition.reader().epochs();
+        partition.check_leader(position.epoch)?;
+        let has_prefix = |end: i64, epoch| {
+            end <= position.end && epochs.epoch_at(end - 1).map_or(-1, |it| it.0) == epoch
+        };
+        // Each replica deletes segments by itself, so a new leader may begin earlier than the last one.
+        let is_continued = !log.copy.is_empty() && has_prefix(log.copy.end, log.copy.last_epoch);
+        let log_start = position
+            .log_start
+            .max(if is_continued { log.log_start } else { 0 });
+        let mut start = position.local_start.max(log_start);
+        if is_continued
+            && start < log.copy.start
+            && partition.reader().config().tiering.is_some()
+            && tiered
+                .segments_with(partition, start..log.copy.start)
+                .await?
+                .1
+        {
+            start = log.copy.start;
+        }
+        let (remote, has_all) = tiered.segments_with(partition, log_start..start).await?;
+        let has_expired = !has_all && partition.reader().log_start_offset() > log_start;
+        if has_expired || remote.iter().any(|it| it.offsets.end > position.end) {
+            return Ok(false);
+        }
+        log.log_start = log_start;
+        log.remote = remote
+            .iter()
+            .map(|it| it.to_record(&log.partition, COPY_STARTED))
+            .collect();
+        let before = epochs
+            .entries()
+            .into_iter()
+            .filter(|it| log.log_start < start && it.1 < start);
+        log.remote_epochs = before
+            .map(|(leader_epoch, offset)| SegmentLeaderEpochEntry {
+                leader_epoch,
+                offset,
+            })
+            .collect();
+        for copy in [&mut log.copy].into_iter().chain(&mut log.renewal) {
+            *copy = std::mem::take(copy).fit_to(start, &has_prefix);
+        }
+        Ok(true)
+    }
+
+    async fn renew(&mut self, source: &Source, log: &mut SavedLog) -> Result<(), Fault> {
+        if log.renewal.is_empty() && clock::now() < self.deadline {
+            log.renewal.extend(self.due_renewal(source, &log.copy));
+        }
+        if let Some(copy) = log.renewal.first_mut()
+            && self.extend(source, copy, RENEWED_BYTES_MIN).await?
+        {
+            log.copy = log.renewal.remove(0);
+        }
+        Ok(())
+    }
+
+    /// The part of a copy with which its renewal begins, if one is due.
+    fn due_renewal(&self, source: &Source, copy: &LogCopy) -> Option<LogCopy> {
+        let (size, context) = (source.size(), &self.context);
+        let is_wasteful = |bytes| bytes > 2 * size + WASTE_BYTES_MAX;
+        let was_compacted = source.is_compacted() && copy.batch_bytes > size;
+        // Packs that are newer than the last change have nothing that was deleted, so an idle cluster rests.
+        let is_old =
+            copy.has_tail() && copy.tail.since_ms < context.renew_before_ms.min(context.changed_ms);
+        if was_compacted
+            && (copy.since_ms < context.renew_before_ms || is_wasteful(copy.batch_bytes))
+        {
+            Some(LogCopy::empty_at(copy.start))
+        } else {
+            (is_old || is_wasteful(copy.tail.bytes)).then(|| copy.clone().without_tail())
+        }
+    }
+
+    fn pin(&self, source: &Source) {
+        source
+            .partition
+            .pin_segments(Some(clock::now() + self.backup.interval() + PIN_TIME));
+    }
+
+    /// Adds batches to a copy, and returns whether it has reached the end. It is valid also after a fault.
+    async fn extend(
+        &mut self,
+        source: &Source,
+        copy: &mut LogCopy,
+        own_bytes_min: u64,
+    ) -> Result<bool, Fault> {
+        let (end, mut may_begin_again) = (source.position.end, !copy.is_empty());
+        let has_news = copy.end < end;
+        while copy.end < end && clock::now() < self.deadline {
+            let is_affordable =
+                copy.is_empty() || source.size() < copy.first_size * 3 / 2 + PINNED_GROWTH_BYTES;
+            if !copy.was_whole && source.is_compacted() && is_affordable {
+                self.pin(source);
+            }
+            let verdict = if !copy.has_tail() && source.bytes_from(copy.end).await? >= own_bytes_min
+            {
+                self.add_own_pack(source, copy).await?
+            } else {
+                self.add_slice(source, copy, None).await?
+            };
+            if verdict == Verdict::BeginAgain {
+                *copy = LogCopy::empty_at(copy.start);
+            }
+            if verdict == Verdict::Later
+                || (verdict == Verdict::BeginAgain && !std::mem::take(&mut may_begin_again))
+            {
+                self.pin(source);
+                break;
+            }
+        }
+        if copy.end == end && !copy.is_empty() && (has_news || !copy.was_whole) {
+            (copy.was_whole, copy.whole_ms) = (true, self.context.time_ms);
+        }
+        Ok(copy.end == end)
+    }
+
+    async fn add_own_pack(
+        &mut self,
+        source: &Source,
+        copy: &mut LogCopy,
+    ) -> Result<Verdict, Fault> {
+        let (mut own, mut result) = (self.shared.sibling(), Ok(Verdict::Fits));
+        while matches!(result, Ok(Verdict::Fits))
+            && copy.end < source.position.end
+            && own.bytes() < OWN_BYTES_MAX
+            && clock::now() < self.deadline
+        {
+            result = self.add_slice(source, copy, Some(&mut own)).await;
+        }
+        let pack = Some(own.finish().await).filter(|it| it.objects > 0);
+        let (end, last_epoch, batch_bytes) = (copy.end, copy.last_epoch, copy.batch_bytes);
+        copy.own.extend(pack.map(|pack| OwnPack {
+            pack,
+            end,
+            last_epoch,
+            batch_bytes,
+        }));
+        result
+    }
+
+    /// Adds the next batches to a pack of the copy's own, or else to its tail.
+    async fn add_slice(
+        &mut self,
+        source: &Source,
+        copy: &mut LogCopy,
+        own: Option<&mut PackWriter>,
+    ) -> Result<Verdict, Fault> {
+        let (
+            Source {
+                partition,
+                position,
+            },
+            time_ms,
+        ) = (source, self.context.time_ms);
+        let Some((mut slice, has_gaps)) = source.read(copy.end..position.end).await? else {
+            return Ok(Verdict::Later);
+        };
+        let last_epoch = partition
+            .reader()
+            .epoch_at(slice.offsets.end - 1)
+            .map_or(-1, |it| it.0);
+        // A follower may have truncated the log during the read.
+        partition.check_leader(position.epoch)?;
+        if copy.is_empty() {
+            copy.first_size = source.size();
+            (copy.since_ms, copy.first_epoch, copy.first_compactions) =
+                (time_ms, position.epoch, position.compactions);
+        }
+        if has_gaps && source.is_compacted() {
+            let cleaner = Cleaner {
+                compactions: partition.compactions(),
+                delete_retention_ms: partition.reader().config().delete_retention_ms,
+                backup_age_ms: self.context.age_ms.min((time_ms - copy.whole_ms).abs()),
+            };
+            let verdict = compaction::judge(copy, position, cleaner);
+            if verdict != Verdict::Fits {
+                return Ok(verdict);
+            }
+        }
+        let bytes = (slice.batches.len() as u64).cast_signed();
+        if own.is_none() {
+            if !copy.has_tail() {
+                copy.tail = Tail {
+                    id: random::random_uuid(),
+                    first_cut: self.context.cut.number,
+                    since_ms: time_ms,
+                    bytes: 0,
+                };
+            }
+            copy.tail.bytes += bytes;
+            slice.tail = copy.tail.id;
+        }
+        own.unwrap_or(&mut self.shared).add(&slice).await;
+        (copy.end, copy.last_epoch, copy.batch_bytes) =
+            (slice.offsets.end, last_epoch, copy.batch_bytes + bytes);
+        Ok(Verdict::Fits)
+    }
+}
+
+impl Source {
+    fn size(&self) -> i64 {
+        self.partition.reader().size().cast_signed()
+    }
+
+    fn is_compacted(&self) -> bool {
+        self.partition.reader().config().compact || self.partition.compactions() > 0
+    }
+
+    /// About the size of the batches from an offset to the end of the cut.
+    async fn bytes_from(&self, offset: i64) -> Result<u64, Fault> {
+        let (log, end) = (self.partition.reader(), self.position.end);
+        Ok(
+            match self
+                .partition
+                .locate_records(ReadRange::new(offset..end, 0))
+                .await?
+            {
+                LookupResult::Slice(it) => log
+                    .bytes_between(it.segment_base_offset, end)
+                    .saturating_sub(it.position),
+                LookupResult::TooLarge(_)
+                | LookupResult::Empty
+                | LookupResult::OutOfRange
+                | LookupResult::Remote => 0,
+            },
+        )
+    }
+
+    /// The first batches of a range, and whether they lack records; `None` if they have left the disk.
+    async fn read(&self, offsets: Range<i64>) -> Result<Option<(Slice, bool)>, Fault> {
+        let (log, dir) = (self.partition.reader().clone(), self.partition.dir());
+        let read = self.partition.run_blocking_read(move || {
+            let bytes = match log.locate_on_disk(&ReadRange::new(offsets.clone(), SLICE_BYTES))? {
+                LookupResult::Slice(slice) => slice.read().with_path(dir.path())?,
+                LookupResult::Empty => Vec::new(),
+                LookupResult::OutOfRange | LookupResult::Remote | LookupResult::TooLarge(_) => {
+                    return Ok(None);
+                }
+            };
+            Ok(Some(checked_slice(bytes, offsets)))
+        });
+        read.await?.transpose()
+    }
+}
+
+/// A damaged batch would show only at a restore, when the intact replicas are gone.
+fn checked_slice(mut bytes: Vec<u8>, offsets: Range<i64>) -> Result<(Slice, bool), Fault> {
+    let (mut len, mut end, mut has_gaps) = (0, offsets.start, false);
+    for batch in AnyBatches::new(&bytes) {
+        let batch = batch
+            .ok()
+            .filter(|it| it.check_crc().is_ok())
+            .ok_or(Fault::Batch(end))?;
+        let header = batch.header(end);
+        if (len > 0 && header.base_offset < end)
+            || !(end..offsets.end).contains(&header.last_offset())
+        {
+            return Err(Fault::Batch(end));
+        }
+        has_gaps |= header.base_offset > end || header.records_count <= header.last_offset_delta;
+        (len, end) = (len + batch.bytes().len(), header.next_offset());
+    }
+    if bytes.is_empty() {
+        (end, has_gaps) = (offsets.end, true);
+    } else if len == 0 {
+        return Err(Fault::Batch(end));
+    }
+    bytes.truncate(len);
+    Ok((
+        Slice {
+            tail: Uuid::ZERO,
+            offsets: offsets.start..end,
+            batches: bytes.into(),
+        },
+        has_gaps,
+    ))
+}

@@ -1,0 +1,22 @@
+//! The work of a running cluster. The leader of the first partition of `__remote_log_metadata`
+//! coordinates it, and all of it runs on one thread of each broker.
+//!
+//! - `service`: the state of a broker, and its answers to the coordinator.
+//! - `messages`: what the two exchange.
+//! - `rounds`: the coordinator writes a cut at intervals.
+//! - `moment`: it finds ends of all logs that belong together.
+//! - `copies`: a leader continues the copies of its logs.
+//! - `compaction`: decides whether batches that the cleaner has thinned out fit a copy.
+//! - `packing`: fills and uploads packs.
+//! - `sweep`: the coordinator deletes what has expired, and finds what is lost.
+
+mod compaction;
+mod copies;
+mod messages;
+mod moment;
+mod packing;
+mod rounds;
+mod service;
+mod sweep;
+
+pub use self::service::Backup;

@@ -1,0 +1,115 @@
+//! Fills packs with slices, and uploads each object as soon as it is full.
+
+use std::time::Duration;
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+use tokio::sync::mpsc;
+
+use super::service::Backup;
+use crate::archive::Slice;
+use crate::cut::{CutId, Pack};
+use crate::fault::Fault;
+use crate::key;
+use barnabas_base::Uuid;
+use barnabas_os::{clock, memory, random};
+
+/// An object is full at this size. Each is one request, and is in memory as a whole.
+const OBJECT_BYTES: usize = 4 << 20;
+/// The uploads take at most one in so many bytes of the memory of the node.
+const MEMORY_DIVISOR: usize = 16;
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The name and the content of an object.
+pub(super) type Upload = (String, Vec<u8>);
+
+pub(super) struct PackWriter {
+    pack: Pack,
+    object: Vec<u8>,
+    uploads: mpsc::Sender<Upload>,
+}
+
+impl PackWriter {
+    pub(super) fn new(cut: CutId, uploads: mpsc::Sender<Upload>) -> Self {
+        let pack = Pack {
+            cut,
+            id: random::random_uuid(),
+            ..Pack::default()
+        };
+        Self {
+            pack,
+            object: Vec::new(),
+            uploads,
+        }
+    }
+
+    /// Another pack of the same cut.
+    pub(super) fn sibling(&self) -> Self {
+        Self::new(self.pack.cut, self.uploads.clone())
+    }
+
+    pub(super) fn bytes(&self) -> i64 {
+        self.pack.bytes
+    }
+
+    pub(super) async fn add(&mut self, slice: &Slice) {
+        slice.append_to(&mut self.object);
+        if self.object.len() >= OBJECT_BYTES {
+            self.send().await;
+        }
+    }
+
+    pub(super) async fn finish(mut self) -> Pack {
+        if !self.object.is_empty() {
+            self.send().await;
+        }
+        self.pack
+    }
+
+    async fn send(&mut self) {
+        let (key, object) = (
+            self.pack.key(self.pack.objects),
+            std::mem::take(&mut self.object),
+        );
+        self.pack.objects += 1;
+        self.pack.bytes += ((object.len() + key::OVERHEAD) as u64).cast_signed();
+        // A failed upload ends the whole round of this broker.
+        let _ = self.uploads.send((key, object)).await;
+    }
+}
+
+impl Backup {
+    /// Uploads objects until all writers are gone. Without objects, the store gets no request.
+    pub(super) async fn upload(
+        &self,
+        store_id: Uuid,
+        mut uploads: mpsc::Receiver<Upload>,
+    ) -> Result<(), Fault> {
+        let Some(first) = uploads.recv().await else {
+            return Ok(());
+        };
+        if self.tiered.permit_backup(false).await? != store_id {
+            return Err(Fault::OtherSettings);
+        }
+        let options = self.tiered.links.options.current();
+        let affordable =
+            memory::of_node(options.config.node_memory_bytes) / MEMORY_DIVISOR / OBJECT_BYTES;
+        let wanted =
+            usize::try_from(options.config.remote_log_manager_copier_thread_pool_size).unwrap_or(1);
+        let all =
+            stream::iter([first]).chain(stream::poll_fn(|context| uploads.poll_recv(context)));
+        let mut keys = Vec::new();
+        let write = |(key, object): Upload| {
+            keys.push(key.clone());
+            self.archive.write(key, object)
+        };
+        let result = all
+            .map(Ok)
+            .try_for_each_concurrent(wanted.min(affordable).max(1), write)
+            .await;
+        if result.is_err() {
+            // No cut will name them, and they may be what fills the store.
+            let _ = clock::timeout(CLEANUP_TIMEOUT, self.archive.objects.delete(keys)).await;
+        }
+        result
+    }
+}

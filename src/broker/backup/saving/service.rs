@@ -1,0 +1,227 @@
+//! The backup on one broker, and its answers to the coordinator.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use parking_lot::Mutex;
+use tokio::sync::{mpsc, oneshot};
+
+use super::messages::{NO_AGE, Position, Round, Status, Step};
+use super::moment;
+use crate::archive::Archive;
+use crate::cut::{decode, encode};
+use crate::fault::Fault;
+use barnabas_base::{NodeId, Uuid};
+use barnabas_client::ConnectionPool;
+use barnabas_config::BrokerConfig;
+use barnabas_coordinator::leaders::LeaderConnections;
+use barnabas_coordinator::txn_coordinator::TxnCoordinator;
+use barnabas_os::clock;
+use barnabas_os::tasks::Tasks;
+use barnabas_protocol::codec::Field;
+use barnabas_protocol::private_apis::BackupMessageRequest;
+use barnabas_tiered_storage::TieredStorage;
+
+/// Longer than a leader takes for its packs, with the deadlines of the store.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
+/// The time for a step that needs no store.
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Commits go on after this time, whatever has become of the coordinator.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+const WAITING_JOBS_MAX: usize = 16;
+
+type Job = BoxFuture<'static, ()>;
+
+/// The backup on one broker.
+pub struct Backup {
+    pub(super) tiered: Arc<TieredStorage>,
+    pub(super) archive: Archive,
+    transactions: Arc<TxnCoordinator>,
+    brokers: LeaderConnections,
+    jobs: mpsc::Sender<Job>,
+    /// The round for which commits wait, and the signal that lets them go on.
+    pause: Mutex<Option<(Uuid, oneshot::Sender<()>)>>,
+    /// One round at a time has packs in memory.
+    saving: tokio::sync::Mutex<()>,
+    /// When the age was last reported, and its value then.
+    age: Mutex<Option<(Instant, Duration)>>,
+}
+
+impl Backup {
+    /// The logs of the broker must be loaded.
+    pub fn start(
+        tiered: Arc<TieredStorage>,
+        archive: Archive,
+        transactions: Arc<TxnCoordinator>,
+        tasks: &Tasks,
+    ) -> Arc<Self> {
+        let (links, (jobs, waiting)) = (&tiered.links, mpsc::channel(WAITING_JOBS_MAX));
+        let pool = ConnectionPool::new(
+            links.brokers.clone(),
+            format!("broker-{}-backup", links.node),
+        );
+        let metadata = links.metadata.clone();
+        let image = Arc::new(move || metadata.borrow().image.clone());
+        let backup = Arc::new(Self {
+            brokers: LeaderConnections::new(pool, image, REQUEST_TIMEOUT),
+            tiered,
+            archive,
+            transactions,
+            jobs,
+            pause: Mutex::default(),
+            saving: tokio::sync::Mutex::default(),
+            age: Mutex::default(),
+        });
+        let (this, group) = (backup.clone(), tasks.clone());
+        let run = async move {
+            let work = async { tokio::join!(Box::pin(this.coordinate()), run_jobs(waiting)) };
+            group.until_stopped(work).await;
+        };
+        tasks.spawn_on_own_thread("backup", Box::pin(run));
+        backup
+    }
+
+    /// The age of what a restore would lose; `None` while this broker knows of no complete cut.
+    pub fn age(&self) -> Option<Duration> {
+        self.age.lock().map(|(at, age)| age + (clock::now() - at))
+    }
+
+    /// Answers the coordinator on another broker. The work ends if the caller stops waiting.
+    pub fn answer(self: Arc<Self>, request: Bytes) -> BoxFuture<'static, Result<Vec<u8>, Fault>> {
+        let (jobs, (mut sender, receiver)) = (self.jobs.clone(), oneshot::channel());
+        let job = Box::pin(async move {
+            tokio::select! {
+                biased;
+                () = sender.closed() => {}
+                answer = self.handle(&request) => drop(sender.send(answer)),
+            }
+        });
+        Box::pin(async move {
+            let _ = jobs.send(job).await;
+            receiver.await.or(Err(Fault::Interrupted))?
+        })
+    }
+
+    pub(super) fn config(&self) -> &BrokerConfig {
+        self.tiered.links.options.startup_config()
+    }
+
+    pub(super) fn interval(&self) -> Duration {
+        Duration::from_millis(self.config().backup_interval_ms.unsigned_abs().into())
+    }
+
+    pub(super) async fn ask<T: Field>(
+        &self,
+        broker: NodeId,
+        step: Step,
+        body: impl Field,
+    ) -> Result<T, Fault> {
+        let request = [vec![step as u8], encode(&body)].concat();
+        let exchange = async {
+            if broker == self.tiered.links.node {
+                return Ok(self.handle(&request).await?.into());
+            }
+            let why = match self
+                .brokers
+                .try_call(broker, &BackupMessageRequest(request.into()))
+                .await
+            {
+                Some(Ok(response)) if response.error_code == 0 => return Ok(response.content),
+                Some(Ok(response)) => String::from_utf8_lossy(&response.content).into_owned(),
+                Some(Err(why)) => why.to_string(),
+                None => "it is fenced".to_owned(),
+            };
+            Err(Fault::Broker(broker, why))
+        };
+        let limit = if step == Step::Save {
+            REQUEST_TIMEOUT
+        } else {
+            STEP_TIMEOUT
+        };
+        let late = |_| Fault::Broker(broker, "it does not respond in time".to_owned());
+        let response: Bytes = clock::timeout(limit, Box::pin(exchange))
+            .await
+            .map_err(late)??;
+        decode(&response)
+    }
+
+    async fn handle(&self, request: &[u8]) -> Result<Vec<u8>, Fault> {
+        let (step, body) = request.split_first().ok_or(Fault::Malformed)?;
+        let step = *Step::ALL.get(usize::from(*step)).ok_or(Fault::Malformed)?;
+        let round = || {
+            let round = Some(decode::<Round>(body)?);
+            round
+                .filter(|it| it.key_fingerprint == self.archive.key.fingerprint)
+                .ok_or(Fault::OtherSettings)
+        };
+        let mut positions: Vec<Position> = Vec::new();
+        match step {
+            Step::Starts | Step::EndsOfProgress | Step::EndsOfRecords | Step::EndsOfSchemas => {
+                round()?;
+                positions = moment::positions(&self.tiered, step);
+            }
+            Step::PauseCommits => self.pause_commits(round()?.id).await?,
+            Step::ResumeCommits => self.resume_commits(round()?.id)?,
+            Step::Save => {
+                let _turn = self.saving.lock().await;
+                return Ok(encode(&Box::pin(self.save(decode(body)?)).await?));
+            }
+            Step::Status => self.record_status(decode(body)?),
+        }
+        Ok(encode(&positions))
+    }
+
+    async fn pause_commits(&self, round: Uuid) -> Result<(), Fault> {
+        let ((paused, is_paused), (resume, mut resumed)) = (oneshot::channel(), oneshot::channel());
+        *self.pause.lock() = Some((round, resume));
+        let transactions = self.transactions.clone();
+        let job = async move {
+            let mut end = std::pin::pin!(clock::sleep(PAUSE_MAX));
+            let _guard = tokio::select! {
+                biased;
+                () = &mut end => return,
+                guard = transactions.pause_commits() => guard,
+            };
+            let _ = paused.send(());
+            tokio::select! {
+                biased;
+                _ = &mut resumed => {}
+                () = end => {}
+            }
+            // The signal fails from here on, which shows the coordinator that it was too slow.
+            drop(resumed);
+        };
+        let _ = self.jobs.send(Box::pin(job)).await;
+        is_paused.await.or(Err(Fault::Commits))
+    }
+
+    /// Fails unless commits have waited ever since the pause of this round.
+    fn resume_commits(&self, round: Uuid) -> Result<(), Fault> {
+        let pause = self.pause.lock().take_if(|it| it.0 == round);
+        pause
+            .and_then(|it| it.1.send(()).ok())
+            .ok_or(Fault::Commits)
+    }
+
+    fn record_status(&self, status: Status) {
+        self.tiered
+            .release_segments_before(status.released_before_ms);
+        let age = Duration::from_millis(status.age_ms.unsigned_abs());
+        *self.age.lock() = (status.age_ms != NO_AGE).then(|| (clock::now(), age));
+    }
+}
+
+async fn run_jobs(mut waiting: mpsc::Receiver<Job>) {
+    let mut running = FuturesUnordered::new();
+    loop {
+        tokio::select! {
+            biased;
+            Some(()) = running.next() => {}
+            Some(job) = waiting.recv() => running.push(job),
+        }
+    }
+}

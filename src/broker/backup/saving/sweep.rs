@@ -1,0 +1,121 @@
+//! The coordinator deletes the cuts that have expired and the packs that only they have needed. The
+//! same list of the store shows whether it has lost a pack, which the leaders then write again.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::rounds::{Findings, Term};
+use super::service::Backup;
+use crate::catalog::{first_of_each_writer, have_same_writer};
+use crate::fault::Fault;
+use barnabas_base::logging::{error, info, warn};
+use barnabas_os::clock;
+use barnabas_tiered_storage::objects::BACKUP_FOLDER;
+
+const LOGGER: &str = "barnabas::backup";
+
+const SWEEPS_IN_RETENTION: u64 = 24;
+const PERIOD_MAX: Duration = Duration::from_secs(3600);
+
+impl Backup {
+    /// Rests once a single cut is left.
+    pub(super) async fn sweep_at_intervals(
+        &self,
+        term: Term,
+        findings: &Mutex<Findings>,
+        has_new_cut: &Notify,
+    ) {
+        let period = Duration::from_millis(
+            self.config().backup_retention_ms.unsigned_abs() / SWEEPS_IN_RETENTION,
+        );
+        let period = period.min(PERIOD_MAX).max(self.interval());
+        loop {
+            has_new_cut.notified().await;
+            loop {
+                let result = self.sweep(term, findings).await;
+                if let Err(fault) = &result {
+                    warn!("expired objects of the backup stay in the store: {fault}");
+                }
+                clock::sleep(period).await;
+                if matches!(result, Ok(true)) {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Returns whether nothing is left that can expire.
+    async fn sweep(&self, term: Term, findings: &Mutex<Findings>) -> Result<bool, Fault> {
+        let last = findings.lock().last.clone();
+        let catalog = self.archive.list(BACKUP_FOLDER).await?;
+        let is_cut_lost = last.time_ms > 0 && !catalog.cuts.contains(&last.name());
+        if is_cut_lost
+            || catalog
+                .cuts
+                .last()
+                .is_some_and(|it| (it.id.generation, it.id.epoch) > (last.id.generation, term.1))
+        {
+            findings.lock().is_outdated = true;
+            return Ok(true);
+        }
+        let lost = Vec::from_iter(
+            last.packs()
+                .filter_map(|it| Some((it.id, catalog.check(it).err()?))),
+        );
+        if let Some((_, fault)) = lost.first() {
+            // All objects seem to be missing while a directory is not mounted.
+            self.tiered.permit_backup(false).await?;
+            findings.lock().lost = lost.iter().map(|it| it.0).collect();
+            error!("the backup has lost objects, so their records are saved again: {fault}");
+            return Ok(false);
+        }
+        let (expired, kept) =
+            catalog.split_at(clock::wall_ms().saturating_sub(self.config().backup_retention_ms));
+        // Cuts go first, so that none names a pack that is gone.
+        self.delete(term, expired.iter().map(ToString::to_string).collect())
+            .await?;
+        let (first_kept, mut used) = (
+            first_of_each_writer(kept),
+            BTreeSet::from_iter(last.packs().map(|it| it.id)),
+        );
+        for name in &first_kept {
+            match self.archive.read_cut(*name).await {
+                Err(fault)
+                    if fault.is_loss()
+                        && kept
+                            .iter()
+                            .filter(|it| have_same_writer(it.id, name.id))
+                            .count()
+                            == 1 => {}
+                cut => used.extend(cut?.packs().map(|it| it.id)),
+            }
+        }
+        self.delete(term, catalog.garbage(&first_kept, &used, last.id))
+            .await?;
+        let mut findings = findings.lock();
+        findings.oldest = kept.first().map(|it| it.id);
+        findings.oldest_ms = kept
+            .iter()
+            .map(|it| it.time_ms)
+            .min()
+            .unwrap_or(0)
+            .max(findings.oldest_ms);
+        Ok(kept.len() <= 1)
+    }
+
+    async fn delete(&self, term: Term, keys: Vec<String>) -> Result<(), Fault> {
+        if keys.is_empty() {
+            return Ok(());
+        }
+        // A successor that is elected after this proof continues a cut that is kept.
+        self.prove_term(term).await?;
+        self.tiered.verify_sole_owner().await?;
+        let objects = keys.len();
+        self.archive.objects.delete(keys).await?;
+        info!(objects, "deleted expired objects of the backup");
+        Ok(())
+    }
+}

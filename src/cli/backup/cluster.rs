@@ -1,0 +1,218 @@
+//! Restores the whole cluster, beginning with the controller on which the command runs.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::RestoreArgs;
+use super::source::Source;
+use super::text::{offsets, print, progress};
+use barnabas_backup::Fault;
+use barnabas_backup::cut::Cut;
+use barnabas_backup::restoring::{Founding, Layout, check_directories};
+use barnabas_base::NodeId;
+use barnabas_base::units::counted;
+use barnabas_config::BrokerConfig;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::own_topics::is_internal_for_tools;
+use barnabas_metadata::record::Record;
+use barnabas_os::{clock, net, random};
+
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(super) async fn restore(args: &RestoreArgs) -> Result<(), String> {
+    let mut source = Source::open(&args.source, None).await?;
+    let cut = source.choose().await?;
+    print(&source.describe(&cut));
+    let config = &source.config;
+    let layout = layout(args, config, &cut)?;
+    let cluster_id = match config.given_cluster_id() {
+        Some(id) => id.to_owned(),
+        None if args.rehearse => random::random_uuid().to_string(),
+        None => cut.cluster_id.clone(),
+    };
+    let founding = Founding::plan(
+        (&source.archive, &source.catalog),
+        cut.clone(),
+        layout,
+        cluster_id,
+        args.rehearse,
+    );
+    let founding = founding.await.map_err(|why| why.to_string())?;
+    print(&describe(&founding, args.rehearse));
+    warn_of_topics(&cut, &founding.layout);
+    let obstacle = check_node(config, &founding.image, args.rehearse).await;
+    if !args.execute {
+        if let Err(why) = obstacle {
+            print(&format!("Before --execute: {why}."));
+        }
+        print(&source.conclude(&cut).await?);
+        return Ok(());
+    }
+    obstacle?;
+    let execute = async {
+        source.check_small_segments(&cut).await?;
+        founding
+            .execute(&source.archive, config.clone(), &progress("Loaded"))
+            .await
+    };
+    if let Err(fault) = execute.await {
+        return Err(source.explain(fault, cut.name()).await);
+    }
+    let Layout {
+        voters, brokers, ..
+    } = &founding.layout;
+    print(&if voters.len() == 1 && voters == brokers {
+        "The cluster is restored. Start the node, and then restart the applications.".to_owned()
+    } else {
+        format!(
+            "The cluster is restored on this node. Start it first, and then all other nodes, with empty data directories and \
+             cluster.id={}. The first election needs all voters. Then restart the applications.",
+            founding.cut.cluster_id
+        )
+    });
+    Ok(())
+}
+
+fn layout(args: &RestoreArgs, config: &BrokerConfig, cut: &Cut) -> Result<Layout, String> {
+    if !config.roles.controller {
+        return Err("process.roles lacks the role controller: restore on one controller, and start the brokers empty".to_owned());
+    }
+    if config.voters.is_empty() && config.controller_quorum_bootstrap_servers.len() > 1 {
+        return Err("a restored quorum has static voters: name all controllers in controller.quorum.voters, on every node".to_owned());
+    }
+    let sorted = |ids: Vec<i32>| Vec::from_iter(BTreeSet::from_iter(ids).into_iter().map(NodeId));
+    let voters = sorted(
+        config
+            .voters
+            .iter()
+            .map(|it| it.id)
+            .chain([config.node_id])
+            .collect(),
+    );
+    let brokers = if !args.brokers.is_empty() {
+        sorted(args.brokers.clone())
+    } else if config.roles.broker {
+        voters.clone()
+    } else {
+        Layout::brokers_of(&cut.image().map_err(|why| why.to_string())?)
+    };
+    if brokers.contains(&NodeId(config.node_id)) != config.roles.broker || brokers.is_empty() {
+        return Err(format!(
+            "the brokers {} do not fit process.roles of node {}: name all brokers with --brokers",
+            list(&brokers),
+            config.node_id
+        ));
+    }
+    Ok(Layout {
+        voters,
+        brokers,
+        default_replicas: config.default_replication_factor.try_into().unwrap_or(1),
+    })
+}
+
+/// The restored metadata replaces that of all voters, so none may belong to a running cluster.
+async fn check_node(
+    config: &BrokerConfig,
+    image: &MetadataImage,
+    is_rehearsal: bool,
+) -> Result<(), String> {
+    check_directories(config).map_err(|why| why.to_string())?;
+    if config.remote_log_storage_read_only && !is_rehearsal {
+        return Err("remote.log.storage.read.only is true, but a restored cluster takes the store over: add --rehearse, or remove the option".to_owned());
+    }
+    if config.roles.broker && !config.backup_enable && !is_rehearsal {
+        return Err(Fault::SwitchedOff.to_string());
+    }
+    if image.acls.iter().next().is_some() && config.authorizer_class_name.trim().is_empty() {
+        return Err("the backup has ACLs, but without authorizer.class.name the cluster would be open to all: set it on every \
+                    node. If that is what you want, set it only for this command, with --override".to_owned());
+    }
+    for voter in config.voters.iter().filter(|it| it.id != config.node_id) {
+        if let Ok(Ok(_)) =
+            clock::timeout(PROBE_TIMEOUT, net::connect(&voter.host, voter.port)).await
+        {
+            return Err(format!(
+                "voter {} runs at {}:{}, and would lose its metadata. A cluster that has lost only this node needs no \
+                 restore: start the node empty. A rehearsal needs other controller.quorum.voters. Only if the whole \
+                 cluster is to be replaced, stop all its nodes and empty their data directories",
+                voter.id, voter.host, voter.port
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn describe(
+    Founding {
+        cut, image, layout, ..
+    }: &Founding,
+    is_rehearsal: bool,
+) -> String {
+    let settings = image.setting_records();
+    let users = settings.iter().filter_map(|it| {
+        if let Record::UserScramCredential(it) = it {
+            Some(&it.name)
+        } else {
+            None
+        }
+    });
+    let acls = settings
+        .iter()
+        .filter(|it| matches!(it, Record::AccessControlEntry(_)))
+        .count();
+    let topics = image
+        .topics
+        .iter()
+        .filter(|it| !is_internal_for_tools(&it.name))
+        .count();
+    let logs = Vec::from_iter(
+        cut.logs
+            .iter()
+            .filter(|it| !is_internal_for_tools(&it.partition.name)),
+    );
+    let store = if is_rehearsal {
+        "It is a rehearsal, and can never write to the store."
+    } else {
+        "It takes the store over: the former cluster can no longer write there. If that one still runs, use --rehearse."
+    };
+    format!(
+        "{}\nThe new cluster {} gets {}, {} and {}, with their options, groups, schemas and quotas.\n\
+         Its voters are {}, and its brokers {}; --brokers names others.\n\
+         Open transactions are aborted, and retention applies from the first start.\n{store}",
+        offsets(&logs),
+        cut.cluster_id,
+        counted(topics, "topic"),
+        counted(BTreeSet::from_iter(users).len(), "user"),
+        counted(acls, "ACL"),
+        list(&layout.voters),
+        list(&layout.brokers),
+    )
+}
+
+fn warn_of_topics(cut: &Cut, layout: &Layout) {
+    let (saved, count) = (cut.image().unwrap_or_default(), layout.brokers.len());
+    if saved
+        .topics
+        .iter()
+        .any(|it| it.partitions.values().any(|it| it.replicas.len() > count))
+    {
+        print(&format!(
+            "Topics with more replicas get only {count}, and keep their min.insync.replicas."
+        ));
+    }
+    for topic in saved
+        .topics
+        .sorted()
+        .into_iter()
+        .filter(|it| saved.is_being_restored(&it.name))
+    {
+        print(&format!(
+            "The topic {} was being restored at that time, and is unfinished.",
+            topic.name
+        ));
+    }
+}
+
+fn list(ids: &[NodeId]) -> String {
+    Vec::from_iter(ids.iter().map(ToString::to_string)).join(",")
+}

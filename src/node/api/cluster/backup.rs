@@ -1,0 +1,99 @@
+//! Messages from the coordinator of the backup, and the records of `barnabas restore --topic`.
+
+use std::sync::Arc;
+
+use crate::context::RequestContext;
+use crate::private;
+use crate::serve::{Refuse, Reply};
+use barnabas_backup::Fault;
+use barnabas_backup::restoring::topic::Append;
+use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::private_apis::{
+    BackupMessageRequest, PrivateResponse, RestoreRecordsRequest,
+};
+use barnabas_security::acl::{Operation, Resource};
+
+impl Refuse for BackupMessageRequest {
+    type Response = PrivateResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> PrivateResponse {
+        PrivateResponse::refusing(refusal)
+    }
+}
+
+impl Refuse for RestoreRecordsRequest {
+    type Response = PrivateResponse;
+
+    fn refuse(&self, _version: i16, refusal: &Refusal) -> PrivateResponse {
+        PrivateResponse::refusing(refusal)
+    }
+}
+
+pub(crate) async fn backup_message(
+    ctx: RequestContext,
+    request: Arc<BackupMessageRequest>,
+) -> Result<Reply<PrivateResponse>, Refusal> {
+    private::admit(&ctx, &[])?;
+    let backup = ctx.broker.backup.clone();
+    let backup = backup.ok_or_else(|| {
+        Refusal::new(
+            ErrorCode::InvalidRequest,
+            "it runs without backup.enable=true, or only reads the store",
+        )
+    })?;
+    // The answer can wait for the store, which must not delay the stop.
+    let answer = ctx
+        .node
+        .shutdown
+        .until_stopped(backup.answer(request.0.clone()))
+        .await;
+    let content = answer
+        .unwrap_or(Err(Fault::Interrupted))
+        .map_err(refusal)?
+        .into();
+    Ok(PrivateResponse {
+        error_code: 0,
+        content,
+    }
+    .into())
+}
+
+/// An operator sends this on any listener. It only reaches a topic that was prepared for it.
+pub(crate) async fn restore_records(
+    ctx: RequestContext,
+    request: Arc<RestoreRecordsRequest>,
+) -> Result<Reply<PrivateResponse>, Refusal> {
+    ctx.authorize_on_cluster(Operation::ClusterAction)?;
+    let append = Append::of(&request).map_err(refusal)?;
+    let topic = ctx
+        .image()
+        .topics
+        .topic_by_id(append.topic)
+        .ok_or(ErrorCode::UnknownTopicId)?
+        .name
+        .clone();
+    ctx.authorize(Operation::Write, Resource::Topic(&topic))?;
+    if !ctx.image().is_being_restored(&topic) || ctx.image().is_own_topic(&topic) {
+        return Err(Refusal::new(
+            ErrorCode::InvalidRequest,
+            "the topic is not being restored",
+        ));
+    }
+    let partition = ctx
+        .broker
+        .replicas
+        .partition(append.topic, append.partition)
+        .ok_or(ErrorCode::NotLeaderOrFollower)?;
+    append.apply(partition).await.map_err(refusal)?;
+    Ok(PrivateResponse::default().into())
+}
+
+/// The sender repeats a request after any fault of a partition.
+fn refusal(fault: Fault) -> Refusal {
+    let code = if matches!(fault, Fault::Partition(_)) {
+        ErrorCode::NotLeaderOrFollower
+    } else {
+        ErrorCode::InvalidRequest
+    };
+    Refusal::new(code, fault.to_string())
+}

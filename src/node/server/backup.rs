@@ -1,0 +1,79 @@
+//! Starts the backup of a broker, and lets a broker of a restored cluster load its replicas.
+
+use std::sync::Arc;
+
+use super::fault::Fault;
+use super::parts::NodeParts;
+use barnabas_api::context::BrokerServices;
+use barnabas_backup::restoring::{awaits_restore, load_at_start};
+use barnabas_backup::{Archive, Backup, Key};
+use barnabas_config::BrokerConfig;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_replica::manager::ReplicaManager;
+use barnabas_tiered_storage::TieredStorage;
+
+/// Refuses options with which a broker would seem to have a backup, and have none.
+pub(super) fn check_options(config: &BrokerConfig) -> Result<(), String> {
+    if !config.backup_enable || !config.roles.broker {
+        return Ok(());
+    }
+    if config.remote_store().is_none() {
+        return Err(
+            "backup.enable=true needs a store: set remote.log.storage.url, and do not set \
+                    remote.log.storage.system.enable to false"
+                .to_owned(),
+        );
+    }
+    Key::read(config).map(drop).map_err(|why| why.to_string())
+}
+
+fn archive(node: &NodeParts, tiered: &TieredStorage) -> Result<Archive, String> {
+    let key = Key::read(node.options.startup_config()).map_err(|why| why.to_string())?;
+    Ok(Archive {
+        objects: tiered.objects.clone(),
+        key: Arc::new(key),
+    })
+}
+
+/// Without its records, a replica would be elected and begin an empty log. So each failure ends the start.
+pub(super) async fn load_restored_replicas(
+    node: &NodeParts,
+    tiered: Option<&TieredStorage>,
+    replicas: &Arc<ReplicaManager>,
+    image: &Arc<MetadataImage>,
+) -> Result<(), Fault> {
+    if !awaits_restore(image, node.id) {
+        return Ok(());
+    }
+    let load = async {
+        let tiered = tiered.ok_or("remote.log.storage.url is not set")?;
+        if !node.options.startup_config().backup_enable && !tiered.is_read_only() {
+            return Err(barnabas_backup::Fault::SwitchedOff.to_string());
+        }
+        let archive = archive(node, tiered)?;
+        let loaded = load_at_start(&archive, replicas, image, node.options.startup_config());
+        loaded.await.map_err(|why| why.to_string())
+    };
+    load.await.map_err(|why| {
+        Fault::Option(format!(
+            "this broker of a restored cluster cannot load its replicas: {why}"
+        ))
+    })
+}
+
+pub(super) fn start(
+    node: &NodeParts,
+    tiered: &Arc<TieredStorage>,
+    services: &BrokerServices,
+) -> Result<Option<Arc<Backup>>, Fault> {
+    if !node.options.startup_config().backup_enable || tiered.is_read_only() {
+        return Ok(None);
+    }
+    let archive = archive(node, tiered).map_err(Fault::Option)?;
+    Ok(Some(Backup::start(
+        tiered.clone(),
+        archive,
+        services.transactions.clone(),
+        &node.tasks,
+    )))
+}
