@@ -189,6 +189,14 @@ groups:
         annotations:
           summary: 'Another cluster with the same id has used the store of {{ $labels.instance }}.'
 
+      - alert: BarnabasBackupIsOld
+        expr: barnabas_backup_age_seconds{job=~"barnabas.*"} > 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} knows of no complete backup from the last minute.'
+
   - name: barnabas-clients
     rules:
       # The rules on rates wait for twice their range, so that one burst is no alert. They therefore do not

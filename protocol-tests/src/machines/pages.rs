@@ -6,7 +6,7 @@ use crate::page::Page;
 
 pub const PRODUCTION: &str = "deploy/production.md";
 pub const OF_A_RUNNING_CLUSTER: [&str; 2] = ["operate/procedures.md", "operate/upgrades.md"];
-pub const BACKUPS: &str = "operate/backups.md";
+pub const BACKUPS: &str = "operate/disk-copies.md";
 
 const OTHERS: [&str; 4] = [
     BACKUPS,
