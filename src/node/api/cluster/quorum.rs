@@ -64,7 +64,10 @@ pub(crate) async fn describe_quorum(
     ctx: ControllerContext,
     request: Arc<DescribeQuorumRequest>,
 ) -> Result<Reply<DescribeQuorumResponse>, Refusal> {
-    ctx.authorize(Operation::Describe, Resource::Cluster)?;
+    // The broker of this node asks in order to prove that its metadata is current.
+    if !matches!(ctx.origin, RequestOrigin::ThisNode) {
+        ctx.authorize(Operation::Describe, Resource::Cluster)?;
+    }
     // If a request names any partition besides `__cluster_metadata-0`, all of them fail.
     let known = request.topics.iter().all(is_metadata_log);
 
