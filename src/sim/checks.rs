@@ -222,7 +222,8 @@ fn check_replicas(cluster: &Cluster, name: &str, replicas: &[i32], offsets: Rang
 }
 
 /// What compaction must keep of a log: the offset and the value of each key's last committed record.
-fn last_committed_values(log: &StoredLog) -> BTreeMap<Vec<u8>, (i64, Option<Vec<u8>>)> {
+/// A record without a key counts under its value.
+pub(super) fn last_committed_values(log: &StoredLog) -> BTreeMap<Vec<u8>, (i64, Option<Vec<u8>>)> {
     let (mut values, mut next_marker_commits) = (BTreeMap::new(), BTreeMap::new());
     for bytes in log.values().rev() {
         let batch = Batch::parse(bytes).unwrap();
@@ -232,7 +233,7 @@ fn last_committed_values(log: &StoredLog) -> BTreeMap<Vec<u8>, (i64, Option<Vec<
         );
         let records: Vec<_> = records.iter().map(Result::unwrap).collect();
         for record in records.iter().rev() {
-            let key = record.key.unwrap();
+            let key = record.key.or(record.value).unwrap();
             if header.is_control() {
                 let marker = ControlRecord::read(key, record.value.unwrap()).unwrap();
                 let commits = matches!(

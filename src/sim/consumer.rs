@@ -16,7 +16,7 @@ use kafka_protocol::messages::{
 
 use super::client::{Client, VERSION_WITH_NAMES, succeeded, text};
 use super::cluster::rack_of;
-use super::history::RecordId;
+use super::history::{Acknowledged, RecordId};
 use super::node::BROKER_PORT;
 use super::topics::TOPIC;
 use barnabas_os::{clock, sim};
@@ -24,7 +24,7 @@ use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::records::batch::Batches;
 use barnabas_protocol::records::record::Records;
 
-const GROUP: &str = "readers";
+pub(super) const GROUP: &str = "readers";
 
 /// The last version of OffsetCommit and OffsetFetch that identifies topics by name.
 pub(super) const OFFSETS_VERSION: i16 = 9;
@@ -190,6 +190,9 @@ async fn check_and_commit(client: &mut Client, partition: i32, offset: i64) -> O
     let response = commit(client, coordinator, partition, offset).await;
 
     let mut history = client.world.history.borrow_mut();
+    if response == Some(0) {
+        history.saw_acknowledged(Acknowledged::Commit(offset));
+    }
     let history = history.partition(partition);
     let Some(code) = response else {
         history.unanswered_commits.insert(offset);

@@ -47,12 +47,17 @@ enum NodeFault {
 
 /// Injects faults and returns once all are repaired.
 pub(super) async fn run(client: Client) {
-    let (world, cluster) = (&*client.world, &client.world.cluster);
+    run_for(&client.world, FAULTY_TIME, CLOCK_OFFSETS_MS).await;
+}
+
+/// Like [`run`], with another duration and other jumps of the clocks.
+pub(super) async fn run_for(world: &World, faulty_time: Duration, clock_offsets_ms: &[i64]) {
+    let cluster = &world.cluster;
     world.tolerate_everything();
     let mut node_faults: BTreeMap<i32, JoinHandle<()>> = BTreeMap::new();
     let mut link_faults = Vec::new();
     let pause_ms_max = sim::pick(&[700, 1500, 3000]);
-    let end = clock::now() + FAULTY_TIME;
+    let end = clock::now() + faulty_time;
     while clock::now() < end {
         clock::sleep(sim::millis(0..=pause_ms_max)).await;
         world.fault_is_near.notify_waiters();
@@ -65,7 +70,7 @@ pub(super) async fn run(client: Client) {
         };
         match sim::below(18) {
             0 => {
-                let offset_ms = sim::pick(CLOCK_OFFSETS_MS);
+                let offset_ms = sim::pick(clock_offsets_ms);
                 info!(offset_ms, "the clock of node {} jumps", node.id());
                 node.host.clock_offset_ms.set(offset_ms);
             }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::group_history::GroupHistory;
 use super::share_history::ShareHistory;
 use super::transaction_history::TransactionHistory;
+use barnabas_os::clock;
 
 /// The observations of all clients.
 #[derive(Default)]
@@ -22,9 +23,33 @@ pub(super) struct History {
     pub(super) created_topics: Vec<String>,
     /// Topics whose deletion was acknowledged.
     pub(super) deleted_topics: Vec<String>,
+    /// The successful operations of clients, each with its wall-clock time in milliseconds.
+    pub(super) acknowledged: Vec<(i64, Acknowledged)>,
+    pub(super) checked_cuts: usize,
+}
+
+/// An operation that each later cut of the backup must contain.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Acknowledged {
+    Batch {
+        topic: &'static str,
+        partition: i32,
+        offset: i64,
+    },
+    Transaction(usize),
+    /// An offset of the `consumer`.
+    Commit(i64),
 }
 
 impl History {
+    pub(super) fn saw_acknowledged(&mut self, operation: Acknowledged) {
+        self.acknowledged.push((clock::wall_ms(), operation));
+    }
+
+    pub(super) fn is_unanswered_commit(&self, index: i32, offset: i64) -> bool {
+        self.partitions[&index].unanswered_commits.contains(&offset)
+    }
+
     /// The history of a partition of the workload's topic.
     pub(super) fn partition(&mut self, index: i32) -> &mut PartitionHistory {
         self.partitions.entry(index).or_default()

@@ -31,6 +31,8 @@
 //! - `tiered_topic`: the clients and the final checks of a tiered topic
 //! - `tiered_history`: its records and log starts, checked as they arrive
 //! - `tiered_stories`: fixed sequences of faults that random ones hardly meet
+//! - `keyed_producer`: records and tombstones that follow from their offsets
+//! - `restored`: the logs in a cut of the backup, and their checks
 //! - `metadata_history`: checks of every metadata batch when a node applies it
 //! - `availability`: checks of the fencings and elections in these batches
 //! - `checks`: the state at the end
@@ -51,12 +53,14 @@ mod faults;
 mod group_history;
 mod groups;
 mod history;
+mod keyed_producer;
 mod logging;
 mod metadata_history;
 mod node;
 mod pipelined_producer;
 mod placed_topic;
 mod producer;
+mod restored;
 mod seeds;
 mod share_checks;
 mod share_consumer;
@@ -101,6 +105,7 @@ async fn run(theme: &Theme, dir: &Path, acks: i16) -> String {
         Workload::Full | Workload::Groups | Workload::Light | Workload::Own => USED_PARTITIONS,
     };
     let cluster = Cluster::random(dir, theme.layouts, theme.timeouts, theme.options);
+    (theme.prepare)(&cluster);
     let world = World::new(cluster, busy_partitions);
     world.cluster.nodes.iter().for_each(|node| node.start());
     let hosts = world.cluster.client_hosts.iter();
@@ -236,6 +241,12 @@ fn summary(world: &World, workload: Workload) -> String {
     let objects = world.store.content().written.len();
     if objects > 0 {
         parts.push(format!("{objects} objects"));
+    }
+    if history.checked_cuts > 0 {
+        parts.push(format!(
+            "{} cuts, {}",
+            history.checked_cuts, history.transactions
+        ));
     }
     if history.follower_reads > 0 {
         parts.push(format!("{} reads from followers", history.follower_reads));

@@ -151,9 +151,14 @@ impl SimNode {
 
     /// Starts the process, without waiting until it serves clients.
     pub(super) fn start(self: &Rc<Self>) {
+        self.start_with(self.next_config());
+    }
+
+    /// The options of the next start.
+    pub(super) fn next_config(&self) -> BrokerConfig {
         let mut properties = self.properties.clone();
         properties.extend(self.changed_options.borrow().clone());
-        self.start_with(parse(&properties).unwrap());
+        parse(&properties).unwrap()
     }
 
     /// Starts the process with other options, because of which it may end.

@@ -6,7 +6,7 @@ use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProdu
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest};
 
 use super::client::{Client, SERVER_TIMEOUT_MS, VERSION_WITH_NAMES, succeeded, text};
-use super::history::RecordId;
+use super::history::{Acknowledged, RecordId};
 use super::node::BROKER_PORT;
 use super::topics::TOPIC;
 use barnabas_base::logging::debug;
@@ -111,5 +111,11 @@ pub(super) async fn send(
         .await?;
     let response = &response.responses[0].partition_responses[0];
     succeeded(response.error_code, PRODUCE_ERRORS)?;
+    let batch = Acknowledged::Batch {
+        topic: client.topic,
+        partition,
+        offset: response.base_offset,
+    };
+    client.world.history.borrow_mut().saw_acknowledged(batch);
     Some(response.base_offset)
 }

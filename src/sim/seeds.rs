@@ -20,6 +20,7 @@ const ACKS: &str = "BARNABAS_CLUSTER_ACKS";
 const THEME: &str = "BARNABAS_CLUSTER_THEME";
 const DEFAULT_SEEDS: usize = 100;
 const TIERED_SEEDS: usize = 8;
+const BACKUP_SEEDS: usize = 8;
 
 /// The real time after which a run counts as blocked.
 const RUN_TIMEOUT: Duration = Duration::from_secs(300);
@@ -68,6 +69,14 @@ fn clusters_lose_nothing() {
 #[test]
 fn tiered_topics_lose_nothing() {
     for seed in seeds_of(Some("tiered".to_owned()), 0).take(TIERED_SEEDS) {
+        let result = run_in_new_process(seed, &[]);
+        result.unwrap_or_else(|failure| panic!("seed {seed}: {failure}"));
+    }
+}
+
+#[test]
+fn backups_lose_nothing() {
+    for seed in seeds_of(Some("backup".to_owned()), 0).take(BACKUP_SEEDS) {
         let result = run_in_new_process(seed, &[]);
         result.unwrap_or_else(|failure| panic!("seed {seed}: {failure}"));
     }

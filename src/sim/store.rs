@@ -58,13 +58,16 @@ pub(super) struct Content {
     pub(super) deleted: BTreeSet<String>,
     /// The objects that have arrived after their deletion. No node is bound to know of them.
     overtaken: BTreeSet<String>,
+    writes: usize,
 }
 
 impl Content {
     fn write(&mut self, key: &str, content: Bytes) {
         let earlier = self.written.insert(key.to_owned(), content.clone());
+        self.writes += 1;
+        // The write of a cut is repeated after an error.
         assert!(
-            earlier.is_none() || key == OWNER_KEY,
+            earlier.is_none() || key == OWNER_KEY || key.starts_with("backup/cuts/"),
             "overwritten object: {key}"
         );
         if self.deleted.contains(key) {
@@ -113,6 +116,19 @@ fn is_of(key: &str, topic: &str) -> bool {
 impl SimStore {
     pub(super) fn content(&self) -> MutexGuard<'_, Content> {
         self.0.lock()
+    }
+
+    /// A healthy store with the present objects.
+    pub(super) fn snapshot(&self) -> Self {
+        let copy = Self::default();
+        copy.content().objects = self.content().objects.clone();
+        copy
+    }
+
+    /// The numbers of writes and of deleted keys so far.
+    pub(super) fn changes(&self) -> (usize, usize) {
+        let content = self.content();
+        (content.writes, content.deleted.len())
     }
 
     fn request<T: Send + 'static>(

@@ -15,6 +15,7 @@ use kafka_protocol::messages::{
 
 use super::client::{Client, succeeded, text};
 use super::consumer::{COORDINATOR_ERRORS, CoordinatorKind, find_coordinator_of};
+use super::history::Acknowledged;
 use super::node::BROKER_PORT;
 use super::producer::{PRODUCE_ERRORS, produce_request};
 use super::topics::{PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC};
@@ -166,6 +167,8 @@ impl Producer {
                 "a fenced producer committed transaction {number}"
             );
             set_commit(Commit::Acknowledged);
+            let mut history = world.history.borrow_mut();
+            history.saw_acknowledged(Acknowledged::Transaction(number));
         }
         (!is_zombie).then_some(())
     }

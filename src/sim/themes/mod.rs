@@ -6,6 +6,7 @@
 //! It declares what its faults can explain (`World::tolerate`), and repairs everything before it ends.
 
 mod addresses;
+mod backup;
 mod copies;
 mod hangs;
 mod links;
@@ -28,7 +29,7 @@ mod voters;
 use futures_util::future::LocalBoxFuture;
 
 use super::client::Client;
-use super::cluster::{Layout, Timeouts};
+use super::cluster::{Cluster, Layout, Timeouts};
 use super::faults;
 use super::node::{BOTH, BROKER, CONTROLLER, JOINING_BOTH, JOINING_CONTROLLER};
 
@@ -39,6 +40,8 @@ pub(super) struct Theme {
     pub(super) timeouts: Timeouts,
     /// Further options of all nodes, separated by white space.
     pub(super) options: &'static str,
+    /// Runs before the first start of the nodes.
+    pub(super) prepare: fn(&Cluster),
     pub(super) workload: Workload,
     pub(super) faults: fn(Client) -> LocalBoxFuture<'static, ()>,
 }
@@ -71,6 +74,7 @@ const MIXED: Theme = Theme {
     layouts: &[THREE, THREE, THREE, FIVE, WITH_BROKERS, ALL_ROLES],
     timeouts: Timeouts::Short,
     options: "",
+    prepare: |_| (),
     workload: Workload::Full,
     faults: |client| Box::pin(faults::run(client)),
 };
@@ -91,6 +95,15 @@ const TIERED: Theme = Theme {
     options: tiered::OPTIONS,
     workload: Workload::Light,
     faults: |client| Box::pin(tiered::run(client)),
+    ..MIXED
+};
+const BACKUP: Theme = Theme {
+    name: "backup",
+    layouts: &[THREE, ONE_CONTROLLER, ONE_CONTROLLER],
+    options: backup::OPTIONS,
+    prepare: backup::prepare,
+    workload: Workload::Own,
+    faults: |client| Box::pin(backup::run(client)),
     ..MIXED
 };
 
@@ -114,6 +127,7 @@ macro_rules! light_theme {
             layouts: &$layouts,
             timeouts: Timeouts::Default,
             options: "",
+            prepare: |_| (),
             workload: Workload::Light,
             faults: |client| Box::pin($faults(client)),
         }
@@ -212,20 +226,21 @@ const THEMES: [&Theme; 24] = [
     &POWER_SHARES,
 ];
 
-/// From this seed on, every seventh has the theme `tiered`. Seven shares no factor with the length of
-/// [`THEMES`], so all other themes give up the same part of their seeds.
+/// From this seed on, every seventh has the theme `tiered`, and the next one `backup`. Seven shares no
+/// factor with the length of [`THEMES`], so all other themes give up the same part of their seeds.
 const FIRST_TIERED_SEED: u64 = 1_000_000;
 
 pub(super) fn of_seed(seed: u64) -> &'static Theme {
-    if seed >= FIRST_TIERED_SEED && (seed - FIRST_TIERED_SEED).is_multiple_of(7) {
-        return &TIERED;
+    match seed.checked_sub(FIRST_TIERED_SEED).map(|it| it % 7) {
+        Some(0) => &TIERED,
+        Some(1) => &BACKUP,
+        _ => THEMES[usize::try_from(seed % THEMES.len() as u64).unwrap()],
     }
-    THEMES[usize::try_from(seed % THEMES.len() as u64).unwrap()]
 }
 
 pub(super) fn names() -> Vec<&'static str> {
     let mut names = THEMES.map(|theme| theme.name).to_vec();
-    names.push(TIERED.name);
+    names.extend([TIERED.name, BACKUP.name]);
     names.sort_unstable();
     names.dedup();
     names
