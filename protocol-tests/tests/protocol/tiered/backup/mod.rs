@@ -1,0 +1,6 @@
+//! The backup and the restore, with a store in a directory.
+
+mod a_cluster_comes_back;
+mod a_topic_comes_back;
+mod site;
+mod trouble_spares_the_backup;

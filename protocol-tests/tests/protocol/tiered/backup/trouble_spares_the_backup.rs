@@ -1,0 +1,225 @@
+//! A store that fails or loses objects, wrong options, and clusters that must leave a backup alone.
+
+use std::fs;
+use std::path::PathBuf;
+
+use protocol_tests::log_dirs::{compacted_up_to, copy_dir, files_below};
+use protocol_tests::process::run;
+use protocol_tests::skip_unless_barnabas;
+use protocol_tests::topics::{create_topic, delete_topic};
+use protocol_tests::wait::{LIMIT, wait_until};
+use protocol_tests::wire::Connection;
+
+use super::site::{AGE, EAGERLY_COMPACTED, Node, Site, put, table};
+use crate::tiered::numbered::{assert_log, create_with_remote_part, write};
+use crate::tiered::store::{URL, command_of, let_rounds_pass};
+
+const NO_RETENTION: (&str, &str) = ("backup.retention.ms", "0");
+
+/// A node whose backup has the offsets 0 to 9 of a tiered topic.
+fn start_saved(site: &Site, options: &[(&str, &str)]) -> (Node, Connection) {
+    let mut node = site.prepare(options);
+    let mut client = node.start();
+    create_with_remote_part(&mut client);
+    node.wait_for_cut();
+    (node, client)
+}
+
+fn contents(site: &Site) -> Vec<(Vec<u8>, PathBuf)> {
+    files_below(&site.store.path())
+        .into_iter()
+        .map(|it| (fs::read(&it).unwrap(), it))
+        .collect()
+}
+
+#[test]
+fn the_backup_catches_up_with_a_store_that_was_away_while_a_tombstone_went() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let (mut node, mut client) = start_saved(&site, &[]);
+    create_topic(&mut client, "keys", EAGERLY_COMPACTED);
+    put(&mut client, "keys", "deleted", Some("value"));
+    node.wait_for_cut();
+    site.store.take_away();
+    write(&mut client, 10..12);
+    put(&mut client, "keys", "deleted", None);
+    wait_until("the tombstone is gone", || {
+        put(&mut client, "keys", "kept", Some(&"x".repeat(600)));
+        compacted_up_to(&node.broker, "keys") > 2
+            && client.fetch("keys", 0).first().is_some_and(|it| it.0 > 1)
+    });
+    node.broker.wait_for_log("the backup is not up to date");
+    wait_until("the age rises", || node.metrics.scrape().value(AGE) > 1.0);
+    site.store.bring_back();
+    node.wait_for_cut();
+    node.destroy();
+    let client = &mut node.restore("");
+    assert_log(client, 0..12);
+    assert_eq!(Vec::from_iter(table(client, "keys").into_keys()), ["kept"]);
+}
+
+#[test]
+fn damage_is_named_and_the_last_whole_cut_is_offered() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let (mut node, mut client) = start_saved(&site, &[]);
+    client.create_topic("late", 1);
+    client.produce("late", -1, &[b"lost"]);
+    node.wait_for_cut();
+    node.broker.kill();
+    node.expect(
+        "restore --execute",
+        1,
+        &[node.broker.log_dir().to_str().unwrap(), "is not empty"],
+    );
+    fs::remove_dir_all(node.broker.log_dir()).unwrap();
+    let [cut, pack] = ["cuts", "packs"].map(|it| site.objects(it).pop().unwrap());
+    let before = contents(&site);
+    for object in [&cut, &pack, &site.store.object(8, ".log")] {
+        let (intact, name) = (
+            fs::read(object).unwrap(),
+            object.file_name().unwrap().to_str().unwrap(),
+        );
+        let mut changed = intact.clone();
+        changed[70] ^= 1;
+        for content in [&changed[..], &intact[..20], &[]] {
+            fs::write(object, content).unwrap();
+            for line in ["backup verify", "restore", "restore --execute"] {
+                node.expect(line, 1, &[name, "is damaged"]);
+            }
+        }
+        fs::write(object, intact).unwrap();
+    }
+    assert!(contents(&site) == before);
+
+    fs::remove_file(pack).unwrap();
+    let plan = run(
+        "the plan",
+        &mut command_of(&node.broker, "restore"),
+        b"",
+        LIMIT,
+    )
+    .stderr;
+    let client = &mut node.restore(plan.split_once("Choose it with ").unwrap().1);
+    assert_log(client, 0..10);
+}
+
+#[test]
+fn a_missing_key_or_store_and_another_key_are_named() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    for (option, value) in [
+        (URL, ""),
+        ("backup.key.file", ""),
+        ("backup.key.file", "/dev/null"),
+    ] {
+        site.prepare(&[(option, value)])
+            .expect("start", 1, &[option]);
+    }
+    let (mut node, _) = start_saved(&site, &[]);
+    node.broker.stop();
+    let cuts = site.objects("cuts");
+    fs::write(&site.key, "x".repeat(40)).unwrap();
+    node.expect(
+        "restore",
+        1,
+        &["another key", site.key.path().to_str().unwrap()],
+    );
+    write(&mut node.start(), 10..11);
+    node.broker.wait_for_log("another key");
+    assert_eq!(
+        (node.metrics.scrape().value(AGE), site.objects("cuts")),
+        (f64::INFINITY, cuts)
+    );
+}
+
+#[test]
+fn an_empty_node_a_rehearsal_and_the_former_cluster_change_nothing() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let (mut former, _) = start_saved(&site, &[NO_RETENTION]);
+    former.broker.stop();
+    let before = contents(&site);
+    let mut node = site.prepare(&[NO_RETENTION]);
+    node.start().create_topic("t", 1);
+    node.broker
+        .wait_for_log("Restore it with `barnabas restore`");
+    node.destroy();
+    let client = &mut node.restore("--rehearse");
+    write(client, 10..13);
+    assert_log(client, 0..13);
+    node.expect("tiered take-over --execute", 1, &["rehearsal"]);
+    delete_topic(client, "t");
+    let_rounds_pass();
+    node.destroy();
+    assert!(contents(&site) == before);
+
+    write(&mut node.restore(""), 10..12);
+    node.wait_for_cut();
+    node.destroy();
+    let before = contents(&site);
+    delete_topic(&mut former.start(), "t");
+    former.broker.wait_for_log("the backup is not up to date");
+    assert!(contents(&site) == before);
+    assert_log(&mut node.restore(""), 0..12);
+}
+
+#[test]
+fn a_deleted_topic_leaves_the_store_and_then_the_cluster_rests() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let (mut node, mut client) = start_saved(&site, &[("backup.retention.ms", "300")]);
+    for (topic, bytes) in [("kept", 10), ("erased", 100_000)] {
+        client.create_topic(topic, 1);
+        client.produce(topic, -1, &[&vec![1; bytes]]);
+    }
+    node.wait_for_cut();
+    delete_topic(&mut client, "erased");
+    delete_topic(&mut client, "t");
+    node.broker
+        .wait_until("only one cut with the kept record is left", || {
+            let bytes = site
+                .objects("packs")
+                .into_iter()
+                .map(|it| fs::metadata(it).map_or(0, |it| it.len()));
+            bytes.sum::<u64>() < 300
+                && site.objects("cuts").len() == 1
+                && site.store.segments().is_empty()
+        });
+    let cuts = site.objects("cuts");
+    (0..3).for_each(|_| node.wait_for_cut());
+    assert_eq!(site.objects("cuts"), cuts);
+
+    // The next sweep finds the loss.
+    fs::remove_dir_all(site.store.path().join("backup")).unwrap();
+    client.produce("kept", -1, &[b"second"]);
+    node.broker.wait_for_log("the backup has lost objects");
+    node.wait_for_cut();
+    node.destroy();
+    assert_eq!(node.restore("").fetch("kept", 0).len(), 2);
+}
+
+#[test]
+fn the_cuts_of_a_copy_of_the_disks_are_not_continued_by_its_original() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let (mut original, mut copy) = (site.prepare(&[]), site.prepare(&[]));
+    original.start().create_topic("orders", 1);
+    original.wait_for_cut();
+    original.broker.stop();
+    copy_dir(&original.broker.log_dir(), &copy.broker.log_dir());
+    copy.start().produce("orders", -1, &[b"of the copy"]);
+    copy.wait_for_cut();
+    copy.destroy();
+    original
+        .start()
+        .produce("orders", -1, &[b"of the original"]);
+    original.broker.wait_for_log("the backup is not up to date");
+    original.expect("tiered take-over --execute", 0, &[]);
+    original.wait_for_cut();
+    original.destroy();
+    assert_eq!(
+        original.restore("").fetch("orders", 0),
+        [(0, "of the original".into())]
+    );
+}
