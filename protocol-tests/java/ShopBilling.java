@@ -33,6 +33,7 @@ public class ShopBilling {
         settings.putAll(Map.of(
             "transactional.id", "billing",
             "group.id", "billing",
+            "session.timeout.ms", System.getenv("SESSION_TIMEOUT_MS"),
             "enable.auto.commit", false,
             "auto.offset.reset", "earliest"));
         new Thread(() -> {

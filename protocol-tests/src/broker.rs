@@ -20,6 +20,9 @@ use crate::{KafkaRelease, certificates, java, timeouts};
 /// The time limit for a start or a stop: several Java virtual machines may start on a busy machine.
 const LIMIT: Duration = Duration::from_secs(150);
 
+/// A value for `backup.key.file`.
+pub const BACKUP_KEY_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/backup-key.txt");
+
 /// The cluster id with which the tests format log directories.
 pub const CLUSTER_ID: &str = "JcR5cyqYRb6uV7VINHmQ1g";
 

@@ -39,6 +39,21 @@ impl Machines {
         self.start_first(id, &nodes);
     }
 
+    /// Restores the continuous backup on the controller `id`, and starts the empty `nodes`. Returns
+    /// the time of the cut in milliseconds.
+    pub fn restore_cluster(&mut self, id: i32, nodes: &[i32]) -> i64 {
+        self.list_voters();
+        let mut output = String::new();
+        for line in Page::read("operate/backups.md").commands(("Restore a cluster", 0)) {
+            output = self.run_command(id, line);
+        }
+        println!("{output}");
+        self.start_first(id, nodes);
+        let (_, rest) = output.split_once("The cut of ").expect(&output);
+        let (time, _) = rest.split_once(' ').expect(&output);
+        self.ask(&format!("date -d {time} +%s%3N")).parse().unwrap()
+    }
+
     pub fn take_store_over(&mut self, id: i32) {
         let output = self.run_all(id, ("Take the store over", 0));
         println!("{}", output.join("\n"));

@@ -1,5 +1,7 @@
 //! Runs the programs in `python/shop` and `java/ShopBilling.java`, and collects their output.
 
+use nix::sys::signal::Signal;
+
 use super::checker;
 use super::journal::{APPLICATIONS, Journal};
 use super::{OPEN_REGISTRY_PORT, REGISTRY};
@@ -47,6 +49,20 @@ impl Applications {
         }
         self.read();
         self.journal.clone()
+    }
+
+    /// Kills the applications, and returns their output since their last start.
+    pub(super) fn kill(&self) -> Vec<String> {
+        let lines = self.programs.iter().flat_map(|(program, _)| {
+            program.signal(Signal::SIGKILL);
+            program.wait_for_exit(LIMIT);
+            program.lines()
+        });
+        lines.collect()
+    }
+
+    pub(super) fn replace_journal(&mut self, journal: Journal) {
+        self.journal = journal;
     }
 
     /// Undoes what the stopped applications have done since this journal, as a restore does.

@@ -58,7 +58,7 @@ impl Journal {
                 if self.is_finished(name, number, place) {
                     self.repeated.push((name.to_owned(), number));
                 }
-                self.numbers.entry(name.into()).or_default().insert(number);
+                self.add_number(name, number);
                 self.add_progress(name, time);
             }
             ("registered", &[id]) => {
@@ -76,6 +76,10 @@ impl Journal {
             ("notice", _) => {}
             _ => self.errors.push(format!("{name}: {text}")),
         }
+    }
+
+    pub(super) fn add_number(&mut self, name: &str, number: u64) {
+        self.numbers.entry(name.into()).or_default().insert(number);
     }
 
     fn is_finished(&self, name: &str, number: u64, place: &[u64]) -> bool {

@@ -17,6 +17,7 @@
 
 mod applications;
 mod checker;
+pub mod disasters;
 mod journal;
 pub mod power_cuts;
 mod services;

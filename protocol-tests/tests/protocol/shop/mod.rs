@@ -3,5 +3,6 @@
 mod nodes_do_not_grow_with_age;
 mod power_cuts_take_at_most_tails;
 mod procedures_keep_the_shop_open;
+mod the_backup_outlasts_all_disks;
 mod the_checker_finds_damage;
 mod the_console_works_behind_nginx;
