@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use kafka_protocol::messages::ProduceResponse;
-use protocol_tests::broker::{CLUSTER_ID, free_port};
+use protocol_tests::broker::{BACKUP_KEY_FILE, CLUSTER_ID, free_port};
 use protocol_tests::certificates::{self, NewCertificate};
 use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles};
 use protocol_tests::dev::DevCluster;
@@ -183,6 +183,28 @@ fn a_cluster_that_is_behind_its_store_fires_until_it_takes_it_over() {
     create_tiered_topic(&broker, "orders", &[]);
     prometheus.expect_alerts(&[("BarnabasStoreNeedsTakeOver", "has used the store")]);
     expect_of(&broker, "tiered take-over --execute", 0, &[]);
+    prometheus.expect_alerts(&[]);
+}
+
+#[test]
+fn a_backup_that_is_a_minute_behind_fires_until_it_catches_up() {
+    skip_unless_barnabas!();
+    let mut broker = prepare_with_store(&[
+        ("backup.enable", "true"),
+        ("backup.key.file", BACKUP_KEY_FILE),
+        ("backup.interval.ms", "500"),
+    ]);
+    let prometheus = start_monitored(&mut broker);
+    broker.wait_for_log("the backup is up to date");
+    let [store, away] = ["store", "away"].map(|it| broker.directory().join(it));
+    fs::rename(&store, &away).unwrap();
+    let mut client = Connection::open(&broker);
+    create_topic(&mut client, "orders", &[]);
+    client.produce("orders", -1, &[b"not saved"]);
+    prometheus.wait_for_value("barnabas_backup_age_seconds > bool 20", 1.0);
+    prometheus.expect_silence();
+    prometheus.expect_alerts(&[("BarnabasBackupIsOld", "no complete backup")]);
+    fs::rename(&away, &store).unwrap();
     prometheus.expect_alerts(&[]);
 }
 
