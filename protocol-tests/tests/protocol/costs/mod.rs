@@ -1,5 +1,6 @@
 //! What the broker may cost: time, memory, instructions and system calls.
 
+mod backups_are_cheap;
 mod fetched_records_are_sent_with_sendfile;
 mod first_record_is_served_within_60_ms;
 mod idle_broker_makes_no_system_calls;
