@@ -1,6 +1,7 @@
 //! `barnabas restore` after the loss of all disks.
 
 use std::fs;
+use std::path::Path;
 
 use kafka_protocol::messages::DescribeUserScramCredentialsRequest;
 use nix::sys::signal::Signal;
@@ -8,7 +9,7 @@ use protocol_tests::acls::{self, ALLOW_EVERYONE, AUTHORIZER, acl};
 use protocol_tests::broker::BrokerKind;
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::console::Console;
-use protocol_tests::log_dirs::files_below;
+use protocol_tests::log_dirs::{extract, files_below};
 use protocol_tests::metrics::MetricsEndpoint;
 use protocol_tests::process::RunningProgram;
 use protocol_tests::registry::{Registry, numbered_schema};
@@ -291,4 +292,36 @@ fn an_existing_large_log_is_saved_and_its_killed_restore_is_repeated() {
     for byte in 0..=80 {
         assert!(client.fetch("large", byte.into())[0] == (byte.into(), vec![byte; 900_000].into()));
     }
+}
+
+#[test]
+fn a_backup_of_the_first_format_is_restored_and_continued() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    extract(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/tiered/backup.tar.gz"),
+        &site.store.path(),
+    );
+    let mut node = site.prepare(&[]);
+    for end in [10, 11] {
+        let client = &mut node.restore("");
+        write(client, end..end + 1);
+        assert_log(client, 0..end + 1);
+        node.wait_for_cut();
+        node.destroy();
+    }
+}
+
+#[test]
+fn with_acls_the_broker_beside_the_active_controller_completes_cuts() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let options = site.options(&[("controller.quorum.fetch.timeout.ms", "2000")]);
+    let mut cluster = acls::prepare_cluster(&[(BrokerKind::Barnabas, Roles::Both); 3], &options);
+    let metrics = MetricsEndpoint::enable(cluster.node_mut(1));
+    cluster.start_all();
+    wait_for_cut(cluster.node(1), metrics);
+    cluster.move_partition("__remote_log_metadata", &[cluster.active_controller()]);
+    acls::create(&mut cluster.connect(1), [acl("Deny Describe Cluster")]);
+    wait_for_cut(cluster.node(1), metrics);
 }

@@ -8,7 +8,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use kafka_protocol::records::{Record, RecordBatchDecoder};
 use protocol_tests::Broker;
-use protocol_tests::broker::CLUSTER_ID;
+use protocol_tests::broker::{BACKUP_KEY_FILE, CLUSTER_ID};
 use protocol_tests::log_dirs::{files_below, utf8};
 use protocol_tests::metrics::MetricsEndpoint;
 use protocol_tests::wire::{Connection, encode_batch, fetch, record};
@@ -40,7 +40,7 @@ pub(super) struct Node {
 impl Site {
     pub(super) fn new() -> Self {
         let key = NamedTempFile::new().unwrap();
-        fs::write(&key, "dGhlIGtleSBvZiB0aGUgdGVzdHMgb2YgYSBiYWNrdXA=\n").unwrap();
+        fs::copy(BACKUP_KEY_FILE, &key).unwrap();
         Self {
             store: Store::new(),
             key,
