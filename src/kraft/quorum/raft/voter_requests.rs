@@ -18,6 +18,7 @@ use super::numbering::{self, BatchPlace};
 use super::state_machine::raft_snapshot;
 use crate::election::action::ResignationCause;
 use crate::fault::{Fault, IoContext};
+use crate::repair::rebuild::keep_copy;
 use crate::rpc::fragments::{Reassembled, Reassembly};
 use crate::rpc::peers::Peers;
 use crate::rpc::rejection::{RejectedRequest, RejectionLog};
@@ -503,6 +504,7 @@ impl VoterRequests<'_> {
                 id.index
             }
             BatchPlace::Missing(_) => {
+                self.keep_replaced_metadata(request);
                 self.truncate_later_epochs(request).await?;
                 numbering::index_of_snapshot(last, committed, &self.shared.log.lock())
             }
@@ -523,6 +525,21 @@ impl VoterRequests<'_> {
         let response = response.map_err(consensus_fault)?;
         self.adopt_origin(&request.header)?;
         Ok(VoteState::from(&response.vote))
+    }
+
+    /// A rebuild or a restore may have been a mistake, and this voter may have the only newer metadata.
+    fn keep_replaced_metadata(&self, request: &InstallSnapshotRequest) {
+        let own = self.shared.voter_state.lock().origin();
+        if own.is_known() && request.header.log_origin().rebuilds > own.rebuilds {
+            match keep_copy(self.shared.disk, &self.shared.dir, request.last.end_offset) {
+                Ok(dir) => {
+                    info!(dir = %dir.display(), "kept a copy of the metadata that the rebuilt quorum replaces")
+                }
+                Err(why) => {
+                    warn!("the metadata that the rebuilt quorum replaces cannot be kept: {why}")
+                }
+            }
+        }
     }
 
     /// Removes the batches with a later epoch than a snapshot whose last batch this log lacks. They

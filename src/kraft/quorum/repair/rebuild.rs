@@ -19,7 +19,7 @@ use crate::storage::voter_state::VoterFile;
 use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, ProducerId};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::record::Record;
-use barnabas_os::disk::Disk;
+use barnabas_os::disk::{Disk, OpenMode};
 use barnabas_os::{clock, random};
 
 /// How far offsets and producer ids jump: more than an unknown copy can be ahead.
@@ -177,6 +177,37 @@ fn replace_log(
     };
     state.write(disk, &dir)?;
     Ok(former)
+}
+
+/// Copies the log in `dir` into a directory within it, which `quorum rebuild --from` can read.
+pub(crate) fn keep_copy(disk: Disk, dir: &Path, replaced_at: i64) -> std::io::Result<PathBuf> {
+    let kept = dir.join(format!("replaced-at-{replaced_at}"));
+    let log = kept.join(PARTITION_DIR);
+    let copy = || {
+        disk.create_dir_all(&log)?;
+        for entry in disk
+            .list(dir)?
+            .iter()
+            .filter(|it| !it.is_dir && it.name != reserve::FILE)
+        {
+            let (from, to) = (
+                disk.open(&dir.join(&entry.name), OpenMode::Read)?,
+                disk.open(&log.join(&entry.name), OpenMode::Write)?,
+            );
+            let (mut buffer, mut position) = (vec![0; 1 << 16], 0);
+            while let len @ 1.. = from.read_at(&mut buffer, position)? {
+                to.write_all_at(&buffer[..len], position)?;
+                position += len as u64;
+            }
+            to.sync_data()?;
+        }
+        [&log, &kept, dir]
+            .into_iter()
+            .try_for_each(|it| disk.sync_dir(it))
+    };
+    // On a full disk, the new snapshot needs the space more.
+    copy().inspect_err(|_| drop(disk.remove_dir_all(&kept)))?;
+    Ok(kept)
 }
 
 /// Moves all files but the new snapshot into a directory within `dir`, which nothing reads.
