@@ -80,6 +80,11 @@ fn a_single_node_returns_with_all_that_it_had() {
             "Nothing was changed",
         ],
     );
+    node.expect(
+        "restore --execute --override authorizer.class.name=",
+        1,
+        &["open to all"],
+    );
     assert!(!node.broker.log_dir().exists());
     let client = &mut node.restore("");
     assert_log(client, 0..10);

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
+use protocol_tests::cluster::Cluster;
 use protocol_tests::log_dirs::{compacted_up_to, copy_dir, files_below};
 use protocol_tests::process::run;
 use protocol_tests::skip_unless_barnabas;
@@ -12,7 +13,7 @@ use protocol_tests::wire::Connection;
 
 use super::site::{AGE, EAGERLY_COMPACTED, Node, Site, put, table};
 use crate::tiered::numbered::{assert_log, create_with_remote_part, write};
-use crate::tiered::store::{URL, command_of, let_rounds_pass};
+use crate::tiered::store::{URL, command_of, expect_of, let_rounds_pass};
 
 const NO_RETENTION: (&str, &str) = ("backup.retention.ms", "0");
 
@@ -154,6 +155,7 @@ fn an_empty_node_a_rehearsal_and_the_former_cluster_change_nothing() {
     node.destroy();
     assert!(contents(&site) == before);
 
+    node.broker.set_option(NO_RETENTION.0, "86400000");
     write(&mut node.restore(""), 10..12);
     node.wait_for_cut();
     node.destroy();
@@ -162,6 +164,13 @@ fn an_empty_node_a_rehearsal_and_the_former_cluster_change_nothing() {
     former.broker.wait_for_log("the backup is not up to date");
     assert!(contents(&site) == before);
     assert_log(&mut node.restore(""), 0..12);
+
+    // If the restore was a mistake, the former cluster gets its backup back.
+    node.destroy();
+    former.expect("tiered take-over --execute", 0, &[]);
+    Connection::open(&former.broker).create_topic("later", 1);
+    former.wait_for_cut();
+    node.expect("restore", 0, &["later: 0..0"]);
 }
 
 #[test]
@@ -191,7 +200,7 @@ fn a_deleted_topic_leaves_the_store_and_then_the_cluster_rests() {
     assert_eq!(site.objects("cuts"), cuts);
 
     // The next sweep finds the loss.
-    fs::remove_dir_all(site.store.path().join("backup")).unwrap();
+    fs::remove_dir_all(site.store.path().join("backup/packs")).unwrap();
     client.produce("kept", -1, &[b"second"]);
     node.broker.wait_for_log("the backup has lost objects");
     node.wait_for_cut();
@@ -221,5 +230,59 @@ fn the_cuts_of_a_copy_of_the_disks_are_not_continued_by_its_original() {
     assert_eq!(
         original.restore("").fetch("orders", 0),
         [(0, "of the original".into())]
+    );
+}
+
+#[test]
+fn a_wiped_backup_is_noticed_at_the_next_cut() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let mut node = site.prepare(&[]);
+    let client = &mut node.start();
+    client.create_topic("t", 1);
+    write(client, 0..2);
+    node.wait_for_cut();
+    fs::remove_dir_all(site.store.path().join("backup")).unwrap();
+    write(client, 2..4);
+    node.wait_for_cut();
+    node.expect("backup verify", 0, &[]);
+}
+
+#[test]
+fn voters_that_were_not_emptied_keep_a_copy_of_their_metadata() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let mut cluster = Cluster::start_combined(3, &site.options(&[]));
+    cluster.wait_until("a cut is complete", || {
+        (1..=3).any(|id| {
+            cluster
+                .node(id)
+                .output()
+                .contains("the backup is up to date")
+        })
+    });
+    site.store.take_away();
+    cluster.create_topic("newer", 1, 3, &[]);
+    cluster.kill(1);
+    fs::remove_dir_all(cluster.node(1).log_dir()).unwrap();
+    [2, 3].into_iter().for_each(|id| cluster.freeze(id));
+    site.store.bring_back();
+    expect_of(cluster.node(1), "restore --execute", 1, &["voter 2 runs"]);
+    [2, 3].into_iter().for_each(|id| cluster.kill(id));
+    expect_of(cluster.node(1), "restore --execute", 0, &[]);
+    cluster.launch(&[1, 2, 3]);
+    let line = cluster.node(2).wait_for_log("kept a copy of the metadata");
+    let kept = line
+        .split_once("dir=")
+        .unwrap()
+        .1
+        .split(' ')
+        .next()
+        .unwrap();
+    expect_of(
+        cluster.node(2),
+        &format!("quorum rebuild --from {kept}"),
+        0,
+        &["topics    __remote_log_metadata, newer"],
     );
 }
