@@ -23,7 +23,6 @@ use crate::broker::{CLUSTER_ID, binary, free_port};
 use crate::effect::{RunningNodes, wait_for_kafka_controller};
 use crate::failure::{set_up, set_up_unless, wait_ran_out};
 use crate::link::Link;
-use crate::log_dirs::paths_in;
 use crate::process::run;
 use crate::topics::create_request;
 use crate::wait::{LIMIT, poll};
@@ -372,15 +371,8 @@ impl Cluster {
     pub fn freeze(&mut self, id: i32) {
         let node = self.node(id);
         node.running_nodes.remove(&node.bootstrap());
-        node.process().signal(Signal::SIGSTOP);
+        node.freeze();
         self.frozen.insert(id);
-        // Threads continue until one of them has received the signal.
-        let threads = format!("/proc/{}/task", self.node(id).process().pid());
-        self.wait_until("all threads are suspended", || {
-            let states = paths_in(threads.as_ref()).into_iter();
-            let mut states = states.filter_map(|it| std::fs::read_to_string(it.join("stat")).ok());
-            states.all(|state| state.contains(") T "))
-        });
     }
 
     /// Resumes a frozen node.

@@ -120,7 +120,7 @@ fn a_snapshot_of_an_idle_original_finds_it_running() {
     // A copy that was taken before the last mark of the original is simply behind.
     wait_until("a copy finds the original", || {
         // No file may vanish during the copy.
-        original.process().signal(Signal::SIGSTOP);
+        original.freeze();
         let mut copy = copy_of(&original, &store);
         original.process().signal(Signal::SIGCONT);
         copy.restart();
