@@ -61,6 +61,7 @@ fn a_used_node_has_the_names_of_strimzi_and_of_the_manual() {
     let served: BTreeSet<_> = served.map(|it| it.trim_end_matches("_bucket")).collect();
     // These need a client that is connected, an issuer, a store, or what the next two tests use.
     let elsewhere = [
+        "barnabas_backup_",
         "barnabas_client_",
         "barnabas_oauth_",
         "barnabas_registry_",
