@@ -75,7 +75,7 @@ async fn list(objects: &Objects, folder: &str, key: &str) -> Outcome {
     ensure(is_listed, key, "the list of its folder lacks it")
 }
 
-/// Brokers must also be able to tell a missing object from a failure.
+/// Brokers must also be able to distinguish a missing object from a failure.
 async fn delete(objects: &Objects, keys: [String; 2]) -> Outcome {
     objects.delete(keys.to_vec()).await?;
     match objects.get(&keys[0], 0..1).await {

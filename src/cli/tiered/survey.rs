@@ -77,7 +77,7 @@ impl Survey {
         }))
     }
 
-    /// Brokers skip records of the list that they cannot decode, and nobody can remove these. They may
+    /// Brokers skip records of the list that they cannot decode, and no command removes these. They may
     /// be those of a newer release, so they stop a command that deletes.
     pub(super) fn check_unknown_records(&mut self, may_delete: bool) {
         let count = self.list.unknown_records;

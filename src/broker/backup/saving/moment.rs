@@ -100,7 +100,7 @@ impl Moment {
         self.flaw.get_or_insert(fault);
     }
 
-    /// Whether the leader of a partition has reported its bounds, or has not heard of it yet.
+    /// Whether the leader of a partition has reported its bounds, or lacks it in its metadata so far.
     pub(super) fn covers(&self, key: PartitionKey, partition: &Partition) -> bool {
         match self.reports.get(&key) {
             Some((_, it)) => it.end >= 0 && it.epoch == partition.leader_epoch.0,
