@@ -137,10 +137,16 @@ impl Catalog {
         }
     }
 
-    /// The expired cuts, and those that a restore to any time since `since_ms` may need.
+    /// The expired cuts, and those that a restore to any time since `since_ms` may need. After a
+    /// restore, all earlier cuts stay for a whole retention, since it may have taken the wrong one.
     pub(crate) fn split_at(&self, since_ms: i64) -> (&[CutName], &[CutName]) {
-        let replaces_earlier =
-            |it: &CutName| it.is_complete && !it.is_founding() && it.time_ms <= since_ms;
+        let generation = self.cuts.last().map(|it| it.id.generation);
+        let replaces_earlier = |it: &CutName| {
+            it.is_complete
+                && !it.is_founding()
+                && it.time_ms <= since_ms
+                && Some(it.id.generation) == generation
+        };
         self.cuts
             .split_at(self.cuts.iter().rposition(replaces_earlier).unwrap_or(0))
     }
@@ -212,8 +218,23 @@ mod tests {
         assert_eq!(catalog.choices(None, false)[0], cuts[2]);
         assert_eq!(catalog.choices(None, true)[0], cuts[3]);
         assert_eq!(catalog.choices(Some(19), false), cuts[..1]);
-        assert_eq!(catalog.split_at(19).1, cuts);
-        assert_eq!(catalog.split_at(i64::MAX).1, &cuts[2..]);
+    }
+
+    #[test]
+    fn cuts_expire_only_behind_a_complete_one_of_the_present_cluster() {
+        let cuts = [
+            name(0, 1, 10, true),
+            name(0, 2, 20, true),
+            name(0, 2, 30, false),
+            name(1, 0, 10, true),
+            name(1, 1, 90, true),
+        ];
+        let expired = |count: usize, since_ms| {
+            let catalog = Catalog::new(cuts[..count].iter().map(|it| (it.to_string(), 1)));
+            catalog.split_at(since_ms).0.len()
+        };
+        assert_eq!([expired(3, 19), expired(3, 99)], [0, 1]);
+        assert_eq!([expired(4, 99), expired(5, 89), expired(5, 90)], [0, 0, 4]);
     }
 
     #[test]

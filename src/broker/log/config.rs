@@ -31,6 +31,8 @@ pub struct LogConfig {
     pub delete: bool,
     /// `retention.ms`; negative: unlimited.
     pub retention_ms: i64,
+    /// Nothing expires by age before this time, which a restore sets.
+    pub retention_resumes_ms: i64,
     /// `retention.bytes`; negative: unlimited.
     pub retention_bytes: i64,
     /// Set if the topic has `remote.storage.enable`, and this node has a remote store.
@@ -95,6 +97,7 @@ impl Default for LogConfig {
             compact: false,
             delete: true,
             retention_ms: 7 * 24 * 3_600_000,
+            retention_resumes_ms: i64::MIN,
             retention_bytes: -1,
             tiering: None,
             deletes_remote_part: false,

@@ -40,12 +40,13 @@ pub struct RetentionLimits {
 
 impl RetentionLimits {
     /// The retention limits of a topic; `None` for both if `cleanup.policy` lacks `delete`.
-    pub fn from_config(config: &LogConfig) -> Self {
+    pub fn from_config(config: &LogConfig, now_ms: i64) -> Self {
+        let expires = config.delete && now_ms >= config.retention_resumes_ms;
         Self {
             bytes: u64::try_from(config.retention_bytes)
                 .ok()
                 .filter(|_| config.delete),
-            age_ms: Some(config.retention_ms).filter(|ms| config.delete && *ms >= 0),
+            age_ms: Some(config.retention_ms).filter(|ms| expires && *ms >= 0),
         }
     }
 }
@@ -179,7 +180,7 @@ impl LogReader {
     /// could cause a deletion too early. Must run before [`Log::delete_old_segments`], without
     /// locking the log.
     pub fn verify_segment_ages(&self, now_ms: i64, ages: &RecordAges) -> Result<(), Fault> {
-        let Some(age_ms) = RetentionLimits::from_config(&self.config()).age_ms else {
+        let Some(age_ms) = RetentionLimits::from_config(&self.config(), now_ms).age_ms else {
             return Ok(());
         };
         let segments = self.segment_files();
@@ -227,6 +228,9 @@ impl Log {
             now_ms,
         };
         let (segments, mut plan) = self.plan_deletion(status)?;
+        // An idle log is checked again only at the time that its plan names.
+        let resumes_ms = Some(self.config().retention_resumes_ms).filter(|it| *it > now_ms);
+        plan.next_check_ms = plan.next_check_ms.or(resumes_ms);
         let has_more = plan.segments_to_delete.len() > DELETED_SEGMENTS_MAX;
         plan.segments_to_delete.truncate(DELETED_SEGMENTS_MAX);
         let mut is_rolled_without_space = false;
@@ -274,7 +278,7 @@ impl Log {
                 bytes: None,
                 age_ms: None,
             },
-            None => RetentionLimits::from_config(&config),
+            None => RetentionLimits::from_config(&config, status.now_ms),
         };
         let infos = self.reader().segment_infos().into_iter();
         let stats = infos.map(|info| SegmentStats {

@@ -59,7 +59,7 @@ impl TieredStorage {
             cover = self.cover(partition, freshness).await?;
             self.skip_deleted_records(partition, epoch, &cover).await?;
         }
-        let limits = RetentionLimits::from_config(&log.config());
+        let limits = RetentionLimits::from_config(&log.config(), clock::wall_ms());
         let ages = RecordAges::of(&partition.name, log);
         let aged = |timestamp_ms, offset| ages.aged(timestamp_ms, offset);
         let expiry = plan::total_expiry(&local, &cover, (limits, status_of(partition)), aged);
@@ -122,7 +122,8 @@ impl TieredStorage {
         let (key, log_start) = (partition.key(), partition.reader().log_start_offset());
         let listed = self.list.read_for(key, freshness).await?;
         let (started, epochs) = (clock::now(), partition.reader().epochs());
-        let age_max_ms = RetentionLimits::from_config(&partition.reader().config()).age_ms;
+        let age_max_ms =
+            RetentionLimits::from_config(&partition.reader().config(), clock::wall_ms()).age_ms;
         // The log start may never pass a segment that the log has replaced by other records.
         let is_hidden_and_old = |it: &RemoteSegment| {
             let age_ms = clock::wall_ms().saturating_sub(it.max_timestamp_ms.max(it.started_ms));

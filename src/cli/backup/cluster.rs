@@ -178,7 +178,7 @@ fn describe(
     format!(
         "{}\nThe new cluster {} gets {}, {} and {}, with their options, groups, schemas and quotas.\n\
          Its voters are {}, and its brokers {}; --brokers names others.\n\
-         Open transactions are aborted, and retention applies from the first start.\n{store}",
+         Open transactions are aborted, and retention by time pauses for as long as the cut is old.\n{store}",
         offsets(&logs),
         cut.cluster_id,
         counted(topics, "topic"),

@@ -23,6 +23,9 @@ pub struct Restore {
     pub metadata_offset: i64,
     /// Whether the cluster must never write to the store.
     pub is_rehearsal: bool,
+    /// The time of the restore, and the age of its cut then.
+    pub time_ms: i64,
+    pub outage_ms: i64,
 }
 
 impl Restore {
@@ -32,10 +35,22 @@ impl Restore {
             resource_name: CLUSTER_METADATA_TOPIC.to_owned(),
             name: OPTION.to_owned(),
             value: Some(format!(
-                "{} {} {} {}",
-                self.cut, self.epoch.0, self.metadata_offset, self.is_rehearsal
+                "{} {} {} {} {} {}",
+                self.cut,
+                self.epoch.0,
+                self.metadata_offset,
+                self.is_rehearsal,
+                self.time_ms,
+                self.outage_ms
             )),
         })
+    }
+
+    /// The time until which nothing with this retention expires. Consumers could not read during the
+    /// outage, so they get that time back. The limit keeps a log below twice its usual size.
+    pub fn retention_resumes_ms(&self, retention_ms: i64) -> i64 {
+        self.time_ms
+            .saturating_add(self.outage_ms.min(retention_ms))
     }
 
     /// Whether a partition has had no leader yet, so that the backup has all its records.
@@ -70,6 +85,8 @@ impl MetadataImage {
             epoch: LeaderEpoch(fields.next()?.parse().ok()?),
             metadata_offset: fields.next()?.parse().ok()?,
             is_rehearsal: fields.next()?.parse().ok()?,
+            time_ms: fields.next().unwrap_or("0").parse().ok()?,
+            outage_ms: fields.next().unwrap_or("0").parse().ok()?,
         })
     }
 

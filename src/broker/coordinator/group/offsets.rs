@@ -352,6 +352,8 @@ impl GroupMachine {
         ctx.outcome.is_divisible = true;
         let keep_ms = i64::from(self.config().offsets_retention_minutes) * 60_000;
         let image = (self.settings.view)().image;
+        let resumes_ms = image.restore().map(|it| it.retention_resumes_ms(keep_ms));
+        let is_paused = resumes_ms.is_some_and(|it| ctx.now.wall_ms < it);
         for (id, group) in &self.groups {
             let expiration = group.offset_expiration();
             let mut keeps_any = self.offsets.has_pending(id);
@@ -360,8 +362,9 @@ impl GroupMachine {
                 let is_subscribed = group.is_subscribed_to(topic);
                 let topic_id = image.topics.topic_id(topic).unwrap_or(TopicId::ZERO);
                 for (partition, stored) in partitions {
-                    let is_needed =
-                        is_subscribed || !expiration.is_expired(stored, ctx.now, keep_ms);
+                    let is_needed = is_subscribed
+                        || is_paused
+                        || !expiration.is_expired(stored, ctx.now, keep_ms);
                     let stays = (is_needed && !stored.is_stale(topic_id))
                         || self.offsets.is_pending(id, topic, *partition);
                     if stays {

@@ -189,6 +189,10 @@ pub(crate) fn partition_config(
     if (topic_overrides.get(FLUSH_MESSAGES)).is_some_and(|it| is_one(it)) {
         Arc::make_mut(&mut config.log).flush_messages = 1;
     }
+    if let Some(restore) = image.restore() {
+        let log = Arc::make_mut(&mut config.log);
+        log.retention_resumes_ms = restore.retention_resumes_ms(log.retention_ms);
+    }
     if Owner::by_name(topic).is_some() {
         Arc::make_mut(&mut config.log).tiering = None;
     }
