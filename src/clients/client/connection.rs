@@ -22,10 +22,13 @@ use super::error::{ClientError, SecurityMismatch};
 use super::relay::RelayedStream;
 use super::security::{Renewal, Security};
 use barnabas_authentication::sasl::login::{Login, LoginError};
+use barnabas_base::Uuid;
 use barnabas_os::{clock, net};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::frame::SIZE_LEN;
 use barnabas_protocol::private_apis::is_private;
+use barnabas_protocol::process_check::{ProcessCheck, Route};
+use barnabas_protocol::tags;
 
 /// Maximum size of a response in bytes. A broker sends more than `fetch.max.bytes` only if the
 /// first batch is larger.
@@ -222,6 +225,25 @@ impl Connection {
     /// The addresses of this end of the connection and of the other end.
     pub fn ends(&self) -> [SocketAddr; 2] {
         *self.ends
+    }
+
+    /// Asks whether the other end is the process with this id; `None` from Apache Kafka. It needs no login.
+    pub async fn check_process(
+        &mut self,
+        incarnation_id: Uuid,
+    ) -> Result<Option<Route>, ClientError> {
+        let [client, server] = self.ends();
+        let check = ProcessCheck {
+            incarnation_id,
+            client,
+            server,
+        };
+        let request =
+            api_versions_request().with_unknown_tagged_field(tags::PROCESS_CHECK, check.encode());
+        let fields = self.call(&request).await?.unknown_tagged_fields;
+        Ok(fields
+            .get(&tags::PROCESS_CHECK)
+            .and_then(|it| Route::decode(it)))
     }
 
     /// Waits until an idle connection ends. Returns whether the other end has closed its socket, as

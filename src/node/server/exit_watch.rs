@@ -32,7 +32,7 @@ use barnabas_api::controller::ActiveController;
 use barnabas_authentication::tls::TlsListeners;
 use barnabas_base::Uuid;
 use barnabas_base::logging::{debug, info};
-use barnabas_client::{ClientError, Connection, NodeConnector, api_versions_request};
+use barnabas_client::{ClientError, Connection, NodeConnector};
 use barnabas_config::SecurityProtocol;
 use barnabas_config::options::Options;
 use barnabas_controller::requests::{BrokerEpoch, BrokerExited};
@@ -40,8 +40,7 @@ use barnabas_metadata::image::brokers::BrokerRegistration;
 use barnabas_metadata::record::Endpoint;
 use barnabas_os::tasks::Tasks;
 use barnabas_os::{clock, net};
-use barnabas_protocol::process_check::{ProcessCheck, Route};
-use barnabas_protocol::tags;
+use barnabas_protocol::process_check::Route;
 use barnabas_quorum::PublishedImage;
 
 const LOGGER: &str = "barnabas::server::exit_watch";
@@ -215,17 +214,7 @@ impl Watcher {
             REQUEST_TIMEOUT,
         );
         let mut connection = opening.await?;
-        let [client, server] = connection.ends();
-        let check = ProcessCheck {
-            incarnation_id: broker.incarnation_id,
-            client,
-            server,
-        };
-        let request =
-            api_versions_request().with_unknown_tagged_field(tags::PROCESS_CHECK, check.encode());
-        let response = connection.call(&request).await?;
-        let field = response.unknown_tagged_fields.get(&tags::PROCESS_CHECK);
-        match field.and_then(|field| Route::decode(field)) {
+        match connection.check_process(broker.incarnation_id).await? {
             Some(Route::Direct) => Ok(connection),
             Some(Route::Indirect) => Err(Unwatchable::Indirect),
             Some(Route::OtherProcess) => Err(Unwatchable::OtherProcess),

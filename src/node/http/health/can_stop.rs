@@ -23,11 +23,10 @@ use super::readiness::{missing_controller, running_quorum};
 use super::voters::{Voters, watch_voters};
 use crate::view::NodeView;
 use barnabas_base::NodeId;
-use barnabas_client::{NodeConnector, api_versions_request};
+use barnabas_client::NodeConnector;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_os::{clock, tasks};
-use barnabas_protocol::process_check::{ProcessCheck, Route};
-use barnabas_protocol::tags;
+use barnabas_protocol::process_check::Route;
 use barnabas_quorum::QuorumView;
 
 /// How long the check waits for the metadata, and for the other brokers.
@@ -227,22 +226,11 @@ async fn probe(image: &MetadataImage, id: NodeId, connector: &NodeConnector) -> 
     let (host, port) = (&endpoint.host, endpoint.port);
     let exchange = async {
         let connecting = connector.connect(host, port, CLIENT_ID, STEP_TIMEOUT);
-        let mut connection = connecting.await?;
-        let [client, server] = connection.ends();
-        let check = ProcessCheck {
-            incarnation_id: broker.incarnation_id,
-            client,
-            server,
-        };
-        let mut request = api_versions_request();
-        (request.unknown_tagged_fields).insert(tags::PROCESS_CHECK, check.encode());
-        connection.call(&request).await
+        connecting.await?.check_process(broker.incarnation_id).await
     };
     let response = clock::timeout(STEP_TIMEOUT, exchange).await;
     let response = response.map_err(|_| format!("{host}:{port} did not respond in time"))?;
-    let fields = response.map_err(|it| it.to_string())?.unknown_tagged_fields;
-    let field = fields.get(&tags::PROCESS_CHECK);
-    match field.and_then(|it| Route::decode(it)) {
+    match response.map_err(|it| it.to_string())? {
         Some(Route::OtherProcess) => Err(format!("another process responds at {host}:{port}")),
         // Apache Kafka ignores the field.
         Some(Route::Direct | Route::Indirect) | None => Ok(()),
