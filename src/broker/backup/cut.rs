@@ -94,6 +94,13 @@ message! {
         producer_id: i64,
     }
 
+    /// The process that has written a cut, and its inter-broker address.
+    pub struct Writer {
+        incarnation_id: Uuid,
+        host: String,
+        port: u16,
+    }
+
     pub struct Cut {
         id: CutId,
         time_ms: i64,
@@ -113,6 +120,8 @@ message! {
         shared: Vec<Pack>,
         // Only in the cut that founds a generation: the remote segments that it has no use for.
         unused_segments: Vec<RemoteLogSegmentMetadataRecord>,
+    } tagged {
+        0 writer: Writer,
     }
 }
 

@@ -6,16 +6,19 @@ use std::time::Duration;
 use super::RestoreArgs;
 use super::source::Source;
 use super::text::{offsets, print, progress};
+use barnabas_authentication::tls;
 use barnabas_backup::Fault;
-use barnabas_backup::cut::Cut;
+use barnabas_backup::cut::{Cut, Writer};
 use barnabas_backup::restoring::{Founding, Layout, check_directories};
 use barnabas_base::NodeId;
 use barnabas_base::units::counted;
+use barnabas_client::{Connection, Security};
 use barnabas_config::BrokerConfig;
-use barnabas_metadata::image::MetadataImage;
+use barnabas_config::tls::TlsOptions;
 use barnabas_metadata::own_topics::is_internal_for_tools;
 use barnabas_metadata::record::Record;
 use barnabas_os::{clock, net, random};
+use barnabas_protocol::process_check::Route;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -40,7 +43,7 @@ pub(super) async fn restore(args: &RestoreArgs) -> Result<(), String> {
     let founding = founding.await.map_err(|why| why.to_string())?;
     print(&describe(&founding, args.rehearse));
     warn_of_topics(&cut, &founding.layout);
-    let obstacle = check_node(config, &founding.image, args.rehearse).await;
+    let obstacle = check_node(config, &founding, args.rehearse).await;
     if !args.execute {
         if let Err(why) = obstacle {
             print(&format!("Before --execute: {why}."));
@@ -113,7 +116,7 @@ fn layout(args: &RestoreArgs, config: &BrokerConfig, cut: &Cut) -> Result<Layout
 /// The restored metadata replaces that of all voters, so none may belong to a running cluster.
 async fn check_node(
     config: &BrokerConfig,
-    image: &MetadataImage,
+    Founding { image, cut, .. }: &Founding,
     is_rehearsal: bool,
 ) -> Result<(), String> {
     check_directories(config).map_err(|why| why.to_string())?;
@@ -139,7 +142,36 @@ async fn check_node(
             ));
         }
     }
+    if !is_rehearsal && is_running(config, &cut.writer).await == Some(true) {
+        return Err(format!(
+            "the cluster of this backup still runs at {}:{}, and would lose its store. Stop it first, or try the restore \
+             with --rehearse; --topic brings a single topic back",
+            cut.writer.host, cut.writer.port
+        ));
+    }
     Ok(())
+}
+
+/// Returns `None` without a response. The address may belong to another program by now, so this sends
+/// no password.
+async fn is_running(config: &BrokerConfig, writer: &Writer) -> Option<bool> {
+    let (listener, mut security) = (&config.endpoints.inter_broker, Security::default());
+    if config
+        .endpoints
+        .protocol(listener)
+        .is_some_and(|it| it.uses_tls())
+    {
+        security.tls =
+            Some(tls::client_config(&TlsOptions::of_listener(config, listener).ok()?).ok()?);
+    }
+    let address = Some((writer.host.as_str(), writer.port)).filter(|it| it.1 != 0)?;
+    let opened = Connection::open(address, &security, "barnabas-restore", PROBE_TIMEOUT).await;
+    let route = opened
+        .ok()?
+        .check_process(writer.incarnation_id)
+        .await
+        .ok()??;
+    Some(!matches!(route, Route::OtherProcess))
 }
 
 fn describe(

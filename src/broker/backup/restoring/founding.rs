@@ -36,7 +36,7 @@ const LOST_AND_FOUND: &str = "lost+found";
 
 /// A cluster that is about to be restored.
 pub struct Founding {
-    /// The chosen cut as the first of a new generation.
+    /// The chosen cut as the first of a new generation, with the writer of the newest cut.
     pub cut: Cut,
     pub image: Arc<MetadataImage>,
     pub layout: Layout,
@@ -61,6 +61,7 @@ impl Founding {
                 .saturating_add(jumps.saturating_mul(LeaderEpoch::REBUILD_GAP)),
             producer_id: newest.counters.producer_id + i64::from(jumps) * OFFSET_GAP,
         };
+        cut.writer = newest.writer;
         (cut.cluster_id, cut.list_id) = (cluster_id, REHEARSAL_LIST_ID);
         if !is_rehearsal {
             cut.id = CutId {

@@ -12,7 +12,7 @@ use super::messages::{Context, NO_AGE, Position, Save, Saved, Status, Step, Task
 use super::moment::Moment;
 use super::service::Backup;
 use crate::catalog::{CUTS, Catalog};
-use crate::cut::{Cut, CutId, PartitionKey, SavedLog, is_saved};
+use crate::cut::{Cut, CutId, PartitionKey, SavedLog, Writer, is_saved};
 use crate::fault::Fault;
 use barnabas_base::logging::{debug, error, info};
 use barnabas_base::{NodeId, TopicId, Uuid};
@@ -112,6 +112,16 @@ impl Backup {
         (current == Some(term))
             .then_some(())
             .ok_or(Fault::Interrupted)
+    }
+
+    fn writer_in(&self, image: &MetadataImage) -> Option<Writer> {
+        let broker = image.brokers.registration(self.tiered.links.node)?;
+        let endpoint = broker.endpoint(self.tiered.links.brokers.listener_name())?;
+        Some(Writer {
+            incarnation_id: broker.incarnation_id,
+            host: endpoint.host.clone(),
+            port: endpoint.port,
+        })
     }
 
     fn term_in(&self, image: &MetadataImage) -> Option<Term> {
@@ -383,6 +393,7 @@ impl Rounds<'_> {
             }
         }
         cut.set_metadata(&metadata.image, metadata.end_offset);
+        cut.writer = backup.writer_in(&metadata.image).unwrap_or_default();
         cut.drop_unused_packs();
         moment.flaw.or_else(|| {
             cut.logs
