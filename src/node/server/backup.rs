@@ -1,14 +1,17 @@
 //! Starts the backup of a broker, and lets a broker of a restored cluster load its replicas.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::fault::Fault;
 use super::parts::NodeParts;
+use super::preflight::has_partitions;
 use barnabas_api::context::BrokerServices;
-use barnabas_backup::restoring::{awaits_restore, load_at_start};
+use barnabas_backup::restoring::{awaits_restore, claim_disks, load_at_start};
 use barnabas_backup::{Archive, Backup, Key};
 use barnabas_config::BrokerConfig;
 use barnabas_metadata::image::MetadataImage;
+use barnabas_os::tasks;
 use barnabas_replica::manager::ReplicaManager;
 use barnabas_tiered_storage::TieredStorage;
 
@@ -32,6 +35,23 @@ fn archive(node: &NodeParts, tiered: &TieredStorage) -> Result<Archive, String> 
     Ok(Archive {
         objects: tiered.objects.clone(),
         key: Arc::new(key),
+    })
+}
+
+/// Ends the start of a broker that joins a restored cluster with the disks of the former one.
+pub(super) async fn check_disks(node: &NodeParts, image: &MetadataImage) -> Result<(), Fault> {
+    let Some(restore) = image.restore().filter(|_| awaits_restore(image, node.id)) else {
+        return Ok(());
+    };
+    let config = node.options.startup_config();
+    let dirs = Vec::from_iter(config.data_dirs().iter().map(PathBuf::from));
+    let used = tasks::spawn_blocking(move || dirs.into_iter().find(|it| has_partitions(it))).await;
+    let used =
+        used.map_err(|_| Fault::Option("listing the logs crashed, which is a bug".to_owned()))?;
+    claim_disks(config, &restore, used).await.map_err(|why| {
+        Fault::Option(format!(
+            "this broker cannot join a cluster that was restored from its backup: {why}"
+        ))
     })
 }
 

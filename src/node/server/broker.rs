@@ -105,6 +105,7 @@ impl Broker {
             .map_err(|why| Fault::Option(why.message))?;
         authorization::check_stored_acls(node.options.startup_config(), &image)?;
         warn_of_settings(node, route, &image);
+        backup::check_disks(node, &image).await?;
         let tiered =
             tiered::create(node, route, &services, &brokers, &listeners.advertised).await?;
         load_logs(&replicas, node.quorum.clone(), applied, tiered.is_some()).await?;

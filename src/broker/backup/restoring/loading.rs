@@ -39,6 +39,8 @@ const LOGGER: &str = "barnabas::backup";
 
 /// In the directory of the metadata: the epoch of a restore, and `loading` or `loaded`.
 const STATE_FILE: &str = "restore-state";
+const LOADING: &str = "loading";
+const LOADED: &str = "loaded";
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// Each log syncs a few files, and a disk does many syncs at once.
 const THREADS: usize = 8;
@@ -52,7 +54,22 @@ pub fn awaits_restore(image: &MetadataImage, node: NodeId) -> bool {
     })
 }
 
-/// Loads these replicas, unless an earlier process has.
+/// Must precede the opening of the logs, which would set aside or truncate those of the former cluster.
+/// `used_dir` is a directory with logs. Unless this restore has written them, they may be newer than the backup.
+pub async fn claim_disks(
+    config: &BrokerConfig,
+    restore: &Restore,
+    used_dir: Option<PathBuf>,
+) -> Result<(), Fault> {
+    let state = StateFile::new(config, restore);
+    match (state.read().await?, used_dir) {
+        (Some(_), _) => Ok(()),
+        (None, Some(dir)) => Err(Fault::NotEmpty(dir)),
+        (None, None) => state.write(LOADING).await,
+    }
+}
+
+/// Loads the replicas that await a restore, unless an earlier process has.
 pub fn load_at_start<'a>(
     archive: &'a Archive,
     replicas: &'a Arc<ReplicaManager>,
@@ -87,12 +104,45 @@ pub fn load_at_start<'a>(
     })
 }
 
+/// How far this broker has come with one restore.
+struct StateFile {
+    path: PathBuf,
+    prefix: String,
+}
+
+impl StateFile {
+    fn new(config: &BrokerConfig, restore: &Restore) -> Self {
+        Self {
+            path: PathBuf::from(config.metadata_dir().unwrap_or_default()).join(STATE_FILE),
+            prefix: format!("{} ", restore.epoch.0),
+        }
+    }
+
+    async fn read(&self) -> Result<Option<String>, Fault> {
+        let path = self.path.clone();
+        let bytes = blocking(move || Ok(Disk.read(&path).unwrap_or_default())).await?;
+        Ok(String::from_utf8_lossy(&bytes)
+            .trim()
+            .strip_prefix(&self.prefix)
+            .map(str::to_owned))
+    }
+
+    async fn write(&self, stage: &str) -> Result<(), Fault> {
+        let (path, text) = (self.path.clone(), format!("{}{stage}\n", self.prefix));
+        blocking(move || {
+            Disk.write_atomically(&path, text.as_bytes())
+                .map_err(|why| Fault::Disk(path, why))
+        })
+        .await
+    }
+}
+
 pub(super) struct Loader {
     replicas: Arc<ReplicaManager>,
     image: Arc<MetadataImage>,
     restore: Restore,
     partitions: BTreeMap<PartitionKey, Arc<Partition>>,
-    dir: PathBuf,
+    state: StateFile,
 }
 
 impl Loader {
@@ -111,50 +161,21 @@ impl Loader {
                 replicas.hosted_partition(topic.id, index)?,
             );
         }
-        let dir = config.metadata_dir().unwrap_or_default().into();
+        let state = StateFile::new(config, &restore);
         Ok(Self {
             replicas: replicas.clone(),
             image: image.clone(),
             restore,
             partitions,
-            dir,
+            state,
         })
     }
 
-    /// Fails if a log has records that no restore has loaded. They may be newer than the backup.
     async fn is_loaded(&self, selection: &Selection<'_>) -> Result<bool, Fault> {
-        let path = self.dir.join(STATE_FILE);
-        let state = blocking(move || Ok(Disk.read(&path).unwrap_or_default())).await?;
-        let (epoch, stage) = str::from_utf8(&state)
-            .unwrap_or_default()
-            .trim()
-            .split_once(' ')
-            .unwrap_or_default();
-        let epoch = epoch.parse().ok().map(LeaderEpoch);
-        if let Some(used) = self
-            .partitions
-            .values()
-            .find(|it| it.reader().latest_epoch() > epoch)
-        {
-            return Err(Fault::NotEmpty(used.dir().path().to_owned()));
-        }
         let is_whole =
             |it: &&SavedLog| self.partitions[&it.partition.key()].high_watermark() >= it.copy.end;
-        Ok(epoch == Some(self.restore.epoch)
-            && stage == "loaded"
+        Ok(self.state.read().await?.is_some_and(|it| it == LOADED)
             && selection.logs.iter().all(is_whole))
-    }
-
-    async fn store_state(&self, stage: &str) -> Result<(), Fault> {
-        let (path, state) = (
-            self.dir.join(STATE_FILE),
-            format!("{} {stage}\n", self.restore.epoch.0),
-        );
-        blocking(move || {
-            Disk.write_atomically(&path, state.as_bytes())
-                .map_err(|why| Fault::Disk(path, why))
-        })
-        .await
     }
 
     pub(super) async fn load(
@@ -163,7 +184,7 @@ impl Loader {
         selection: &Selection<'_>,
         progress: Progress<'_>,
     ) -> Result<(), Fault> {
-        self.store_state("loading").await?;
+        self.state.write(LOADING).await?;
         let replicas = self.replicas.clone();
         let _ = tasks::spawn_blocking(move || replicas.dirs().sync_new_logs()).await;
         let logs = BTreeMap::from_iter(selection.logs.iter().map(|it| (it.partition.key(), *it)));
@@ -217,7 +238,7 @@ impl Loader {
         .await?;
         let replicas = self.replicas.clone();
         blocking(move || Ok(replicas.checkpoint_restored_logs()?)).await?;
-        self.store_state("loaded").await
+        self.state.write(LOADED).await
     }
 
     /// Works on those of the partitions that are loaded here, side by side.
