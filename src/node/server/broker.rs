@@ -169,6 +169,9 @@ impl Broker {
         if is_alone {
             // No other broker can take over, so pending requests finish while this one leads.
             self.listener_tasks.stop_and_wait().await;
+            if let Some(backup) = node.view.broker.get().and_then(|it| it.backup.clone()) {
+                node.tasks.until_stopped(backup.save_last_cut()).await;
+            }
         }
         if node.options.startup_config().controlled_shutdown_enable {
             match is_alone {

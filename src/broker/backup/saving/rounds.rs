@@ -124,7 +124,7 @@ impl Backup {
         })
     }
 
-    fn term_in(&self, image: &MetadataImage) -> Option<Term> {
+    pub(super) fn term_in(&self, image: &MetadataImage) -> Option<Term> {
         let topic = image.topics.topic_by_name(REMOTE_LOG_METADATA_TOPIC)?;
         let first = topic
             .partitions
@@ -139,7 +139,12 @@ impl Rounds<'_> {
         let (mut failures, mut is_first) = (Failures::default(), true);
         loop {
             let (begun, interval) = (clock::now(), self.backup.interval());
-            let delay = match self.round().await {
+            let urgent = self.backup.urgent_round.lock().take();
+            let result = self.round().await;
+            if let Some(saved) = urgent.filter(|_| result.is_ok()) {
+                let _ = saved.send(());
+            }
+            let delay = match result {
                 Ok(()) => {
                     if std::mem::take(&mut failures).logged.is_some()
                         | std::mem::take(&mut is_first)
@@ -166,7 +171,11 @@ impl Rounds<'_> {
             };
             self.publish_status().await;
             if !std::mem::take(&mut self.is_catching_up) {
-                clock::sleep_until(begun + delay).await;
+                tokio::select! {
+                    biased;
+                    () = self.backup.is_urgent.notified() => {}
+                    () = clock::sleep_until(begun + delay) => {}
+                }
             }
         }
     }

@@ -8,13 +8,14 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::messages::{NO_AGE, Position, Round, Status, Step};
 use super::moment;
 use crate::archive::Archive;
 use crate::cut::{decode, encode};
 use crate::fault::Fault;
+use barnabas_base::logging::warn;
 use barnabas_base::{NodeId, Uuid};
 use barnabas_client::ConnectionPool;
 use barnabas_config::BrokerConfig;
@@ -26,6 +27,10 @@ use barnabas_protocol::codec::Field;
 use barnabas_protocol::private_apis::BackupMessageRequest;
 use barnabas_tiered_storage::TieredStorage;
 
+const LOGGER: &str = "barnabas::backup";
+
+/// Docker kills a container ten seconds after its signal.
+const LAST_CUT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longer than a leader takes for its packs, with the deadlines of the store.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
 /// The time for a step that needs no store.
@@ -49,6 +54,9 @@ pub struct Backup {
     saving: tokio::sync::Mutex<()>,
     /// When the age was last reported, and its value then.
     age: Mutex<Option<(Instant, Duration)>>,
+    /// A request for a round at once, and the signal for its success.
+    pub(super) is_urgent: Notify,
+    pub(super) urgent_round: Mutex<Option<oneshot::Sender<()>>>,
 }
 
 impl Backup {
@@ -75,6 +83,8 @@ impl Backup {
             pause: Mutex::default(),
             saving: tokio::sync::Mutex::default(),
             age: Mutex::default(),
+            is_urgent: Notify::new(),
+            urgent_round: Mutex::default(),
         });
         let (this, group) = (backup.clone(), tasks.clone());
         let run = async move {
@@ -88,6 +98,19 @@ impl Backup {
     /// The age of what a restore would lose; `None` while this broker knows of no complete cut.
     pub fn age(&self) -> Option<Duration> {
         self.age.lock().map(|(at, age)| age + (clock::now() - at))
+    }
+
+    /// Lets the only broker save all that it has acknowledged before it stops.
+    pub async fn save_last_cut(&self) {
+        if self.term_in(&self.tiered.metadata().image).is_none() {
+            return;
+        }
+        let (sender, saved) = oneshot::channel();
+        *self.urgent_round.lock() = Some(sender);
+        self.is_urgent.notify_one();
+        if !matches!(clock::timeout(LAST_CUT_TIMEOUT, saved).await, Ok(Ok(()))) {
+            warn!("the backup may lack the last changes until this broker starts again");
+        }
     }
 
     /// Answers the coordinator on another broker. The work ends if the caller stops waiting.
