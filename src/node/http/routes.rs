@@ -65,8 +65,11 @@ async fn live() -> Response {
     respond(&Answer::unless(Question::Live, Vec::new()))
 }
 
-async fn ready(State(handlers): State<Arc<Handlers>>) -> Response {
-    respond(&handlers.readiness.answer(&handlers.node).await)
+/// Other parameters are ignored, since some probes add their own. So a likely misspelling counts too.
+async fn ready(State(handlers): State<Arc<Handlers>>, uri: Uri) -> Response {
+    let mut parameters = uri.query().unwrap_or_default().split('&');
+    let needs_sync = parameters.any(|it| it.starts_with("sync"));
+    respond(&handlers.readiness.answer(&handlers.node, needs_sync).await)
 }
 
 async fn can_stop(State(handlers): State<Arc<Handlers>>, uri: Uri) -> Response {

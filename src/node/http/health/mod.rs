@@ -2,12 +2,14 @@
 //!
 //! - `answer`: the questions, and the form of their answers.
 //! - `readiness`: whether this node can do its job.
+//! - `catch_up`: whether its replicas have caught up since its start.
 //! - `can_stop`: whether this node can be stopped now.
 //! - `voters`: which voters of the quorum are up to date right now.
 //! - `partitions`: what the loss of a broker does to its partitions.
 
 mod answer;
 mod can_stop;
+mod catch_up;
 mod partitions;
 mod readiness;
 mod voters;

@@ -78,7 +78,7 @@ impl PartitionList {
         self.count == 0
     }
 
-    fn add(&mut self, partition: TopicPartition) {
+    pub(super) fn add(&mut self, partition: TopicPartition) {
         self.count += 1;
         self.first.insert(partition);
         if self.first.len() > NAMES_MAX {

@@ -1,8 +1,8 @@
 //! Whether this node can do its job. The check reads only the state of this node, and so needs no
 //! other node to respond.
 //!
-//! Replicas that catch up and coordinators that load do not count: both are normal work of a ready
-//! broker, and Kubernetes would take its address from the clients of all its other partitions.
+//! Coordinators that load do not count, and replicas that catch up only on request: both are normal
+//! work of a ready broker, and a load balancer would take it from the clients of all its other partitions.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 
 use super::answer::{Answer, Question};
+use super::catch_up::CatchUp;
 use crate::view::NodeView;
 use barnabas_api::context::BrokerServices;
 use barnabas_log::dirs::LogDirs;
@@ -29,17 +30,31 @@ const DISK_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct ReadinessCheck {
     /// A disk that hangs holds up one thread, however many checks ask for its space.
     disk_access: Arc<Semaphore>,
+    catch_up: CatchUp,
 }
 
 impl ReadinessCheck {
     pub(crate) fn new() -> Self {
         Self {
             disk_access: Arc::new(Semaphore::new(1)),
+            catch_up: CatchUp::default(),
         }
     }
 
-    pub(crate) async fn answer(&self, node: &NodeView) -> Answer {
-        Answer::unless(Question::Ready, self.reasons(node).await)
+    pub(crate) async fn answer(&self, node: &NodeView, needs_sync: bool) -> Answer {
+        let mut reasons = self.reasons(node).await;
+        if needs_sync
+            && reasons.is_empty()
+            && let Some(quorum) = node.quorum.get()
+        {
+            let image = quorum.image().borrow().image.clone();
+            reasons.extend(
+                self.catch_up
+                    .reason(&image, node.id)
+                    .filter(|_| node.roles.broker),
+            );
+        }
+        Answer::unless(Question::Ready, reasons)
     }
 
     async fn reasons(&self, node: &NodeView) -> Vec<String> {
