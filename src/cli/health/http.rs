@@ -11,7 +11,7 @@ use hyper::header::{CONNECTION, HOST};
 use hyper_util::rt::TokioIo;
 
 use barnabas_config::listeners::HttpAddress;
-use barnabas_http::{ACCEPT_UNAVOIDABLE, Answer, Question};
+use barnabas_http::{Answer, Question};
 use barnabas_os::{clock, net};
 
 /// The time limit of a request, which is below that of the image's health check.
@@ -23,18 +23,18 @@ const RESPONSE_MAX_BYTES: usize = 1 << 20;
 type Failure = Box<dyn Error + Send + Sync>;
 
 /// A node that does not respond gets the answer no.
-pub(super) async fn ask(address: &HttpAddress, question: Question, accepts_losses: bool) -> Answer {
+pub(crate) async fn ask(address: &HttpAddress, question: Question, query: Option<&str>) -> Answer {
     let mut address = address.clone();
     let is_unspecified = |ip: IpAddr| ip.is_unspecified();
     if address.host.is_empty() || address.host.parse().is_ok_and(is_unspecified) {
         address.host = "localhost".to_owned();
     }
     let mut path = question.path().to_owned();
-    if accepts_losses {
-        path += &format!("?{ACCEPT_UNAVOIDABLE}");
+    if let Some(query) = query {
+        path += &format!("?{query}");
     }
     let limit = match question {
-        Question::Live | Question::Ready => TIMEOUT,
+        Question::Live | Question::Ready | Question::CanShrink => TIMEOUT,
         Question::CanStop => CAN_STOP_TIMEOUT,
     };
     let cause = match clock::timeout(limit, get(&address, &path)).await {

@@ -3,7 +3,7 @@
 //! - `http`: asks the HTTP server of a node.
 //! - `kafka`: asks a node without one through Kafka's protocol.
 
-mod http;
+pub(super) mod http;
 mod kafka;
 
 use std::io::Write;
@@ -17,7 +17,7 @@ use super::settings::{self, StartArgs, parse_override};
 use super::start::Shortcuts;
 use barnabas_config::listeners::{HttpAddress, print_endpoints};
 use barnabas_config::{BrokerConfig, Endpoint};
-use barnabas_http::{Answer, Question};
+use barnabas_http::{ACCEPT_UNAVOIDABLE, Answer, Question};
 use barnabas_os::{clock, net};
 
 /// The delay between two attempts of `--wait`.
@@ -95,7 +95,14 @@ pub(super) async fn check(args: &HealthArgs) -> Result<Answer, String> {
     let (mut reported, mut report_at) = (Vec::new(), clock::now() + REPORT_INTERVAL);
     loop {
         let mut answer = match &target {
-            Target::Http(address) => http::ask(address, question, args.accept_unavoidable).await,
+            Target::Http(address) => {
+                http::ask(
+                    address,
+                    question,
+                    args.accept_unavoidable.then_some(ACCEPT_UNAVOIDABLE),
+                )
+                .await
+            }
             Target::Kafka(config) => kafka::ask(config, question).await,
         };
         let unreachable = join_all(advertised.iter().map(unreachable)).await;

@@ -27,7 +27,9 @@ mod view;
 
 pub use self::client_connection::ClientConnection;
 pub use self::guard::{Forbidden, Guard, Pages, SESSION_HEADER, host_of_url, parse_host};
-pub use self::health::{ACCEPT_UNAVOIDABLE, Answer, FREE_BYTES_MIN, Question};
+pub use self::health::{
+    ACCEPT_UNAVOIDABLE, Answer, FREE_BYTES_MIN, FROM_ID, HAS_REPLICAS, Question,
+};
 pub use self::logins::{Credentials, Logins};
 pub use self::metrics::metrics_as_markdown;
 pub use self::refusals::PortRefusals;

@@ -12,9 +12,12 @@ use axum::routing::get;
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::health::{ACCEPT_UNAVOIDABLE, Answer, Question, ReadinessCheck, StopCheck};
+use super::health::{
+    self, ACCEPT_UNAVOIDABLE, Answer, FROM_ID, Question, ReadinessCheck, StopCheck,
+};
 use super::metrics::Scraper;
 use super::view::NodeView;
+use barnabas_base::NodeId;
 use barnabas_base::logging::warn;
 
 const LOGGER: &str = "barnabas::http::routes";
@@ -23,7 +26,7 @@ const LOGGER: &str = "barnabas::http::routes";
 const SCRAPES_MAX: usize = 8;
 /// The text format of Prometheus.
 const METRICS_CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
-const PATHS: &str = "the paths are /metrics, /healthz, /readyz and /can-stop\n";
+const PATHS: &str = "the paths are /metrics, /healthz, /readyz, /can-stop and /can-shrink\n";
 
 /// What the handlers share.
 struct Handlers {
@@ -48,6 +51,7 @@ pub(super) fn router(node: Arc<NodeView>) -> Router {
         .route(Question::Live.path(), get(live))
         .route(Question::Ready.path(), get(ready))
         .route(Question::CanStop.path(), get(can_stop))
+        .route(Question::CanShrink.path(), get(can_shrink))
         .fallback((StatusCode::NOT_FOUND, PATHS))
         .method_not_allowed_fallback((StatusCode::METHOD_NOT_ALLOWED, "ask with GET or HEAD\n"))
         .layer(map_response(add_common_headers))
@@ -84,6 +88,20 @@ async fn can_stop(State(handlers): State<Arc<Handlers>>, uri: Uri) -> Response {
     };
     let answer = handlers.stop_check.answer(&handlers.node, accepts_losses);
     respond(&Box::pin(answer).await)
+}
+
+async fn can_shrink(State(handlers): State<Arc<Handlers>>, uri: Uri) -> Response {
+    match uri
+        .query()
+        .and_then(|it| it.strip_prefix(FROM_ID)?.parse().ok())
+    {
+        Some(id) => respond(&health::can_shrink(&handlers.node, NodeId(id))),
+        None => (
+            StatusCode::BAD_REQUEST,
+            format!("the query must be ?{FROM_ID}NUMBER\n"),
+        )
+            .into_response(),
+    }
 }
 
 fn respond(answer: &Answer) -> Response {

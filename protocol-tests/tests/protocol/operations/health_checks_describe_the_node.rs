@@ -58,7 +58,12 @@ fn responses_are_plain_text_and_wrong_requests_are_explained() {
         ("--head", "/can-stop", 503, "no-store"),
         ("--head", "/metrics", 200, "version=0.0.4"),
         ("--http1.0", "/readyz", 200, "\nready\n"),
-        ("--get", "/health", 404, "/healthz, /readyz and /can-stop\n"),
+        (
+            "--get",
+            "/health",
+            404,
+            "/healthz, /readyz, /can-stop and /can-shrink\n",
+        ),
         ("-XPOST", "/can-stop", 405, "allow: GET,HEAD\r\n"),
         ("--get", "/can-stop?force", 400, "?accept-unavoidable\n"),
     ] {

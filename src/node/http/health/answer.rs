@@ -6,6 +6,11 @@ use std::fmt;
 /// The query with which [`Question::CanStop`] accepts losses that no waiting can avoid.
 pub const ACCEPT_UNAVOIDABLE: &str = "accept-unavoidable";
 
+/// The query of [`Question::CanShrink`], before the lowest id that is to go.
+pub const FROM_ID: &str = "from-id=";
+/// The beginning of its reason if these brokers have replicas. Other reasons leave that open.
+pub const HAS_REPLICAS: &str = "replicas: ";
+
 /// What a health check asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Question {
@@ -15,6 +20,9 @@ pub enum Question {
     Ready,
     /// All partitions and the quorum stay available without the node.
     CanStop,
+    /// No broker from some id on has replicas.
+    #[value(skip)]
+    CanShrink,
 }
 
 impl Question {
@@ -23,6 +31,7 @@ impl Question {
             Self::Live => "/healthz",
             Self::Ready => "/readyz",
             Self::CanStop => "/can-stop",
+            Self::CanShrink => "/can-shrink",
         }
     }
 
@@ -35,6 +44,8 @@ impl Question {
             (Self::Ready, false) => "not ready",
             (Self::CanStop, true) => "can stop",
             (Self::CanStop, false) => "cannot stop",
+            (Self::CanShrink, true) => "can shrink",
+            (Self::CanShrink, false) => "cannot shrink",
         }
     }
 }
