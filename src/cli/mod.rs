@@ -8,6 +8,7 @@
 //! - `logger_aliases`: the former paths of modules in its filter
 //! - `signals`: the signals that stop a node
 //! - `setup`: writes the configuration of a container
+//! - `kubernetes`: the logic of the Helm chart
 //! - `dev`: runs a cluster for tests
 //! - `health`: asks a node whether it is live, ready or can be stopped
 //! - `check`: whether this release can take over a node or a cluster of Apache Kafka
@@ -23,6 +24,7 @@ mod catalog;
 mod check;
 mod dev;
 mod health;
+mod kubernetes;
 mod logger_aliases;
 mod logging;
 mod quorum;
@@ -84,6 +86,9 @@ enum Command {
     Dev(Box<dev::DevArgs>),
     /// Write the configuration of a container from mounted files and KAFKA_* variables.
     Setup(setup::SetupArgs),
+    /// Commands that the Helm chart runs in its pods.
+    #[command(subcommand)]
+    Kubernetes(kubernetes::KubernetesCommand),
     /// Ask a node whether it is live, ready, or can be stopped.
     ///
     /// The exit code is 0 for yes. Otherwise it is 1, and the reasons are printed. The node is found
@@ -161,6 +166,7 @@ pub(crate) fn run() -> ExitCode {
     let start = match cli.command {
         Some(Command::Dev(args)) => return run_dev(*args),
         Some(Command::Setup(args)) => return set_up(&args),
+        Some(Command::Kubernetes(command)) => return kubernetes::run(&command),
         Some(Command::Health(args)) => return check_health(&args),
         Some(Command::Check(args)) => return check::run(args),
         Some(Command::Quorum(command)) => return repair_quorum(command),

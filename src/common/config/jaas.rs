@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::iter::Peekable;
 
+use super::properties;
 use super::raw_options::RawOptions;
 
 /// One entry: `class flag name="value" ... ;`. The flag has no meaning for Kafka's modules.
@@ -23,6 +24,14 @@ pub type Sections = BTreeMap<String, Vec<LoginModule>>;
 pub struct JaasError {
     problem: &'static str,
     line: usize,
+}
+
+/// Writes a value in quotes. An octal escape keeps `${` from being a placeholder.
+pub fn quote(text: &str) -> String {
+    let escaped = properties::escape(text)
+        .replace('"', "\\\"")
+        .replace('$', "\\044");
+    format!("\"{escaped}\"")
 }
 
 /// Parses the value of `sasl.jaas.config`, which has exactly one module.
@@ -211,6 +220,23 @@ mod tests {
         pairs
             .map(|(name, value)| format!("{name}:{value}"))
             .collect()
+    }
+
+    #[test]
+    fn a_quoted_password_passes_through_a_properties_file_unchanged() {
+        let parts = [
+            "\\", "\"", "\n", "\r", "${env:A}", "$", "7", "u", "n", " ", "#", ";", "\u{e4}", "\t",
+        ];
+        for password in parts.iter().flat_map(|a| parts.map(|b| [a, b, a].concat())) {
+            let entry = format!("M required p={};", quote(&password));
+            let read =
+                properties::parse_pairs(&properties::to_text(&[("jaas".into(), entry)].into()));
+            assert!(properties::placeholder_providers(&read[0].1).is_empty());
+            assert_eq!(
+                options(&parse_option(&read[0].1).unwrap()),
+                [format!("p:{password}")]
+            );
+        }
     }
 
     #[test]

@@ -50,6 +50,21 @@ pub fn last_values(properties: &[(String, String)]) -> OptionValues {
     properties.iter().cloned().collect()
 }
 
+/// The text of a file with these options. Names must need no escapes, and values lose leading blanks.
+pub fn to_text(options: &OptionValues) -> String {
+    String::from_iter(
+        options
+            .iter()
+            .map(|(name, value)| format!("{name}={}\n", escape(value))),
+    )
+}
+
+pub(crate) fn escape(text: &str) -> String {
+    text.replace('\\', "\\\\")
+        .replace('\n', "\\n")
+        .replace('\r', "\\r")
+}
+
 /// Replaces every `${provider:path:key}` and `${provider:key}` with the result of `look_up` for the
 /// provider, the path and the key. Placeholders without a result stay unchanged.
 pub fn replace_placeholders<E>(

@@ -1,0 +1,52 @@
+//! The hook before an upgrade or a rollback of the chart.
+
+use clap::Args;
+
+use crate::cli::health::http::ask;
+use barnabas_config::listeners::HttpAddress;
+use barnabas_http::{FROM_ID, HAS_REPLICAS, Question};
+use barnabas_os::net;
+
+#[derive(Debug, Args)]
+pub(crate) struct ShrinkArgs {
+    /// The number of pods that remain.
+    #[arg(long, value_name = "COUNT")]
+    pods: u16,
+    /// The host name of each pod, with {id} in place of its number.
+    #[arg(long, value_name = "PATTERN")]
+    host: String,
+    /// The port of http.address.
+    #[arg(long)]
+    port: u16,
+}
+
+pub(super) async fn check(ShrinkArgs { pods, host, port }: &ShrinkArgs) -> Result<(), String> {
+    let host = |id: u16| host.replace("{id}", &id.to_string());
+    let (query, mut reasons) = (format!("{FROM_ID}{pods}"), Vec::new());
+    for id in 0..*pods {
+        let address = HttpAddress {
+            host: host(id),
+            port: *port,
+        };
+        let answer = ask(&address, Question::CanShrink, Some(&query)).await;
+        if answer.is_yes {
+            return Ok(());
+        }
+        if let Some(why) = answer
+            .lines
+            .iter()
+            .find_map(|it| it.strip_prefix(HAS_REPLICAS))
+        {
+            return Err(format!("{why} in any pod, and try again"));
+        }
+        reasons.extend(answer.lines);
+    }
+    // The hook also runs before the rollback of a broken cluster, and in Argo CD before the first start.
+    if net::resolve(&host(*pods), *port).await.is_err() {
+        return Ok(());
+    }
+    Err(format!(
+        "broker {pods} would be removed, and no node can confirm that it is empty. Repair the cluster first, or keep the broker.\n{}",
+        reasons.join("\n")
+    ))
+}
