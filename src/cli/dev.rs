@@ -45,7 +45,7 @@ pub(super) struct DevArgs {
     /// The address on which the brokers listen; 0.0.0.0 for all interfaces.
     #[arg(long, default_value = "127.0.0.1", value_parser = parse_host)]
     host: String,
-    /// The host that clients get as that of the brokers.
+    /// The host name that the brokers advertise to clients.
     #[arg(long, value_name = "HOST", value_parser = parse_host)]
     advertised_host: Option<String>,
     /// The address of the console, and of the control API, which has no login. Port 0 is a free port,
@@ -58,19 +58,21 @@ pub(super) struct DevArgs {
     /// A name by which the console and the control API are reached; can be repeated.
     #[arg(long, value_name = "NAME", value_parser = parse_host)]
     allow_host: Vec<String>,
-    /// A YAML file with the topics, groups, users, ACLs, quotas and schemas that the start and each reset create.
+    /// A YAML file with the topics, groups, users, ACLs, quotas and schemas to create at startup
+    /// and after each reset.
     #[arg(long, value_name = "FILE")]
     resources: Option<String>,
-    /// A topic that the start and each reset create; can be repeated.
+    /// A topic to create at startup and after each reset; can be repeated.
     #[arg(long = "topic", value_name = "NAME[:PARTITIONS]", value_parser = parse_short_entry)]
     topics: Vec<Arc<Topic>>,
     /// Keep the data in this directory. Otherwise it is temporary, and removed at the exit.
     #[arg(long, value_name = "DIRECTORY")]
     data_dir: Option<PathBuf>,
-    /// A file that has the addresses while the cluster is ready, and is empty otherwise.
+    /// Write the addresses to this file. It is empty whenever the cluster is not ready.
     #[arg(long, value_name = "FILE")]
     address_file: Vec<PathBuf>,
-    /// Exit when standard input ends. With a pipe there, a killed test leaves no cluster behind.
+    /// Exit when standard input closes. Connect a pipe to it so that a killed test leaves no
+    /// cluster running.
     #[arg(long)]
     exit_with_stdin: bool,
     #[command(flatten)]

@@ -77,7 +77,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Start a node. An empty data directory is formatted.
+    /// Start a node, formatting its data directory if it is empty.
     Start(NodeArgs),
     /// Run a cluster for tests in one process, with temporary data and an HTTP API that controls it.
     ///
@@ -94,10 +94,11 @@ enum Command {
     /// The exit code is 0 for yes. Otherwise it is 1, and the reasons are printed. The node is found
     /// by --address or by its options; can-stop needs a node with http.address.
     Health(health::HealthArgs),
-    /// Say whether this release can take over a node or a cluster of Apache Kafka.
+    /// Check whether this release can take over a node or a cluster of Apache Kafka.
     ///
-    /// The command only reads. It lists what would stop the takeover or lose its effect, each with
-    /// what to do. The exit code is 0 for yes, 1 for no, and 2 if the check is incomplete.
+    /// The command changes nothing. It lists what would block the takeover or stop working after
+    /// it, and how to fix each problem. The exit code is 0 for yes, 1 for no, and 2 if the check is
+    /// incomplete.
     Check(check::CheckArgs),
     /// Compare copies of the metadata, and rebuild a quorum that has lost its majority or was divided.
     #[command(subcommand)]
@@ -117,11 +118,11 @@ enum Command {
     Top(barnabas_admin_tools::top::TopArgs),
     /// Compute traffic and storage from a load, or from what a running cluster receives.
     Capacity(Box<barnabas_admin_tools::capacity::CapacityArgs>),
-    /// Even out replicas, leaders and bytes, empty brokers, or change the replication factor.
+    /// Balance replicas, leaders and disk usage, drain brokers, or change the replication factor.
     ///
     /// The command prints a plan. Without --execute it changes nothing.
     Balance(Box<barnabas_admin_tools::balance::BalanceArgs>),
-    /// Create and adjust the topics, groups, users, ACLs and quotas of a YAML file in a running cluster.
+    /// Create or update topics, groups, users, ACLs, quotas and schemas from a YAML file.
     ///
     /// The command prints each change, and never deletes anything.
     Apply(barnabas_admin_tools::apply::ApplyArgs),
@@ -131,7 +132,7 @@ enum Command {
     Metrics,
     /// List the scripts of Apache Kafka, and the commands that take their place.
     Scripts,
-    /// Print the script with which a shell completes commands and options.
+    /// Print a shell completion script.
     Completion { shell: clap_complete::Shell },
     /// One of Kafka's tools, by the name of its script, with or without `kafka-` and `.sh`.
     #[command(external_subcommand)]

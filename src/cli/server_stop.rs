@@ -19,7 +19,7 @@ const PROGRAM_NAMES: [&str; 2] = ["barnabas", "kafka.Kafka"];
 
 /// Stop the nodes of Barnabas on this machine, except for those in other containers.
 ///
-/// The variable SIGNAL names another signal than TERM.
+/// Set the SIGNAL variable to send a signal other than TERM.
 #[derive(Debug, Parser)]
 #[command(name = "barnabas server-stop", no_binary_name = true)]
 struct StopArgs {
@@ -80,7 +80,7 @@ fn chosen_signal() -> Result<Signal, String> {
     let given = std::env::var("SIGNAL").ok().filter(|it| !it.is_empty());
     let name = given.as_deref().unwrap_or("TERM");
     name.parse()
-        .map_err(|_| format!("SIGNAL={name} is no signal: write a name such as TERM or KILL"))
+        .map_err(|_| format!("SIGNAL={name} is not a signal: use a name such as TERM or KILL"))
 }
 
 fn is_node(process: &Process) -> bool {

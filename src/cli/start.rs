@@ -20,8 +20,8 @@ pub(super) struct NodeArgs {
 
 #[derive(Debug, Default, PartialEq, Args)]
 pub(super) struct Shortcuts {
-    /// The port for clients instead of 9092, on a node without the option listeners. With
-    /// --config, it is open on all interfaces.
+    /// The client port, instead of 9092. Cannot be combined with the listeners option. With
+    /// --config, the port is open on all interfaces.
     #[arg(long)]
     port: Option<u16>,
     /// Keep the data in this directory. This sets the option log.dirs.
@@ -30,7 +30,7 @@ pub(super) struct Shortcuts {
     /// The same as --metrics.
     #[arg(long, value_name = "ADDRESS", conflicts_with = "metrics")]
     http: Option<HttpAddress>,
-    /// A YAML file with the topics, groups, users, ACLs and quotas that the start creates.
+    /// A YAML file with the topics, groups, users, ACLs, quotas and schemas to create at startup.
     #[arg(long, value_name = "FILE")]
     resources: Option<String>,
 }

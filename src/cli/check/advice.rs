@@ -77,7 +77,7 @@ pub(super) fn for_option(name: &str) -> &'static str {
 /// The advice that follows from the flags of an option.
 pub(super) fn for_key(key: &ConfigKey) -> &'static str {
     if is_harmless(key) {
-        "Nothing. Such options may stay for the way back."
+        "Nothing. You can keep these options for a rollback to Apache Kafka."
     } else if key.flags.contains(&Flag::TieredPlugin) {
         "Set remote.log.storage.url, or size the local disks for the whole retention of all topics. \
          Then remove the options of the plug-in."

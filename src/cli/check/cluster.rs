@@ -155,7 +155,7 @@ fn remedy_for_connection(error: &ClientError) -> &'static str {
             ..
         } => "Name brokers with --bootstrap-server, and controllers with --bootstrap-controller.",
         ClientError::LoginFailed { .. } | ClientError::TlsFailed { .. } => {
-            "Correct the login or the certificates in the file of --command-config."
+            "Correct the credentials or certificates in the --command-config file."
         }
         ClientError::InvalidAddress { .. }
         | ClientError::UnknownHost { .. }
@@ -163,7 +163,8 @@ fn remedy_for_connection(error: &ClientError) -> &'static str {
         ClientError::Disconnected { .. }
         | ClientError::TimedOut { .. }
         | ClientError::Malformed { .. } => {
-            "If the listener has TLS or SASL, name the properties of a client with --command-config."
+            "If the listener uses TLS or SASL, pass a client properties file with \
+             --command-config."
         }
         ClientError::Refused { .. }
         | ClientError::UnknownBroker { .. }
@@ -232,7 +233,7 @@ fn check_release(versions: &Versions, place: &str, report: &mut Report) {
         let remedy = "Upgrade the cluster to Apache Kafka 4.1 or later first.";
         report.add(Severity::Blocker, place, problem, remedy);
     } else if newest < MetadataVersion::DEFAULT.0 {
-        let problem = "the node runs Apache Kafka 4.0, from which no move is tested";
+        let problem = "the node runs Apache Kafka 4.0, from which migration is untested";
         let remedy = "Upgrade the cluster to Apache Kafka 4.1 or later first.";
         report.add(Severity::Warning, place, problem, remedy);
     } else if newest > MetadataVersion::NEWEST.0 {

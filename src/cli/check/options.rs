@@ -241,7 +241,7 @@ impl NodeOptions {
         if config.roles.controller && count > 0 && count.is_multiple_of(2) {
             let problem = format!(
                 "the options name {count} controllers, and a quorum of an even size may elect no \
-                 leader while it has both kinds"
+                 leader while it mixes Apache Kafka and Barnabas"
             );
             let remedy = "If these are all voters, replace the controllers together.";
             report.add(Severity::Warning, &self.node, problem, remedy);

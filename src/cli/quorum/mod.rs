@@ -32,7 +32,8 @@ pub(super) enum QuorumCommand {
         #[arg(required = true, value_name = "DIR")]
         dirs: Vec<PathBuf>,
     },
-    /// Make one stopped controller continue with a chosen copy, which then replaces all others.
+    /// Rebuild the quorum on a stopped controller from one copy of the metadata, which replaces all
+    /// others.
     Rebuild(RebuildArgs),
 }
 

@@ -23,7 +23,7 @@ pub(super) async fn run(
         let (manifests, others) = keys.partition(|it| it.ends_with(MANIFEST));
         for keys in [manifests, others] {
             let deleted = objects.delete(keys).await;
-            deleted.map_err(|why| format!("only some objects may be deleted: {why}"))?;
+            deleted.map_err(|why| format!("the deletion failed, and may be incomplete: {why}"))?;
         }
         deletion.is_executed = true;
     }

@@ -97,8 +97,8 @@ pub(super) async fn wait_for_leaders(
             if segment.is_some_and(|it| epoch != it.last_epoch() || end < it.offsets.end) {
                 overtaken += 1;
                 print_error(format_args!(
-                    "{}-{} has got other records during the adoption, so the newer ones in the store \
-                     cannot return",
+                    "{}-{} was written to during the adoption, so the newer records in the store \
+                     cannot be recovered",
                     partition.0, partition.1
                 ));
             }

@@ -41,18 +41,19 @@ use barnabas_tool_support::output::print_error;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum TieredCommand {
-    /// Try each kind of request that brokers send to their store.
+    /// Test that a broker can use its remote store.
     ///
     /// The command writes, reads, lists and deletes two objects of its own. It needs no running
     /// broker, and disturbs none. The exit code is 1 if a step fails.
     CheckStore(BrokerArgs),
     /// Compare the logs of a running cluster with the objects in its store.
     ///
-    /// The command compares names, sizes and offsets, and downloads no records. The exit code is 1
-    /// unless every record can be read, and the cluster has the last mark of the store. The client needs the
+    /// The command compares names, sizes and offsets, and downloads no records. The exit code is 0
+    /// only if every record is readable and this cluster owns the store. The client needs
     /// permission to read __remote_log_metadata and to describe the tiered topics.
     Compare(CompareArgs),
-    /// List the segments in the store that the cluster has forgotten, as after a restore.
+    /// Recover segments that are in the store but unknown to the cluster, for example after a
+    /// restore.
     ///
     /// The command prints a plan. Without --execute it changes nothing, and it never changes the
     /// store. Run it as a super user, while no producer writes to tiered topics.
@@ -67,7 +68,8 @@ pub(super) enum TieredCommand {
 /// The options of a broker.
 #[derive(Debug, Args)]
 pub(super) struct BrokerArgs {
-    /// The properties file of a broker, for its store. KAFKA_* variables apply as at a start.
+    /// The broker's properties file, which configures the store. KAFKA_* variables apply as they do
+    /// at startup.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Set an option of that broker; can be repeated.
@@ -84,8 +86,9 @@ impl BrokerArgs {
         })?;
         let location = config.remote_store().ok_or_else(|| {
             format!(
-                "these options have no store: pass the file of a broker with {URL_OPTION} as --config, \
-                 or --override {URL_OPTION}=URL, and do not set remote.log.storage.system.enable to false"
+                "no remote store is configured: pass --config with a broker's file that sets \
+                 {URL_OPTION}, or --override {URL_OPTION}=URL, and do not set \
+                 remote.log.storage.system.enable to false"
             )
         })?;
         Ok((config, location))
@@ -97,7 +100,8 @@ impl BrokerArgs {
 struct Places {
     #[command(flatten)]
     broker: BrokerArgs,
-    /// One or more brokers, separated by commas. The default is that of all tools, or else that broker.
+    /// One or more brokers, separated by commas. By default they come from --command-config,
+    /// $BARNABAS_BOOTSTRAP_SERVER or --config.
     #[arg(long, value_name = "HOST:PORT")]
     bootstrap_server: Option<String>,
     /// A file with properties of the client, for TLS and SASL.
@@ -125,8 +129,9 @@ pub(super) struct CompareArgs {
 pub(super) struct AdoptArgs {
     #[command(flatten)]
     places: Places,
-    /// Go on although a log has got records of its own in the place of newer ones in the store. take-over
-    /// deletes their unlisted segments, and those that a copy of the cluster has uploaded to a shared store.
+    /// Continue even if a log has reused the offsets of newer records in the store. take-over then
+    /// deletes the unlisted segments with those records, and any segments that a copy of the
+    /// cluster has uploaded to a shared store.
     #[arg(long)]
     give_up_newer_records: bool,
     /// Adopt the segments that a copy of the cluster has uploaded to a shared store, as after a restore.

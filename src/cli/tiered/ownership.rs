@@ -34,7 +34,7 @@ pub(super) async fn delete_given_up_segments(
     if !keys.is_empty() {
         read_owner_again(survey, former).await?;
         let deleted = survey.objects.delete(keys).await;
-        deleted.map_err(|why| format!("only some objects may be deleted: {why}"))?;
+        deleted.map_err(|why| format!("the deletion failed, and may be incomplete: {why}"))?;
     }
     Ok(())
 }

@@ -38,8 +38,9 @@ pub(super) async fn run(args: &AdoptArgs, goal: Goal) -> Result<bool, String> {
     problems.extend(survey.other_store_of_brokers(&args.places).await?);
     if !args.give_up_newer_records && plan.iter().any(|it| it.replaced > 0) {
         problems.push(
-            "a log has got records since the restore, so newer ones in the store cannot return. Restore \
-             again with stopped producers, or add --give-up-newer-records"
+            "a log has been written to since the restore, so the newer records in the store \
+             cannot be recovered. Restore again with stopped producers, or add \
+             --give-up-newer-records"
                 .to_owned(),
         );
     }
@@ -48,9 +49,10 @@ pub(super) async fn run(args: &AdoptArgs, goal: Goal) -> Result<bool, String> {
         && plan.iter().any(|it| !it.of_other_cluster.is_empty())
     {
         problems.push(
-            "the other cluster may have the only copy of its newer records in the store. If it is the one \
-             to keep, take the store over for that cluster. Otherwise add --give-up-newer-records, or \
-             --keep-newer-records if this cluster should continue behind them"
+            "the other cluster may have the only copy of its newer records in the store. If it is \
+             the one to keep, take the store over for that cluster. Otherwise add \
+             --give-up-newer-records, or --keep-newer-records if this cluster should continue \
+             after them"
                 .to_owned(),
         );
     }
@@ -74,8 +76,8 @@ pub(super) async fn run(args: &AdoptArgs, goal: Goal) -> Result<bool, String> {
             } else if count == 0 && args.give_up_newer_records {
                 // A leader may be unable to continue, as behind a damaged segment.
                 print(&format!(
-                    "Went on without the newer records of {logs}. Their segments stay listed, so a leader can \
-                     still continue behind them until its log gets a record.\n"
+                    "Went on without the newer records of {logs}. Their segments stay listed, so \
+                     a leader can still continue after them until its log gets a record.\n"
                 ));
             } else {
                 return Err(format!(

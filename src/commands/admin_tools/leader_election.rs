@@ -36,7 +36,11 @@ pub const TOOL: Tool = Tool::with_options(
                  without a leader one that is not in sync, which can lose records.",
             ),
             OptionSpec::with_value("topic", "String: topic", "The topic of one partition."),
-            OptionSpec::with_value("partition", "Integer: partition", "That partition."),
+            OptionSpec::with_value(
+                "partition",
+                "Integer: partition",
+                "The partition of --topic.",
+            ),
             OptionSpec::flag("all-topic-partitions", "All partitions that need it."),
             OptionSpec::with_value(
                 "path-to-json-file",

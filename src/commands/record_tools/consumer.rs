@@ -31,8 +31,8 @@ pub const TOOL: Tool = Tool::with_options(
             OptionSpec::former_name("whitelist", "include"),
             OptionSpec::flag(
                 "until-end",
-                "End with the records that exist at the start. Reads from the beginning, unless a \
-                 group or --offset says otherwise. Not in Kafka.",
+                "Exit after the last record that existed at startup. Reads from the beginning, \
+                 unless a group or --offset says otherwise. Not in Kafka.",
             ),
             OptionSpec::with_value(
                 "tail",

@@ -59,7 +59,7 @@ pub const TOOL: Tool = Tool::with_options(
             OptionSpec::with_value(
                 "reporting-interval",
                 "Long: ms",
-                "This interval; 5000 by default.",
+                "The time between detailed reports; 5000 by default.",
             ),
             OptionSpec::with_value(
                 "date-format",

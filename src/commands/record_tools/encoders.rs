@@ -22,8 +22,11 @@ pub(super) const KEY_SERIALIZER: OptionSpec = OptionSpec::with_value(
     "String: type",
     "String, Short, Integer, Long, Float, Double, Boolean, UUID or BinaryUUID. Not in Kafka.",
 );
-pub(super) const VALUE_SERIALIZER: OptionSpec =
-    OptionSpec::with_value("value-serializer", "String: type", "The same for values.");
+pub(super) const VALUE_SERIALIZER: OptionSpec = OptionSpec::with_value(
+    "value-serializer",
+    "String: type",
+    "Like --key-serializer, for values.",
+);
 
 /// Those of the key and of the value. Without one, the text is written as it is.
 pub(super) struct Encoders([Option<Encoder>; 2]);

@@ -26,7 +26,7 @@ impl LostRecords {
 impl Drop for LostRecords {
     fn drop(&mut self) {
         if self.count > 1 {
-            outcome::report(format_args!("{} records have failed in all", self.count));
+            outcome::report(format_args!("{} records failed in total", self.count));
         }
     }
 }

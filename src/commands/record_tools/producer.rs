@@ -51,7 +51,7 @@ pub const TOOL: Tool = Tool::with_options(
             OptionSpec::with_value(
                 "reader-config",
                 "String: file",
-                "A file with such properties.",
+                "A file with reader properties.",
             ),
             OptionSpec::with_value(
                 "command-property",
@@ -108,17 +108,18 @@ pub const TOOL: Tool = Tool::with_options(
             OptionSpec::with_value(
                 "timeout",
                 "Long: ms",
-                "The time that a record waits for further ones; 0 by default.",
+                "How long to wait for more records to fill a batch; 0 by default.",
             ),
             OptionSpec::with_value(
                 "message-send-max-retries",
                 "Integer",
-                "How often a batch is repeated; by default until delivery.timeout.ms has passed.",
+                "How many times to retry a batch; by default until delivery.timeout.ms has \
+                 passed.",
             ),
             OptionSpec::with_value(
                 "retry-backoff-ms",
                 "Long: ms",
-                "The first pause before a repetition.",
+                "The delay before the first retry.",
             ),
             OptionSpec::with_value(
                 "metadata-expiry-ms",
@@ -128,7 +129,7 @@ pub const TOOL: Tool = Tool::with_options(
             OptionSpec::with_value(
                 "max-memory-bytes",
                 "Long: bytes",
-                "The most bytes of records that wait.",
+                "The buffer size for records waiting to be sent.",
             ),
             OptionSpec::with_value(
                 "socket-buffer-size",

@@ -40,7 +40,7 @@ impl Properties {
             return default;
         };
         value.trim().to_lowercase().parse().unwrap_or_else(|_| {
-            warn!("{name}={value} counts as false, since only true is true");
+            warn!("{name}={value} counts as false; set it to true to enable it");
             false
         })
     }

@@ -21,7 +21,7 @@ use barnabas_security::config_providers::Providers;
 pub const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::with_value(
     "bootstrap-server",
     "String: server to connect to",
-    "host:port of one or more brokers, separated by commas. By the name kafka-*.sh it is required; \
+    "host:port of one or more brokers, separated by commas. Required when run as kafka-*.sh; \
      otherwise the default is $BARNABAS_BOOTSTRAP_SERVER or localhost:9092.",
 );
 
@@ -34,8 +34,8 @@ pub const BOOTSTRAP_CONTROLLER: OptionSpec = OptionSpec::with_value(
 pub const COMMAND_CONFIG: OptionSpec = OptionSpec::with_value(
     "command-config",
     "String: properties file",
-    "A file with options of the client, such as request.timeout.ms. Except by the name \
-     kafka-*.sh, the default is $BARNABAS_COMMAND_CONFIG.",
+    "A file with client properties, such as request.timeout.ms. Unless run as kafka-*.sh, the \
+     default is $BARNABAS_COMMAND_CONFIG.",
 );
 
 /// The defaults of Kafka's clients.

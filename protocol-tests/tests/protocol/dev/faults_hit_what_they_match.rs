@@ -359,7 +359,7 @@ fn a_rule_or_a_query_that_cannot_work_is_refused_with_the_cause() {
         (r#"{"match":{"topics":"orders"}}"#, "unknown field `topics`"),
         (r#"{"match":{},"delay":5}"#, "unknown field `delay`"),
         (r#"{"match":{},"count":-1}"#, "invalid value"),
-        (r#"{"match":{},"error":"TIMEOUT"}"#, "is not an error of Kafka"),
+        (r#"{"match":{},"error":"TIMEOUT"}"#, "is not a Kafka error"),
         (r#"{"match":{},"disconnect":"later"}"#, "`before` or `after`"),
         (r#"{"match":{},"disconnect":"after","throttle_ms":5}"#, "throttle_ms needs a response"),
         (r#"{"match":{"api":"Heartbeat","topic":"orders"}}"#, "cannot be selected by topic"),

@@ -217,7 +217,7 @@ fn nothing_is_deleted_without_the_owner_and_the_whole_list() {
     expect(
         &compare(&broker, "--override remote.log.storage.url="),
         1,
-        &["have no store"],
+        &["no remote store is configured"],
     );
 
     let mut client = Connection::open(&broker);

@@ -417,7 +417,7 @@ fn an_adoption_that_producers_overtake_reports_no_success() {
     let adoption = begin_adoption(&node);
     write(&mut Connection::open(&node), 10..20);
     let (status, output) = (adoption.wait_for_exit(LIMIT), adoption.output());
-    let says_why = output.contains("t-0 has got other records");
+    let says_why = output.contains("t-0 was written to during");
     assert!(!status.success() && says_why, "{output}");
     let again = "tiered take-over --execute";
     expect_of(&node, again, 1, &["leave 9 segments out"]);
@@ -478,7 +478,7 @@ fn an_adoption_that_gives_up_one_log_waits_for_the_others() {
     let repeated = RunningProgram::start("tiered adopt", &mut command);
     repeated.wait_for_line(0, |it| it.contains("t-0: move the end"), LIMIT);
     write(&mut Connection::open(&node), 10..20);
-    repeated.wait_for_line(0, |it| it.contains("t-0 has got other records"), LIMIT);
+    repeated.wait_for_line(0, |it| it.contains("t-0 was written to during"), LIMIT);
     let_rounds_pass();
     assert!(repeated.exit().is_none(), "{}", repeated.output());
     // A new leader looks at the list.

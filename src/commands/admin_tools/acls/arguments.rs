@@ -35,8 +35,8 @@ pub(super) const SYNTAX: Syntax = Syntax {
         OptionSpec::with_value(
             "resource-pattern-type",
             "ANY|MATCH|LITERAL|PREFIXED",
-            "How names are meant; LITERAL by default. With --list and --remove, ANY selects both \
-             types with exactly the name, and MATCH all ACLs that apply to the name.",
+            "How resource names are matched; LITERAL by default. With --list and --remove, ANY \
+             selects both types with exactly the name, and MATCH all ACLs that apply to the name.",
         ),
         OptionSpec::with_value(
             "operation",

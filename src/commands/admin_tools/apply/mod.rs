@@ -38,7 +38,8 @@ pub struct ApplyArgs {
     /// A file with properties of the client, for TLS and SASL. [default: $BARNABAS_COMMAND_CONFIG]
     #[arg(long, value_name = "FILE")]
     command_config: Option<String>,
-    /// The registry for the schemas of the file. Its login is in the file of --command-config.
+    /// Register the file's schemas in this registry. Credentials come from the --command-config
+    /// file.
     #[arg(long, value_name = "URL")]
     schema_registry: Option<String>,
     /// Show the difference between the file and the cluster, and change nothing.

@@ -40,10 +40,10 @@ pub struct BalanceArgs {
     /// Print the plan in Kafka's reassignment format.
     #[arg(long, conflicts_with = "execute")]
     pub(super) json: bool,
-    /// Carry the plan out. After an interruption, the same command goes on.
+    /// Carry out the plan. If it is interrupted, run the same command again to resume.
     #[arg(long)]
     pub(super) execute: bool,
-    /// The bytes a second that each broker may send, and receive, for the moves.
+    /// Limit each broker's reassignment traffic to this many bytes per second in each direction.
     #[arg(
         long,
         value_name = "RATE",

@@ -106,7 +106,7 @@ async fn carry_out(args: &BalanceArgs) -> Result<String, String> {
                 "Done. No replica{which} is left on the drained brokers: {ids}.\n"
             ));
         }
-        print_line("\nThe drained brokers have got new replicas meanwhile.");
+        print_line("\nThe drained brokers have received new replicas in the meantime.");
         plan = barnabas_admin::planner::plan(&layout, &args.goal())?;
     }
     Err("the drained brokers keep getting replicas of new topics; stop these brokers and drain them again".to_owned())
@@ -138,6 +138,7 @@ fn pace(args: &BalanceArgs) -> Pace {
     }
 }
 
-const UNPROVEN_DRAIN: &str = "the visible topics have no replica on the drained brokers, but whether \
-    hidden ones have is unknown, because a drained broker is down and the cluster does not list all \
-    topics; start that broker, or name the topics with --topics";
+const UNPROVEN_DRAIN: &str = "the visible topics have no replica on the drained brokers, but \
+     hidden topics cannot be checked, because a drained broker is down \
+     and the cluster does not list all topics; start that broker, or name \
+     the topics with --topics";

@@ -17,8 +17,8 @@ const LEFT_OUT: [&str; 4] = [
     "the overhead of requests, TCP and TLS",
     "room and traffic to replace a broker, and consumers that read again",
 ];
-const LEFT_OUT_IF_TIERED: &str =
-    "the cache of remote records, and segments that wait on the disks while the store is away";
+const LEFT_OUT_IF_TIERED: &str = "the cache of remote records, and segments that wait on the \
+     disks while the store is unavailable";
 
 /// The inputs and the results.
 pub(super) struct Plan {

@@ -59,7 +59,7 @@ pub const TOOL: Tool = Tool::with_options(
             OptionSpec::flag(
                 "reset-offsets",
                 "Change the offsets of groups without members. Needs --topic, --all-topics or \
-                 --from-file, and one of the options that say where to.",
+                 --from-file, and a target such as --to-earliest.",
             ),
             OptionSpec::with_value(
                 "validate-regex",

@@ -22,7 +22,7 @@ pub(crate) const STATE: OptionSpec = OptionSpec::with_optional_value(
 pub(crate) const TIMEOUT: OptionSpec = OptionSpec::with_value(
     "timeout",
     "Long: timeout (ms)",
-    "The limit for each request with its repetitions. The default is 30000.",
+    "The timeout for each request, including retries. The default is 30000.",
 );
 pub(crate) const EXECUTE: OptionSpec =
     OptionSpec::flag("execute", "With --reset-offsets: change the offsets.");
@@ -51,7 +51,7 @@ pub(crate) const SHIFT_BY: OptionSpec = OptionSpec::with_value(
 pub(crate) const BY_DURATION: OptionSpec = OptionSpec::with_value(
     "by-duration",
     "String: duration",
-    "Reset to the first record of the last time span: PnDTnHnMnS.",
+    "Reset to the offset from this long ago: PnDTnHnMnS.",
 );
 pub(crate) const FROM_FILE: OptionSpec = OptionSpec::with_value(
     "from-file",

@@ -38,8 +38,8 @@ pub const TOOL: Tool = Tool::with_options(
             OptionSpec::flag(
                 "reset-offsets",
                 "Change the start offsets of a group without members, which forgets its \
-                 acknowledgements. Needs --topic, --all-topics or --from-file, one of the options \
-                 that say where to, and --dry-run or --execute.",
+                 acknowledgements. Needs --topic, --all-topics or --from-file, a target such as \
+                 --to-earliest, and --dry-run or --execute.",
             ),
             OptionSpec::with_value(
                 "group",

@@ -48,8 +48,8 @@ pub const TOOL: Tool = Tool::with_options(
             OptionSpec::flag(
                 "reset-offsets",
                 "Change the offsets of groups without members. Needs --input-topic, \
-                 --all-input-topics or --from-file, one of the options that say where to, and \
-                 --dry-run or --execute.",
+                 --all-input-topics or --from-file, a target such as --to-earliest, and --dry-run \
+                 or --execute.",
             ),
             OptionSpec::with_value(
                 "group",

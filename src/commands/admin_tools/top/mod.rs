@@ -70,7 +70,7 @@ pub struct TopArgs {
     /// Include internal topics, such as __consumer_offsets.
     #[arg(long)]
     internal: bool,
-    /// Print one plain snapshot, as when the output is no terminal.
+    /// Print one plain snapshot, which is the default if the output is not a terminal.
     #[arg(long)]
     once: bool,
     /// Print one snapshot as JSON, with all rows, in bytes and seconds.

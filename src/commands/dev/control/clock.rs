@@ -58,7 +58,8 @@ async fn advance(
         info!(advance_ms, "a test advances the clock");
         let jumped = cluster.advance_clock(advance_ms).await;
         jumped.map_err(|it| ApiError::timeout("the clock is unchanged", it))?;
-        let incomplete = "the clock has advanced, but advance_ms 0 must complete its effects";
+        let incomplete = "the clock has advanced, but not all effects are complete; call again \
+             with advance_ms 0";
         let expired = cluster.expire_all().await;
         expired.map_err(|it| ApiError::timeout(incomplete, it))?;
         Ok(read().await)

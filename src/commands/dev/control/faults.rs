@@ -123,7 +123,7 @@ fn no_fault(id: FaultId) -> ApiError {
 fn error_code(name: &str) -> Result<ErrorCode, ApiError> {
     ErrorCode::from_name(name).ok_or_else(|| {
         ApiError::invalid(format_args!(
-            "{name:?} is not an error of Kafka; errors have names such as NOT_ENOUGH_REPLICAS"
+            "{name:?} is not a Kafka error; use a name such as NOT_ENOUGH_REPLICAS"
         ))
     })
 }
