@@ -14,13 +14,16 @@ macro_rules! metadata_keys {
         controller_quota_window_size_seconds: i32 = "1", AtLeast(1), ReadOnly;
     /// The Java class that determines the quotas of clients.
     "client.quota.callback.class": Option<Class> = Null, Any, ReadOnly, Java;
-    /// The most topics that have series of their own at `/metrics`; the busiest are chosen.
+    /// The maximum number of topics with their own series at `/metrics`; the busiest are chosen.
     "metrics.max.topics" metrics_max_topics: i32 = "1000", AtLeast(0), ClusterWide, Own;
-    /// The same for partitions, and separately for the committed offsets of groups.
+    /// The maximum number of partitions with their own series at `/metrics`. The same limit applies
+    /// separately to committed offsets.
     "metrics.max.partitions" metrics_max_partitions: i32 = "1000", AtLeast(0), ClusterWide, Own;
-    /// The same for groups; those with members are chosen first, then those with the largest lag.
+    /// The maximum number of groups with their own series at `/metrics`; those with members are
+    /// chosen first, then those with the largest lag.
     "metrics.max.groups" metrics_max_groups: i32 = "500", AtLeast(0), ClusterWide, Own;
-    /// The same for clients, and separately for the clients that push their own metrics.
+    /// The maximum number of clients with their own series at `/metrics`. The same limit applies
+    /// separately to clients that push their own metrics.
     "metrics.max.clients" metrics_max_clients: i32 = "100", AtLeast(0), ClusterWide, Own;
     /// The Java classes that export metrics.
     "metric.reporters": Vec<String> =

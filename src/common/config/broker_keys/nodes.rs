@@ -40,13 +40,15 @@ macro_rules! node_keys {
     /// The address of the [schema registry](../develop/schemas.md), as `host:port`; without a host,
     /// every interface. If it is empty, the node serves no registry.
     "schema.registry.address" schema_registry_address: String = "", Any, ReadOnly, Own;
-    /// The listener whose TLS and logins the schema registry uses; by default the most secure one.
+    /// The listener whose TLS and authentication settings the schema registry uses; by default the
+    /// most secure one.
     "schema.registry.listener.name" schema_registry_listener_name: String = "", Any, ReadOnly, Own;
     /// A second address of the schema registry, at which every client is `User:ANONYMOUS`. It serves
     /// applications while you [secure a cluster](../secure/security.md), and needs a listener without logins.
     "schema.registry.anonymous.address"
         schema_registry_anonymous_address: String = "", Any, ReadOnly, Own;
-    /// The listener without logins whose TLS that address uses; by default one without TLS.
+    /// The unauthenticated listener whose TLS settings `schema.registry.anonymous.address` uses; by
+    /// default one without TLS.
     "schema.registry.anonymous.listener.name"
         schema_registry_anonymous_listener_name: String = "", Any, ReadOnly, Own;
     /// The compatibility level of the schema registry, unless a client has set one. Give all brokers the same.
@@ -57,9 +59,10 @@ macro_rules! node_keys {
     /// The address of the [console](../monitor/console.md), as `host:port`; without a host,
     /// every interface. If it is empty, the node serves no console.
     "console.address" console_address: String = "", Any, ReadOnly, Own;
-    /// The listener whose TLS and logins the console uses; by default the most secure one.
+    /// The listener whose TLS and authentication settings the console uses; by default the most
+    /// secure one.
     "console.listener.name" console_listener_name: String = "", Any, ReadOnly, Own;
-    /// Whether a console without logins may listen on other addresses than loopback.
+    /// Whether a console without authentication may listen on non-loopback addresses.
     "console.allow.anonymous" console_allow_anonymous: bool = "false", Any, ReadOnly, Own;
     /// Whether the console refuses all changes.
     "console.read.only" console_read_only: bool = "false", Any, ReadOnly, Own;
@@ -68,8 +71,8 @@ macro_rules! node_keys {
     "console.allowed.hosts" console_allowed_hosts: Vec<String> = "", Any, ReadOnly, Own;
     /// The path under which a proxy serves the console, such as `/kafka`.
     "console.base.path" console_base_path: String = "", Any, ReadOnly, Own;
-    /// A YAML file with topics, users, ACLs, quotas and schemas, which a broker creates or adjusts before it
-    /// serves clients.
+    /// A YAML file with topics, groups, users, ACLs, quotas and schemas, which a broker creates or
+    /// updates at startup.
     "declared.resources.file" declared_resources_file: String = "", Any, ReadOnly, Own;
     /// How long a starting broker without partitions waits for the other brokers that declared topics
     /// need. It then serves clients, and creates these topics when enough brokers have joined.
@@ -94,9 +97,9 @@ macro_rules! node_keys {
     "broker.heartbeat.interval.ms" broker_heartbeat_interval_ms: i32 = "2000", Any, ReadOnly;
     /// The controller fences a broker from which no heartbeat has come for this long.
     "broker.session.timeout.ms" broker_session_timeout_ms: i32 = "9000", Any, ReadOnly;
-    /// Whether a controller ends the session of a broker as soon as its exit is proven, which fences
-    /// it and admits its next process. If false, only `broker.session.timeout.ms` does that, and a
-    /// broker holds no Metadata request for an expected election.
+    /// Whether the controller fences a broker as soon as its process has exited, which speeds up
+    /// failover and restarts. If false, it waits for `broker.session.timeout.ms`, and brokers do
+    /// not delay Metadata responses for an expected election.
     "broker.exit.detection.enable"
         broker_exit_detection_enable: bool = "true", Any, ReadOnly, Own;
     /// Whether a stopping broker hands its partitions to other brokers first.
@@ -117,8 +120,8 @@ macro_rules! node_keys {
     "queued.max.requests" queued_max_requests: i32 = "500", AtLeast(1), ReadOnly;
     /// The bytes of requests in memory at which the node stops reading; -1 for no limit.
     "queued.max.request.bytes" queued_max_request_bytes: i64 = "-1", Any, ReadOnly;
-    /// The memory of this node, from which its [limits](limits.md) follow; -1 for that of its control
-    /// group or its machine.
+    /// The memory available to this node, which determines its [limits](limits.md); -1 uses the
+    /// cgroup limit or the machine's memory.
     "node.memory.bytes" node_memory_bytes: i64 = "-1", AtLeast(-1), ReadOnly, Own;
     /// The most memory that one request may need, apart from its frame; -1 for a quarter of
     /// `node.memory.bytes`, up to 192 MiB.

@@ -14,7 +14,7 @@ macro_rules! security_keys {
     /// are disabled.
     "delegation.token.secret.key"
         delegation_token_secret_key: Option<Password> = Null, Any, ReadOnly;
-    /// The memory of all delegation tokens, of which those of one requester may have a quarter.
+    /// The memory limit for all delegation tokens. One requester may use a quarter of it.
     "delegation.token.memory.max.bytes"
         delegation_token_memory_max_bytes: i64 = "33554432", AtLeast(1), ReadOnly, Own;
     /// The longest time for which a delegation token can be renewed.
@@ -78,7 +78,7 @@ macro_rules! security_keys {
     "sasl.kerberos.ticket.renew.window.factor": f64 = "0.8", Any, PerBroker, Kerberos;
     /// The URL or file with the keys that verify the tokens of clients.
     "sasl.oauthbearer.jwks.endpoint.url": Option<String> = Null, Any, ReadOnly;
-    /// A file with a bearer token for the URL of the keys, which is read for each request.
+    /// A file with a bearer token for the JWKS endpoint. It is read again for each request.
     "sasl.oauthbearer.jwks.endpoint.token.file": Option<String> = Null, Any, ReadOnly, Own;
     /// The interval at which the keys that verify tokens are fetched again.
     "sasl.oauthbearer.jwks.endpoint.refresh.ms": i64 = "3600000", Any, ReadOnly;

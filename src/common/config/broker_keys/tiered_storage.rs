@@ -43,13 +43,14 @@ macro_rules! tiered_storage_keys {
     /// Whether a node without keys asks the metadata service of EC2, ECS or EKS for them.
     "remote.log.storage.s3.metadata.service.enable"
         remote_log_storage_s3_metadata_service_enable: bool = "false", Any, ReadOnly, Own;
-    /// A PEM file with authorities that are trusted for the store, besides those of the system; by
+    /// A PEM file with CA certificates to trust for the store, in addition to the system's; by
     /// default `AWS_CA_BUNDLE`.
     "remote.log.storage.s3.ca.file" remote_log_storage_s3_ca_file: String = "", Any, ReadOnly, Own;
     /// Whether uploads carry a SHA-256 checksum, as Amazon demands for a bucket with Object Lock.
     "remote.log.storage.s3.checksum.enable"
         remote_log_storage_s3_checksum_enable: bool = "false", Any, ReadOnly, Own;
-    /// Whether the host names the bucket, and not the path. An endpoint must then be `https://BUCKET.HOST`.
+    /// Whether to use virtual-hosted-style URLs instead of path-style ones. An endpoint must then
+    /// be `https://BUCKET.HOST`.
     "remote.log.storage.s3.virtual.hosted.enable"
         remote_log_storage_s3_virtual_hosted_enable: bool = "false", Any, ReadOnly, Own;
     /// The encryption that uploads ask for: `AES256`, `aws:kms` or `aws:kms:dsse`; by default that of the bucket.
