@@ -33,13 +33,14 @@ impl BrokerConfig {
             return Err(ConfigError::invalid_value(
                 "schema.registry.anonymous.address",
                 &self.schema_registry_anonymous_address,
-                "all listeners have logins, so the registry of a secured broker would be open; remove this option",
+                "all listeners require authentication, so this would open a secured broker's \
+                 registry to everyone; remove this option",
             ));
         }
         open.retain(|it| given.is_empty() || it.name.eq_ignore_ascii_case(given));
         let chosen = open.into_iter().min_by_key(|it| it.protocol.uses_tls());
         chosen.ok_or_else(|| {
-            let why = "the broker has no such listener without logins";
+            let why = "the broker has no unauthenticated listener with this name";
             ConfigError::invalid_value("schema.registry.anonymous.listener.name", given, why)
         })
     }
@@ -102,7 +103,7 @@ impl BrokerConfig {
             )),
             Some((chosen, _)) => Ok(chosen.clone()),
             None if self.roles.broker => refuse("the broker has no such listener"),
-            None => refuse("a node without a broker can use only its listeners for controllers"),
+            None => refuse("a controller-only node can use only its controller listeners"),
         }
     }
 }

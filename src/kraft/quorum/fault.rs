@@ -71,11 +71,11 @@ pub enum Fault {
     )]
     Diverged { offset: i64, applied: i64 },
     #[error(
-        "this node has founded a second cluster on an empty disk: {leader} has a voter with the id \
-         and the listener of this node, and misses it since before that. To return to that \
-         cluster, move the data directories of this node away, and give it the cluster.id and the \
-         controller.quorum.* options of the other controllers. To keep two clusters, stop the other \
-         one or remove this voter from it, and delete {path}"
+        "this node has founded a second cluster on an empty disk: {leader} has a voter with this \
+         node's id and listener, which was already missing before then. To return to that cluster, \
+         move the data directories of this node away, and give it the cluster.id and the \
+         controller.quorum.* options of the other controllers. To keep two clusters, stop the \
+         other one or remove this voter from it, and delete {path}"
     )]
     SecondCluster { leader: String, path: PathBuf },
     #[error(transparent)]

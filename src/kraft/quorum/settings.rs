@@ -16,9 +16,10 @@ use barnabas_protocol::records::control::VoterEndpoint;
 pub const FETCH_BYTES_MAX: i32 = 8 << 20;
 
 /// The warning for a voter whose options are still those of a single node.
-pub const NAMES_ONLY_ITSELF: &str = "the options of this controller name no other one, so \
-    it would found a second cluster on an empty disk; list the other controllers in \
-    controller.quorum.bootstrap.servers, and remove controller.quorum.voters";
+pub const NAMES_ONLY_ITSELF: &str = "this controller's options name no other controller, so it \
+     would form a second cluster on an empty disk; list the other \
+     controllers in controller.quorum.bootstrap.servers, and \
+     remove controller.quorum.voters";
 
 /// The options of the metadata quorum.
 #[derive(Clone, Debug)]

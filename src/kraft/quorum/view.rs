@@ -29,10 +29,12 @@ use barnabas_metadata::image::MetadataImage;
 use barnabas_os::clock;
 use barnabas_os::disk_watch::DiskWatch;
 
-const NO_FIRST_VOTERS: &str = "this controller is no voter, and its bootstrap servers have no \
-    leader. If the cluster exists, start its controllers or correct their addresses. Only if no \
-    node was ever formatted with --standalone: stop one node, move its data directory away, and \
-    found the cluster there with `barnabas format --standalone` as in docs/deploy/production.md";
+const NO_FIRST_VOTERS: &str = "this controller is not a voter, and its bootstrap servers have no \
+     leader. If the cluster exists, start its controllers or correct \
+     their addresses. Only if no node was ever formatted with \
+     --standalone: stop one node, move its data directory away, and form \
+     the cluster there with `barnabas format --standalone` as in \
+     docs/deploy/production.md";
 
 /// Access to the quorum for the other parts of the node, which cannot stop it.
 #[derive(Clone)]

@@ -144,8 +144,8 @@ pub(super) fn warn_of_refused_voters(config: &BrokerConfig, authorizer: &Authori
         _ => return,
     };
     warn!(
-        "this controller cannot join its quorum, because the other controllers are no super users: \
-         super.users lacks {missing}"
+        "this controller cannot join its quorum, because the other controllers are not super \
+         users: super.users lacks {missing}"
     );
 }
 

@@ -196,7 +196,7 @@ impl PendingTopics {
                 let names = source.resources.topics.iter().map(|it| &it.name);
                 warn!(
                     topics = %Examples::from_iter(names),
-                    "declared topics follow when more brokers have joined; {}",
+                    "declared topics will be created when more brokers have joined; {}",
                     first.describe(&source.resources)
                 );
             }

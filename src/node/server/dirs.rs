@@ -109,10 +109,11 @@ fn warn_of_formatting(plan: &StartPlan, dir: &Path) {
     let consequence = match (dir == plan.metadata_dir, plan.membership.is_only_voter()) {
         (true, true) => "this is a new cluster without topics",
         (true, false) if !plan.has_static_voters => {
-            "this node joins its cluster without data, and cannot found one"
+            "this node joins its cluster without data, and cannot form a new one"
         }
         (true, false) => {
-            "this node joins its cluster without data; if all voters are empty, they found a new one"
+            "this node joins its cluster without data; if all voters are empty, they form a new \
+             one"
         }
         (false, _) => "it has no partitions",
     };

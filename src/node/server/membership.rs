@@ -32,8 +32,9 @@ const NO_VOTERS: &str = "If using process.roles, either controller.quorum.bootst
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum Fault {
     #[error(
-        "{NO_VOTERS} Neither is set{}. Without them this node would found a cluster of its own. Set \
-         controller.quorum.voters to all controllers of the cluster; a single node names only itself.",
+        "{NO_VOTERS} Neither is set{}. Without them this node would form a cluster of its own. \
+         Set controller.quorum.voters to all controllers of the cluster; a single node names only \
+         itself.",
         likely_cause(.0)
     )]
     NoVoters(Option<Misspelling>),
@@ -95,9 +96,9 @@ pub enum Fault {
     )]
     VoterAsBroker { node: NodeId, stored: VoterIds },
     #[error(
-        "this controller has observed a quorum, but its options no longer lead to one{}. Restore \
-         controller.quorum.bootstrap.servers. To use controller.quorum.voters instead, move \
-         __cluster_metadata-0 out of its data directory.",
+        "this controller was an observer of a quorum, but its options no longer lead to one{}. \
+         Restore controller.quorum.bootstrap.servers. To use controller.quorum.voters instead, \
+         move __cluster_metadata-0 out of its data directory.",
         likely_cause(.0)
     )]
     FormerObserver(Option<Misspelling>),
@@ -112,8 +113,8 @@ pub enum Fault {
     )]
     ZooKeeperCluster { sign: String, remedy: String },
     #[error(
-        "KAFKA_INITIAL_CONTROLLERS names {0} voters, but is not used: this node would found a cluster \
-         of its own. Set controller.quorum.voters, or format all controllers with \
+        "KAFKA_INITIAL_CONTROLLERS names {0} voters, but is not used: this node would form a \
+         cluster of its own. Set controller.quorum.voters, or format all controllers with \
          --initial-controllers."
     )]
     InitialControllers(usize),
@@ -472,7 +473,7 @@ mod tests {
         for stored in [EmptyLog, Observed, ran_with(&[2]), Recorded(ids(&[2]))] {
             assert_eq!(start(&[LISTENS, SERVERS], &stored), Ok(Member));
         }
-        assert_refused(&[LISTENS, OWN_SERVER], &Observed, "has observed");
+        assert_refused(&[LISTENS, OWN_SERVER], &Observed, "was an observer");
         for options in [&[][..], &[LISTENS, ONE], &[LISTENS, OWN_SERVER]] {
             assert_refused(
                 options,

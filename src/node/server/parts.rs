@@ -83,7 +83,7 @@ impl NodeParts {
         if listener.protocol.uses_sasl() && sasl.is_none() {
             let name = listener.name;
             return Err(Fault::Option(format!(
-                "the {service} has no logins of {name}"
+                "the {service} cannot find the SASL settings of listener {name}"
             )));
         }
         Ok(Logins {

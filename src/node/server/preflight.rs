@@ -144,8 +144,8 @@ pub enum Fault {
     )]
     FormattingDisabled(PathBuf),
     #[error(
-        "{option} is not set, and a member of a cluster does not format {} with its default: set \
-         {option}{}",
+        "{option} is not set, and a cluster member does not format {} using the default value: \
+         set {option}{}",
         .dir.display(), likely_cause(.cause)
     )]
     ImpliedOption {
@@ -160,9 +160,9 @@ pub enum Fault {
         why: &'static str,
     },
     #[error(
-        "{} belongs to a broker with ZooKeeper, which has its metadata: a new cluster would not know \
-         its topics. Migrate the cluster to KRaft with Apache Kafka first, or set log.dirs to an \
-         empty directory.",
+        "{} belongs to a broker whose metadata is in ZooKeeper: a new cluster would not know its \
+         topics. Migrate the cluster to KRaft with Apache Kafka first, or set log.dirs to an empty \
+         directory.",
         .0.display()
     )]
     ZooKeeperData(PathBuf),

@@ -187,7 +187,7 @@ async fn register_declared(api: &LocalRegistry, resources: &Resources) {
                 "compared the declared schemas with the registry"
             );
         };
-        warn!("declared schemas follow later: {why}");
+        warn!("declared schemas will be registered later: {why}");
         clock::sleep(RETRY_DELAY).await;
     }
 }

@@ -143,8 +143,8 @@ impl RunningListeners {
             }
             warn!(
                 listener,
-                "options that were set at run time contradict the file about a listener, and \
-                 the file applies: change the file, or delete them with `barnabas configs`"
+                "dynamic listener options conflict with the configuration file, which takes \
+                 precedence: change the file, or delete them with `barnabas configs`"
             );
         }
     }

@@ -135,9 +135,10 @@ pub(super) fn check_remote_records(
         Err(format!(
             "the older records of {foreign} are in remote storage, in the format of a plug-in of \
              Apache Kafka, which Barnabas cannot read. No partition was opened. Start Apache Kafka \
-             on these directories, and delete each such topic or set remote.storage.enable=false and \
-             remote.log.delete.on.disable=true for it. To go on with the local records alone, which \
-             gives the remote ones up, remove the file leader-epoch-checkpoint of each such partition"
+             on these directories, and delete each such topic or set remote.storage.enable=false \
+             and remote.log.delete.on.disable=true for it. To give up the remote records and \
+             continue with only the local ones, remove the leader-epoch-checkpoint file from each \
+             such partition"
         ))
     } else if !own.is_empty() && !has_store {
         Err(format!(

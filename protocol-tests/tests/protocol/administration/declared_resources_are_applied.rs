@@ -534,7 +534,7 @@ fn brokers_that_start_in_turn_create_a_topic_when_they_are_enough() {
     cluster.start_nodes(&[1]);
     cluster
         .node(1)
-        .wait_for_log("declared topics follow when more brokers have joined");
+        .wait_for_log("declared topics will be created when more brokers have joined");
     let request = metadata("orders").with_allow_auto_topic_creation(true);
     let response = Connection::open(cluster.node(1)).call(12, &request);
     assert!(response.topics[0].partitions.is_empty(), "{response:?}");

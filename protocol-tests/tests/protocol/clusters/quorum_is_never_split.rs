@@ -26,7 +26,7 @@ const BOTH: (BrokerKind, Roles) = (Barnabas, Roles::Both);
 
 const FIRST_SEGMENT: &str = "00000000000000000000.log";
 /// The warning of a voter that waits for the others.
-const PASSIVE: &str = "neither votes nor founds a cluster";
+const PASSIVE: &str = "neither votes nor forms a cluster";
 
 #[test]
 fn a_voter_is_not_counted_for_another_one_whose_address_leads_to_it() {

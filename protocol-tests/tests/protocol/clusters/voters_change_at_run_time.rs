@@ -210,7 +210,7 @@ fn the_stock_tool_replaces_every_voter() {
         assert!(!cluster.voter_ids().contains(&leader));
     }
     // The options of node 1 still name it as the only voter.
-    cluster.node(1).wait_for_log("would found a second cluster");
+    cluster.node(1).wait_for_log("would form a second cluster");
     cluster.ids().into_iter().for_each(|id| cluster.kill(id));
     cluster.start_all();
     assert!(matches!(cluster.voter_ids()[..], [2 | 3]));

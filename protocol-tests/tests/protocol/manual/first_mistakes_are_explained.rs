@@ -66,7 +66,7 @@ fn nodes_without_a_first_voter_name_the_way_out() {
     cluster.set_discovery(Discovery::BootstrapServers);
     cluster.set_first_voters(&[]);
     cluster.launch(&[1, 2, 3]);
-    cluster.node(1).wait_for_log("cannot found one");
+    cluster.node(1).wait_for_log("cannot form a new one");
     for id in 1..=3 {
         let line = last_line(&mut cluster, id);
         assert!(line.contains("`barnabas format --standalone`"), "{line}");
@@ -95,7 +95,7 @@ fn listed_voters_name_the_one_that_does_not_fit() {
     cluster.launch(&[1, 2, 3]);
     for id in [1, 2] {
         let line = last_line(&mut cluster, id);
-        assert!(line.contains("founds a cluster"), "{line}");
+        assert!(line.contains("forms a cluster"), "{line}");
         assert!(line.contains("controller 3 at"), "{line}");
     }
 }

@@ -307,7 +307,7 @@ fn the_directory_of_a_broker_with_zookeeper_does_not_become_a_new_cluster() {
     fs::create_dir_all(broker.log_dir().join("orders-0")).unwrap();
     let properties = format!("version=0\nbroker.id=1\ncluster.id={CLUSTER_ID}\n");
     fs::write(broker.log_dir().join("meta.properties"), properties).unwrap();
-    expect_refusal(&mut broker, "belongs to a broker with ZooKeeper");
+    expect_refusal(&mut broker, "whose metadata is in ZooKeeper");
 }
 
 #[test]

@@ -44,5 +44,8 @@ fn the_open_port_serves_beside_the_secured_one_until_the_last_open_listener_clos
     );
     broker.launch();
     let (_, output) = broker.wait_for_exit();
-    assert!(output.contains("all listeners have logins"), "{output}");
+    assert!(
+        output.contains("all listeners require authentication"),
+        "{output}"
+    );
 }

@@ -231,7 +231,7 @@ fn options_for_large_records_win_as_far_as_the_memory_allows() {
             .contains("mib=256")
     );
     assert!(
-        node.wait_for_log("allows larger requests")
+        node.wait_for_log("request size limit")
             .contains("limit=67108864")
     );
     let mut client = Connection::open(&node);

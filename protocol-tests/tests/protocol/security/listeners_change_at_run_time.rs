@@ -224,7 +224,7 @@ fn a_newer_file_neither_opens_a_removed_listener_nor_voids_other_options() {
         utf8(&broker.log_dir())
     ));
     broker.restart();
-    broker.wait_for_log("the file applies");
+    broker.wait_for_log("file, which takes precedence");
     assert!(
         is_open(later),
         "without advertised.listeners, it is advertised too"

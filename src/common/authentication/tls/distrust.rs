@@ -25,7 +25,7 @@ pub(super) enum Distrust {
     NotValidYet,
     #[error("has a signer in its chain that has expired or is not valid yet: renew that one")]
     SignerIsOutOfDate,
-    #[error("or a signer in its chain is damaged or not in DER: issue it anew")]
+    #[error("or a signer in its chain is damaged or not in DER: reissue it")]
     Damaged,
     #[error("has a key usage without digitalSignature: issue it with that usage")]
     NoDigitalSignature,
@@ -61,7 +61,7 @@ pub(super) enum Distrust {
     )]
     CriticalExtension,
     #[error(
-        "or a signer in its chain is signed with {0}, which is not accepted: sign it anew with \
+        "or a signer in its chain is signed with {0}, which is not accepted: sign it again with \
          SHA-256"
     )]
     Algorithm(String),

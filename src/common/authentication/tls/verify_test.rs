@@ -87,7 +87,7 @@ fn what_only_java_accepts_is_refused_with_the_way_out() {
     for (chain, cause) in [
         (
             "sha-1",
-            "is signed with SHA-1, which is not accepted: sign it anew with SHA-256",
+            "is signed with SHA-1, which is not accepted: sign it again with SHA-256",
         ),
         ("pss", "rsa_pss_saltlen:digest"),
         ("rsa-1024", "use RSA with 2048 to 8192 bits"),

@@ -31,7 +31,7 @@ use barnabas_os::{clock, random};
 const LOGGER: &str = "barnabas::quorum::raft::elections";
 
 const PASSIVE: &str = "the metadata log of this controller is empty or incomplete, so it neither \
-    votes nor founds a cluster until the other controllers have responded";
+     votes nor forms a cluster until the other controllers have responded";
 
 /// The usual reason for which a node has no active controller.
 pub const NO_MAJORITY: &str = "a majority of the controllers is down or unreachable, so no leader \

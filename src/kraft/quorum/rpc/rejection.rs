@@ -49,7 +49,7 @@ pub enum RejectedRequest {
     #[error("the receiver may have lost a vote in this epoch, or records that the sender lacks")]
     Candidate,
     #[error(
-        "the metadata logs of sender and receiver belong to two quorums that were founded with the \
+        "the metadata logs of sender and receiver belong to two quorums that were formed with the \
          same cluster id; {WAY_OUT}"
     )]
     Origin,

@@ -72,7 +72,7 @@ fn log_memory(config: &BrokerConfig) {
         Ok(given) if given < bytes => {
             warn!(
                 given,
-                bytes, "node.memory.bytes is below the least memory of a node, and is raised"
+                bytes, "node.memory.bytes is too low, and is raised to the minimum"
             );
             "the minimum"
         }
@@ -88,8 +88,9 @@ fn log_memory(config: &BrokerConfig) {
         warn!(
             asked,
             limit,
-            "socket.request.max.bytes or message.max.bytes allows larger requests than a quarter of the memory of this \
-             node, which is their limit; raise node.memory.bytes if clients send such requests"
+            "socket.request.max.bytes or message.max.bytes is above this node's request size \
+             limit, a quarter of its memory; raise node.memory.bytes if clients send larger \
+             requests"
         );
     }
 }
