@@ -14,7 +14,19 @@ const STORE_MAX_BYTES: u64 = 16 << 20;
 
 /// The version of the file of a store. Text and a missing file have none.
 pub(super) fn file_version(store: Option<&Store>) -> Option<FileVersion> {
-    Disk.file_version(Path::new(store?.source.path()?)).ok()
+    let files = pem_files(store?.source.path()?);
+    Disk.file_version(Path::new(&files[0])).ok()
+}
+
+/// The file itself, or the certificate and the key in a mounted TLS Secret of Kubernetes. A new key
+/// always comes with a new certificate.
+fn pem_files(path: &str) -> Vec<String> {
+    let of_secret = ["tls.crt", "tls.key"].map(|name| format!("{path}/{name}"));
+    if Disk.exists(Path::new(&of_secret[0])) {
+        of_secret.into()
+    } else {
+        vec![path.to_owned()]
+    }
 }
 
 /// Reads a store, which waits for the disk.
@@ -60,7 +72,15 @@ pub(super) fn read(store: &Store, role: StoreRole) -> Result<KeyStore, TlsError>
             (format!("{path} of type {kind}"), content)
         }
         StoreSource::PemFile { path } => {
-            let file = read_file(path)?;
+            let files = match role {
+                StoreRole::Key => pem_files(path),
+                StoreRole::Trust => vec![path.clone()],
+            };
+            let contents: Vec<_> = files
+                .iter()
+                .map(|it| read_file(it))
+                .collect::<Result<_, _>>()?;
+            let file = contents.join(&b'\n');
             (
                 path.clone(),
                 read_text(None, &String::from_utf8_lossy(&file)),
