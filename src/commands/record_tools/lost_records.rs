@@ -17,7 +17,11 @@ impl LostRecords {
         self.count += u64::from(batch.records_count.unsigned_abs());
         if !self.causes.contains(&batch.error) {
             self.causes.push(batch.error);
-            let error = exception_of(topic, batch);
+            let mut error = exception_of(topic, batch).to_string();
+            // Kafka has no error code for this cause.
+            if error.contains("cannot accept message without key") {
+                error = "the topic is compacted, so each record needs a key".to_owned();
+            }
             outcome::report(format_args!("cannot write a record to {topic}: {error}"));
         }
     }

@@ -62,7 +62,14 @@ pub(crate) async fn partitions_of<'a>(
         let found = described.iter().find(|topic| topic.name == *name);
         let found = found.ok_or(ErrorCode::UnknownTopicOrPartition);
         let found = found.and_then(|topic| topic.error.map_or(Ok(topic), Err));
-        let partitions = found.map_err(exception).map(|topic| {
+        let explain = |code| {
+            if code == ErrorCode::UnknownTopicOrPartition {
+                exception(code).with_plain_message(format_args!("the topic {name} does not exist"))
+            } else {
+                exception(code)
+            }
+        };
+        let partitions = found.map_err(explain).map(|topic| {
             let partitions = topic.partitions.iter();
             partitions
                 .map(|it| (topic.name.clone(), it.index))
