@@ -32,13 +32,12 @@ metadata:
   name: barnabas
 spec:
   serviceName: barnabas
-  # Each pod is a voter. Further brokers need a StatefulSet of their own.
+  # Each pod is a voter. The Helm chart can add further brokers.
   replicas: 3
   # No node is ready alone, so the default policy would wait for the first pod forever.
   podManagementPolicy: Parallel
-  # A rolling update would stop the next pod before the replicas of the last one have caught up.
   updateStrategy:
-    type: OnDelete
+    type: RollingUpdate
   selector:
     matchLabels:
       app.kubernetes.io/name: barnabas
@@ -47,8 +46,8 @@ spec:
       labels:
         app.kubernetes.io/name: barnabas
     spec:
-      # A broker hands over its leaderships for up to 34 s, and then flushes its logs.
-      terminationGracePeriodSeconds: 180
+      # After its wait, a broker hands over its leaderships for up to 34 s, and then flushes its logs.
+      terminationGracePeriodSeconds: 300
       # A service named kafka would set variables that begin with KAFKA_, which are options.
       enableServiceLinks: false
       automountServiceAccountToken: false
@@ -111,10 +110,16 @@ spec:
           livenessProbe:
             httpGet: { path: /healthz, port: http }
             timeoutSeconds: 5
+          # Updates and drains go on when a pod is ready, so it must have caught up by then.
           readinessProbe:
-            httpGet: { path: /readyz, port: http }
+            httpGet: { path: "/readyz?synced", port: http }
             timeoutSeconds: 5
             periodSeconds: 5
+          # A rolling update ignores the disruption budget, and begins even while another pod is down.
+          lifecycle:
+            preStop:
+              exec:
+                command: [barnabas, health, can-stop, --accept-unavoidable, --wait=120]
           # Most of this memory is for the page cache.
           resources:
             requests: { cpu: 250m, memory: 1Gi }

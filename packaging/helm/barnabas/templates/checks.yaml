@@ -1,0 +1,67 @@
+{{- /* Refuses values that do not fit together, or do not fit the installed cluster. */}}
+{{- $name := include "barnabas.name" . }}
+{{- $pods := include "barnabas.pods" . | int }}
+
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,49}$" $name) }}
+{{- fail (printf "%s cannot name the services: it must begin with a letter, and have no dot and at most 50 characters" $name) }}
+{{- end }}
+
+{{- with .Values }}
+{{- if and (not .persistence.enabled) (gt $pods 1) }}
+{{- fail "persistence.enabled=false is only for a single pod: set nodes=1" }}
+{{- end }}
+{{- if and .external.type (not .auth.secret) (not .external.allowAnonymous) }}
+{{- fail "external.type would let anyone read and delete everything: set auth.secret, or external.allowAnonymous=true" }}
+{{- end }}
+{{- if and .external.type .tls.secret (not .external.host) }}
+{{- fail "outside clients compare the advertised host with the certificate: set external.host to a name that it covers" }}
+{{- end }}
+{{- if and (eq .external.type "LoadBalancer") .external.host (gt $pods 1) (not (contains "{id}" .external.host)) }}
+{{- fail "each broker has its own load balancer, so external.host needs {id}, as in kafka-{id}.example.com" }}
+{{- end }}
+{{- if and .external.loadBalancerSourceRanges (eq .external.type "NodePort") }}
+{{- fail "external.loadBalancerSourceRanges does not restrict node ports: remove it, and use a firewall" }}
+{{- end }}
+{{- if and .users (not .auth.secret) }}
+{{- fail "users need auth.secret, which holds their passwords and turns on authentication" }}
+{{- end }}
+{{- if or (hasKey .users "node") (hasKey .users "admin") }}
+{{- fail "node and admin are the chart's super users: remove them from users" }}
+{{- end }}
+{{- if and .schemas (not .registry.enabled) }}
+{{- fail "schemas need registry.enabled=true" }}
+{{- end }}
+{{- if and .backup.secret (not .bucket.url) }}
+{{- fail "backup.secret needs bucket.url" }}
+{{- end }}
+{{- range $topic, $fields := .topics }}
+{{- if gt (int $fields.replicas) $pods }}
+{{- fail (printf "the topic %s has more replicas than the cluster has brokers (%d)" $topic $pods) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* `helm template` finds no objects. The API server and the nodes then refuse these changes, but later. */}}
+{{- $clusterId := include "barnabas.clusterId" . }}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "metadata" "annotations" dict }}
+{{- $storedId := get $installed "barnabas/cluster-id" }}
+{{- range lookup "v1" "Pod" .Release.Namespace (print $name "-0") | dig "spec" "containers" list }}
+{{- range .env }}
+{{- if eq .name "KAFKA_CLUSTER_ID" }}{{ $storedId = .value }}{{ end }}
+{{- end }}
+{{- end }}
+{{- if and $storedId (ne $storedId $clusterId) }}
+{{- fail (printf "the volumes belong to another cluster id: set clusterId=%s" $storedId) }}
+{{- end }}
+
+{{- with get $installed "barnabas/nodes" }}
+{{- if ne (int .) (int $.Values.nodes) }}
+{{- fail (printf "the controllers of an installed cluster cannot change: set nodes=%s, and grow it with extraBrokers" .) }}
+{{- end }}
+{{- end }}
+
+{{- with get $installed "barnabas/protocol" }}
+{{- if and (ne . (include "barnabas.protocol" $)) (not $.Values.maintenance) }}
+{{- fail (printf "the cluster uses %s, and a rolling update cannot switch it to %s. Pass the former tls.secret and auth.secret, or see Maintenance in docs/deploy/kubernetes.md" . (include "barnabas.protocol" $)) }}
+{{- end }}
+{{- end }}

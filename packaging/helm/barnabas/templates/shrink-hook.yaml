@@ -1,0 +1,29 @@
+{{- $name := include "barnabas.name" . }}
+{{- $pods := include "barnabas.pods" . | int }}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $mayShrink := or (not $installed) (gt (int $installed.spec.replicas) $pods) }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-can-shrink
+  annotations:
+    # A rollback runs the hooks of its target, which cannot know how large the cluster will be by then.
+    helm.sh/hook: pre-rollback{{ if $mayShrink }},pre-upgrade{{ end }}
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+  {{- include "barnabas.metadata" . | nindent 2 }}
+spec:
+  backoffLimit: 0
+  ttlSecondsAfterFinished: 3600
+  template:
+    spec:
+      {{- include "barnabas.pod" . | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: can-shrink
+          {{- include "barnabas.toolContainer" . | nindent 10 }}
+          command: [barnabas, kubernetes, can-shrink]
+          args:
+            - --pods={{ $pods }}
+            - --host={{ $name }}-{id}.{{ include "barnabas.domain" . }}
+            - --port=9404

@@ -1,0 +1,123 @@
+# docs/deploy/kubernetes.md explains how to install and operate the cluster.
+
+image:
+  # No image is published yet, so name the one that you have built and pushed.
+  repository: barnabas
+  # The default is the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# Nodes that are both broker and controller: 1 for tests, 3 or 5 for production. It cannot change later.
+nodes: 3
+# Further brokers. Their ids follow those of the nodes.
+extraBrokers: 0
+# The default is derived from the namespace and the release name. It cannot change later.
+clusterId: ""
+
+# Broker options, such as `log.flush.interval.messages: 1`. Helm rounds numbers with more than 15 digits, so quote them.
+config: {}
+
+# Declared resources, in the format of docs/develop/resources.md. Removing an entry deletes and revokes nothing.
+topics: {}
+groups: {}
+quotas: []
+# Give each schema's text in `schema`, for example with --set-file.
+schemas: {}
+# Each user needs a password in auth.secret, under its name.
+users: {}
+
+persistence:
+  # A single pod may run without a volume, and then loses its data whenever it is replaced.
+  enabled: true
+  size: 20Gi
+  storageClass: ""
+
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt. It turns on TLS for all listeners, the registry and the console.
+  secret: ""
+
+auth:
+  # A Secret with passwords under the keys node and admin. It turns on SASL and ACLs.
+  secret: ""
+
+zones:
+  # Spreads the pods and their replicas over zones. It creates a ClusterRole that can read nodes.
+  enabled: false
+  label: topology.kubernetes.io/zone
+
+# Whether a pod stays pending rather than share a machine with another.
+requireSeparateMachines: false
+
+external:
+  # NodePort or LoadBalancer gives each broker a service for clients outside Kubernetes.
+  type: ""
+  # The advertised host, in which {id} is the broker's id. The default is the address of the machine or load balancer.
+  host: ""
+  # Broker N gets this node port plus N.
+  firstNodePort: 31092
+  # {id} works in these values too.
+  annotations: {}
+  loadBalancerSourceRanges: []
+  # Allows outside access without auth.secret, so that anyone who reaches it can read and delete everything.
+  allowAnonymous: false
+
+registry:
+  enabled: false
+
+console:
+  enabled: false
+  # The host names of your ingress.
+  hosts: []
+  # Without auth.secret, only `kubectl port-forward` reaches the console. This opens it to the network.
+  allowAnonymous: false
+
+# The store for tiered topics and the backup.
+bucket:
+  # Such as s3://my-bucket/my-cluster.
+  url: ""
+  endpoint: ""
+  region: ""
+  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  secret: ""
+
+backup:
+  # A Secret with the encryption key under `key`. It turns on the continuous backup.
+  secret: ""
+
+monitoring:
+  # Creates a PodMonitor for the Prometheus operator.
+  podMonitor: false
+  # --set-file monitoring.rules=docker/prometheus/alerts.yml creates a PrometheusRule.
+  rules: ""
+  # --set-file monitoring.dashboard=docker/grafana/dashboards/barnabas.json creates a ConfigMap for Grafana's sidecar.
+  dashboard: ""
+  # The labels by which your Prometheus selects these objects.
+  labels: {}
+
+# New pods mount their volumes but start no node, for a restore or a repair.
+maintenance: false
+# How long a pod that is told to stop waits until the cluster can do without it.
+stopWaitSeconds: 120
+
+# Most of this memory is for the page cache.
+resources:
+  requests: { cpu: 250m, memory: 1Gi }
+
+# On OpenShift, set runAsUser and fsGroup to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  fsGroup: 1000
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+
+serviceAccountAnnotations: {}
+podAnnotations: {}
+podLabels: {}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
