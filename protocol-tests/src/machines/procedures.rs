@@ -23,7 +23,7 @@ impl Machines {
         self.cluster_id = self.run(1, ("Write the configuration", 0));
         self.controllers = [1, 2, 3].into();
         self.write_options();
-        self.run(1, ("Found the cluster", 0));
+        self.run(1, ("Form the cluster", 0));
         for id in [2, 3] {
             self.run(id, ("Add the other nodes", 0));
         }
@@ -34,7 +34,7 @@ impl Machines {
     pub fn found_cluster_node_by_node(&mut self) {
         self.cluster_id = self.run(1, ("Write the configuration", 0));
         self.write_options();
-        self.run(1, ("Found the cluster", 0));
+        self.run(1, ("Form the cluster", 0));
         for id in [2, 3] {
             self.start_node(id, Roles::Both);
             self.add_controller(id);

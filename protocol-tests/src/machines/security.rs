@@ -13,7 +13,7 @@ const USERS: &str = "3. Create users, and move the applications";
 const NODES_LOG_IN: &str = "4. Second restart: let the nodes authenticate";
 const NO_OPEN_LISTENERS: &str = "5. Third restart: close the open listeners";
 const RENEWAL: &str = "Renewing certificates";
-const AUTHORITY: &str = "Replacing the authority";
+const AUTHORITY: &str = "Replacing the CA";
 
 const SECURE_PORT: u16 = 9192;
 

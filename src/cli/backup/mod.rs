@@ -46,7 +46,7 @@ pub(super) struct RestoreArgs {
     /// and else the former brokers.
     #[arg(long, value_name = "ID,...", value_delimiter = ',', conflicts_with = "topic", value_parser = clap::value_parser!(i32).range(0..))]
     brokers: Vec<i32>,
-    /// Found a cluster that can never write to the store, beside the original.
+    /// Create a cluster that can never write to the store, beside the original.
     #[arg(long, conflicts_with = "topic")]
     rehearse: bool,
     /// Restore only this topic into the running cluster, from the last cut that has it.

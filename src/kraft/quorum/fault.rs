@@ -71,7 +71,7 @@ pub enum Fault {
     )]
     Diverged { offset: i64, applied: i64 },
     #[error(
-        "this node has founded a second cluster on an empty disk: {leader} has a voter with this \
+        "this node has formed a second cluster on an empty disk: {leader} has a voter with this \
          node's id and listener, which was already missing before then. To return to that cluster, \
          move the data directories of this node away, and give it the cluster.id and the \
          controller.quorum.* options of the other controllers. To keep two clusters, stop the \

@@ -1,4 +1,4 @@
-//! Stops a voter that has lost its disk and founded a second cluster, because its options name no
+//! Stops a voter that has lost its disk and formed a second cluster, because its options name no
 //! other controller.
 //!
 //! Such a node remembers nothing, so the proof comes from the leader that still counts on it. A
@@ -70,7 +70,7 @@ pub(crate) fn describe_missing_voter(peers: &Peers, voter: NodeId) -> MissingVot
     }
 }
 
-/// Stops this node if the request of a leader proves that it has founded a second cluster.
+/// Stops this node if the request of a leader proves that it has formed a second cluster.
 pub(crate) fn check_append(
     shared: &Shared,
     append: &AppendBatchesRequest,

@@ -108,7 +108,7 @@ pub enum Fault {
     )]
     OtherAddress { node: i32, other: i32 },
     #[error(
-        "zookeeper.connect is set and {sign}, but ZooKeeper is not used: each broker would found a \
+        "zookeeper.connect is set and {sign}, but ZooKeeper is not used: each broker would form a \
          cluster of its own. {remedy}"
     )]
     ZooKeeperCluster { sign: String, remedy: String },

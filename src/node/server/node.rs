@@ -174,7 +174,7 @@ impl Node {
                  directory of the metadata log is writable again"
             ),
             Some(barnabas_quorum::Fault::SecondCluster { .. }) => {
-                error!("the node stops because it has founded a second cluster");
+                error!("the node stops because it has formed a second cluster");
             }
             Some(fault) => error!(%fault, "the node stops because its metadata log has failed"),
             None => error!("a task of the node has failed, the node stops"),

@@ -38,7 +38,7 @@ fn remove_disk(node: &Broker) {
 fn assert_stops(node: &mut Broker) -> String {
     node.launch();
     let (status, output) = node.wait_for_exit();
-    let says_why = output.contains("has founded a second cluster on an empty disk: controller ");
+    let says_why = output.contains("has formed a second cluster on an empty disk: controller ");
     assert!(!status.success() && says_why, "{status}: {output}");
     output
 }

@@ -286,7 +286,7 @@ fn unresolved_and_foreign_options_that_endanger_data_or_access_are_refused() {
         ("KAFKA_CLIENT_USERS=ann", "without a password"),
         (
             "KAFKA_ZOOKEEPER_CONNECT=127.0.0.1:1 KAFKA_DEFAULT_REPLICATION_FACTOR=3",
-            "each broker would found a cluster of its own",
+            "each broker would form a cluster of its own",
         ),
         (
             "KAFKA_ZOOKEEPER_CONNECT=127.0.0.1:1 KAFKA_BROKER_ID=2",

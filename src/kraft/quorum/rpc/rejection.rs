@@ -58,7 +58,7 @@ pub enum RejectedRequest {
     #[error("the quorum was rebuilt, and the rebuilt metadata log replaces that of the sender")]
     Rebuilt,
     #[error(
-        "the receiver has founded a second cluster on an empty disk; see docs/operate/recovery.md#a-second-cluster"
+        "the receiver has formed a second cluster on an empty disk; see docs/operate/recovery.md#a-second-cluster"
     )]
     SecondCluster,
     #[error("the logs differ: only a batch of the sender ends at offset {0}; {WAY_OUT}")]
