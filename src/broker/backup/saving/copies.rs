@@ -18,6 +18,7 @@ use crate::archive::Slice;
 use crate::cut::{LogCopy, OwnPack, SavedLog, Tail};
 use crate::fault::Fault;
 use barnabas_base::Uuid;
+use barnabas_base::logging::error;
 use barnabas_log::fault::WithPath;
 use barnabas_log::read::{LookupResult, ReadRange};
 use barnabas_metadata::remote_segments::{COPY_STARTED, SegmentLeaderEpochEntry};
@@ -25,6 +26,9 @@ use barnabas_os::{clock, random};
 use barnabas_protocol::records::any_batch::AnyBatches;
 use barnabas_replica::partition::Partition;
 
+const LOGGER: &str = "barnabas::backup";
+
+const REPORT_INTERVAL: Duration = Duration::from_secs(600);
 const TIME_MAX: Duration = Duration::from_secs(15);
 /// Renewals write each byte once more, so they get this time and as much as the new batches have taken.
 const RENEWAL_TIME: Duration = Duration::from_secs(4);
@@ -70,6 +74,14 @@ impl Backup {
             ..result?.0
         })
     }
+
+    fn report_damage(&self, log: &SavedLog, fault: &Fault) {
+        let mut reported = self.damage_reported.lock();
+        if reported.is_none_or(|at| clock::now() >= at + REPORT_INTERVAL) {
+            *reported = Some(clock::now());
+            error!(partition = %log.name(), "deleted records stay in the backup until an intact replica leads this partition: {fault}");
+        }
+    }
 }
 
 struct Copier<'a> {
@@ -106,11 +118,12 @@ impl Copier<'_> {
         }
         whole.sort_by_key(|(_, log)| (log.renewal.is_empty(), log.copy.tail.since_ms));
         for (source, log) in whole {
-            // The former copy stays valid.
-            if self.renew(&source, log).await.is_err() {
-                log.renewal.clear();
+            // A renewal that fails keeps its progress, or each round would upload the same batches again.
+            let result = self.renew(&source, log).await;
+            if let Err(fault @ Fault::Batch(_)) = &result {
+                self.backup.report_damage(log, fault);
             }
-            if log.renewal.is_empty() {
+            if log.renewal.is_empty() || result.is_err() {
                 source.partition.pin_segments(None);
             }
         }

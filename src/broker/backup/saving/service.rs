@@ -54,6 +54,7 @@ pub struct Backup {
     saving: tokio::sync::Mutex<()>,
     /// When the age was last reported, and its value then.
     age: Mutex<Option<(Instant, Duration)>>,
+    pub(super) damage_reported: Mutex<Option<Instant>>,
     /// A request for a round at once, and the signal for its success.
     pub(super) is_urgent: Notify,
     pub(super) urgent_round: Mutex<Option<oneshot::Sender<()>>>,
@@ -83,6 +84,7 @@ impl Backup {
             pause: Mutex::default(),
             saving: tokio::sync::Mutex::default(),
             age: Mutex::default(),
+            damage_reported: Mutex::default(),
             is_urgent: Notify::new(),
             urgent_round: Mutex::default(),
         });
