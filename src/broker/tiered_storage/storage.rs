@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -89,6 +89,8 @@ pub struct TieredStorage {
     pub(crate) ownership: Ownership,
     /// The backup needs no segment whose deletion has begun before this time.
     pub(crate) released_before_ms: AtomicI64,
+    /// Whether the store has failed the last upload of a segment.
+    pub(crate) has_upload_failed: AtomicBool,
     pub(crate) tiered_at_start: OnceLock<TieredAtStart>,
     pub(crate) leaders: Arc<LeaderConnections>,
     pub(crate) list: SegmentList,
@@ -187,6 +189,7 @@ impl TieredStorage {
             store_id: Mutex::default(),
             ownership: Ownership::default(),
             released_before_ms: AtomicI64::default(),
+            has_upload_failed: AtomicBool::default(),
             tiered_at_start: OnceLock::new(),
             leaders,
             views: Mutex::default(),
@@ -224,7 +227,12 @@ impl TieredStorage {
         let config = &self.options().config;
         let bytes = memory::of_node(config.node_memory_bytes) / TRANSFER_MEMORY_DIVISOR;
         let fitting = i32::try_from(bytes / PART_BYTES).unwrap_or(i32::MAX);
-        let limit = fitting.min(config.remote_log_manager_copier_thread_pool_size);
+        // Many parts that share a slow link all time out.
+        let limit = if self.has_upload_failed.load(Ordering::Relaxed) {
+            0
+        } else {
+            fitting.min(config.remote_log_manager_copier_thread_pool_size)
+        };
         (self.transfer_buffers.take(limit.max(TRANSFER_BUFFERS_MIN))).await
     }
 

@@ -4,6 +4,7 @@
 //! the list knows nothing. It counts only after the record that says it has finished.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -159,8 +160,12 @@ impl TieredStorage {
             drop(buffer);
             // Retention may have deleted the segment, or a move have replaced it by a longer one.
             if let Some(closed) = closed.filter(|it| it.offsets.end <= stable_end) {
-                self.upload(partition, epoch, store, Arc::new(closed))
-                    .await?;
+                let result = self.upload(partition, epoch, store, Arc::new(closed)).await;
+                self.has_upload_failed.store(
+                    matches!(result, Err(Fault::Store { .. })),
+                    Ordering::Relaxed,
+                );
+                result?;
             }
         }
         Ok(())

@@ -60,6 +60,8 @@ impl Backup {
             async { Ok(copier.run(&mut tasks).await) },
             self.upload(context.store_id, uploads)
         );
+        let successes = self.successes.lock().saturating_add(1);
+        *self.successes.lock() = if result.is_ok() { successes } else { 0 };
         if result.is_err() {
             // A store that fails must not keep the disks from being cleaned.
             self.tiered
@@ -246,7 +248,11 @@ impl Copier<'_> {
         }
     }
 
+    /// A pin interrupts a running compaction, so the retries at a failing store set none.
     fn pin(&self, source: &Source) {
+        if *self.backup.successes.lock() == 0 {
+            return;
+        }
         source
             .partition
             .pin_segments(Some(clock::now() + self.backup.interval() + PIN_TIME));

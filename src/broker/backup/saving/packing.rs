@@ -95,6 +95,8 @@ impl Backup {
             memory::of_node(options.config.node_memory_bytes) / MEMORY_DIVISOR / OBJECT_BYTES;
         let wanted =
             usize::try_from(options.config.remote_log_manager_copier_thread_pool_size).unwrap_or(1);
+        // Uploads that share a slow link all time out, so after a failure they begin with one again.
+        let proven = 2_usize.saturating_pow((*self.successes.lock()).into());
         let all =
             stream::iter([first]).chain(stream::poll_fn(|context| uploads.poll_recv(context)));
         let mut keys = Vec::new();
@@ -104,7 +106,7 @@ impl Backup {
         };
         let result = all
             .map(Ok)
-            .try_for_each_concurrent(wanted.min(affordable).max(1), write)
+            .try_for_each_concurrent(wanted.min(affordable).min(proven).max(1), write)
             .await;
         if result.is_err() {
             // No cut will name them, and they may be what fills the store.

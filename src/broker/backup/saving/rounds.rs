@@ -509,6 +509,7 @@ fn millis(time: Duration) -> i64 {
 #[derive(Default)]
 struct Failures {
     count: u32,
+    since: Option<Instant>,
     logged: Option<Instant>,
 }
 
@@ -516,7 +517,8 @@ impl Failures {
     /// Returns the delay of the next attempt.
     fn add(&mut self, fault: &Fault) -> Duration {
         self.count += 1;
-        if self.count > QUIET_FAILURES
+        let since = *self.since.get_or_insert_with(clock::now);
+        if (self.count > QUIET_FAILURES || clock::now() >= since + LOG_INTERVAL / 2)
             && self
                 .logged
                 .is_none_or(|at| clock::now() >= at + LOG_INTERVAL)

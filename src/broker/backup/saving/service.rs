@@ -54,6 +54,8 @@ pub struct Backup {
     saving: tokio::sync::Mutex<()>,
     /// When the age was last reported, and its value then.
     age: Mutex<Option<(Instant, Duration)>>,
+    /// The rounds in a row whose uploads have succeeded, as if many had before the start.
+    pub(super) successes: Mutex<u8>,
     pub(super) damage_reported: Mutex<Option<Instant>>,
     /// A request for a round at once, and the signal for its success.
     pub(super) is_urgent: Notify,
@@ -84,6 +86,7 @@ impl Backup {
             pause: Mutex::default(),
             saving: tokio::sync::Mutex::default(),
             age: Mutex::default(),
+            successes: Mutex::new(u8::MAX),
             damage_reported: Mutex::default(),
             is_urgent: Notify::new(),
             urgent_round: Mutex::default(),
