@@ -77,10 +77,12 @@ impl Moment {
         let ask = |id| async move { (id, backup.ask::<Vec<Position>>(id, step, round).await) };
         for (broker, answer) in join_all(self.brokers.clone().into_iter().map(ask)).await {
             let positions = answer.unwrap_or_else(|fault| {
-                if ![Step::PauseCommits, Step::ResumeCommits].contains(&step) {
+                if [Step::PauseCommits, Step::ResumeCommits].contains(&step) {
+                    self.add_flaw(Fault::Commits);
+                } else {
                     self.brokers.remove(&broker);
+                    self.add_flaw(fault);
                 }
-                self.add_flaw(fault);
                 Vec::new()
             });
             for it in positions {
