@@ -195,7 +195,13 @@ impl Copier<'_> {
         }
         let (remote, has_all) = tiered.segments_with(partition, log_start..start).await?;
         let has_expired = !has_all && partition.reader().log_start_offset() > log_start;
-        if has_expired || remote.iter().any(|it| it.offsets.end > position.end) {
+        // After an unclean election, a segment can end in records that the log has given up.
+        let entries = epochs.entries();
+        if has_expired
+            || remote.iter().any(|it| {
+                it.offsets.end > position.end && it.agreed_end(&entries) > Some(position.end)
+            })
+        {
             return Ok(false);
         }
         log.log_start = log_start;
@@ -203,8 +209,7 @@ impl Copier<'_> {
             .iter()
             .map(|it| it.to_record(&log.partition, COPY_STARTED))
             .collect();
-        let before = epochs
-            .entries()
+        let before = entries
             .into_iter()
             .filter(|it| log.log_start < start && it.1 < start);
         log.remote_epochs = before
