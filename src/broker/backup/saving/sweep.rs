@@ -63,17 +63,19 @@ impl Backup {
         }
         let lost = Vec::from_iter(
             last.packs()
-                .filter_map(|it| Some((it.id, catalog.check(it).err()?))),
+                .filter_map(|it| Some((it, catalog.check(it).err()?))),
         );
-        if let Some((_, fault)) = lost.first() {
+        let mut since_ms = clock::wall_ms().saturating_sub(self.config().backup_retention_ms);
+        if let Some((first, fault)) = lost.iter().min_by_key(|it| it.0.cut) {
             // All objects seem to be missing while a directory is not mounted.
             self.tiered.permit_backup(false).await?;
-            findings.lock().lost = lost.iter().map(|it| it.0).collect();
+            findings.lock().lost = lost.iter().map(|it| it.0.id).collect();
             error!("the backup has lost objects, so their records are saved again: {fault}");
-            return Ok(false);
+            // A full store needs space for that, but the cuts from before the loss may be the only whole ones.
+            let before = catalog.cuts.iter().rfind(|it| it.id < first.cut);
+            since_ms = since_ms.min(before.map_or(i64::MIN, |it| it.time_ms));
         }
-        let (expired, kept) =
-            catalog.split_at(clock::wall_ms().saturating_sub(self.config().backup_retention_ms));
+        let (expired, kept) = catalog.split_at(since_ms);
         // Cuts go first, so that none names a pack that is gone.
         self.delete(term, expired.iter().map(ToString::to_string).collect())
             .await?;
@@ -103,7 +105,7 @@ impl Backup {
             .min()
             .unwrap_or(0)
             .max(findings.oldest_ms);
-        Ok(kept.len() <= 1)
+        Ok(kept.len() <= 1 && lost.is_empty())
     }
 
     async fn delete(&self, term: Term, keys: Vec<String>) -> Result<(), Fault> {
