@@ -47,11 +47,12 @@ async fn replace(objects: &Objects, key: &str) -> Outcome {
     let created = objects.create(key, FIRST.into()).await;
     objects.replace(key, FIRST.into(), SECOND.into()).await?;
     expect_content(objects, key, SECOND).await?;
+    let checks_tags = in_time(key, objects.0.has_conditional_replace(key, SECOND.into())).await?;
     match created {
         Err(Fault::Store {
             source: StoreError::Exists,
             ..
-        }) => Ok(None),
+        }) if checks_tags => Ok(None),
         Ok(()) | Err(_) => Ok(Some(NO_CONDITIONS)),
     }
 }

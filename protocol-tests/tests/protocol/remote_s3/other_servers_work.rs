@@ -33,8 +33,10 @@ fn the_check_names_each_request_that_fails() {
     let mut node = prepare_broker(&proxy.address);
     expect_of(&node, CHECK, 0, &["replace: ok\n", "has passed"]);
     assert!(minio.objects().is_empty() && minio.unfinished_uploads().is_empty());
-    proxy.begin(ALL, Trouble::RefuseConditions(400));
-    expect_of(&node, CHECK, 0, &["lacks conditional writes"]);
+    for trouble in [Trouble::RefuseConditions(400), Trouble::RefuseIfMatch] {
+        proxy.begin(ALL, trouble);
+        expect_of(&node, CHECK, 0, &["lacks conditional writes"]);
+    }
     for (filter, line) in [
         (WRITES, "write: FAILED"),
         (|it| it.starts_with("GET "), "read: FAILED"),

@@ -28,6 +28,8 @@ pub(super) enum Trouble {
     Postpone,
     /// Responds to a write that has a condition with this status. Backblaze B2 is reported to send 501.
     RefuseConditions(u16),
+    /// Refuses If-Match, but accepts If-None-Match.
+    RefuseIfMatch,
     /// Refuses a request that lacks this header, as Amazon does without a checksum under Object Lock.
     DemandHeader(&'static str),
     /// Removes the quotes of the ETag in the body of the response.
@@ -166,6 +168,12 @@ impl Proxy {
             Some(Trouble::RefuseConditions(status)) if head.to_lowercase().contains("\nif-") => {
                 let head = format!("HTTP/1.1 {status} No\r\nContent-Length: 0");
                 return write!(client, "{head}\r\nConnection: close\r\n\r\n");
+            }
+            Some(Trouble::RefuseIfMatch) if head.to_lowercase().contains("\nif-match") => {
+                return write!(
+                    client,
+                    "HTTP/1.1 400 No\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
+                );
             }
             Some(Trouble::IgnoreConditions) => {
                 let response = self.serve_own_object(head.starts_with("PUT ").then_some(body));

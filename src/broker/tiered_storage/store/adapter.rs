@@ -84,6 +84,32 @@ impl Store for Adapter {
             .boxed()
     }
 
+    fn has_conditional_replace<'a>(
+        &'a self,
+        key: &'a str,
+        content: Bytes,
+    ) -> StoreResult<'a, bool> {
+        Box::pin(async move {
+            if self.directory.is_some() {
+                return Ok(true);
+            }
+            let path = path(key)?;
+            let current = self.version_with(&path, &content).await?;
+            let stale = UpdateVersion {
+                e_tag: Some(format!("\"{:032}\"", 0)),
+                version: None,
+            };
+            let write = |version| {
+                self.inner.put_opts(
+                    &path,
+                    content.clone().into(),
+                    PutMode::Update(version).into(),
+                )
+            };
+            Ok(write(current).await.is_ok() && write(stale).await.is_err())
+        })
+    }
+
     fn replace<'a>(&'a self, key: &'a str, former: Bytes, content: Bytes) -> StoreResult<'a, ()> {
         let Some(file) = self.directory.as_ref().map(|it| it.join(key)) else {
             return Box::pin(self.replace_in_bucket(key, former, content));

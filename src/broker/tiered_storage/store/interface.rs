@@ -40,6 +40,15 @@ pub trait Store: Send + Sync {
     /// folders below the mount point.
     fn replace<'a>(&'a self, key: &'a str, former: Bytes, content: Bytes) -> StoreResult<'a, ()>;
 
+    /// Whether the server itself checks the condition of `replace`. It tries that on an object with this content.
+    fn has_conditional_replace<'a>(
+        &'a self,
+        _key: &'a str,
+        _content: Bytes,
+    ) -> StoreResult<'a, bool> {
+        Box::pin(async { Ok(true) })
+    }
+
     /// Begins an object that is written in parts, and appears only when it is complete.
     fn begin<'a>(&'a self, key: &'a str) -> StoreResult<'a, Box<dyn PartialObject>>;
 
