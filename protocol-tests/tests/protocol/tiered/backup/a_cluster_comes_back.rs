@@ -2,16 +2,17 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use kafka_protocol::messages::DescribeUserScramCredentialsRequest;
 use nix::sys::signal::Signal;
 use protocol_tests::acls::{self, ALLOW_EVERYONE, AUTHORIZER, acl};
-use protocol_tests::broker::BrokerKind;
+use protocol_tests::broker::{BrokerKind, binary, free_port};
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::console::Console;
 use protocol_tests::log_dirs::{extract, files_below};
 use protocol_tests::metrics::MetricsEndpoint;
-use protocol_tests::process::RunningProgram;
+use protocol_tests::process::{RunningProgram, run};
 use protocol_tests::registry::{Registry, numbered_schema};
 use protocol_tests::share::{self, ACCEPT, Member, QUICK_GROUPS, Session};
 use protocol_tests::skip_unless_barnabas;
@@ -21,7 +22,7 @@ use protocol_tests::transactions::{
 };
 use protocol_tests::users::create_user;
 use protocol_tests::wait::{LIMIT, wait_until};
-use protocol_tests::wire::{Connection, now_ms};
+use protocol_tests::wire::{Connection, now_ms, str_bytes};
 use serde_json::json;
 
 use super::site::{EAGERLY_COMPACTED, Site, put, table, wait_for_cut};
@@ -110,6 +111,54 @@ fn a_single_node_returns_with_all_that_it_had() {
     wait_for_offset(client, EARLIEST_LOCAL, 12);
     node.expect("tiered compare", 0, &[]);
     node.expect("backup verify", 0, &["is whole"]);
+}
+
+#[test]
+fn a_user_logs_in_with_its_rights_after_a_clean_stop_between_two_cuts() {
+    skip_unless_barnabas!();
+    let (site, secured) = (Site::new(), format!("127.0.0.1:{}", free_port()));
+    let mut node = site.prepare(&[
+        AUTHORIZER,
+        ("super.users", "User:ANONYMOUS"),
+        ("sasl.enabled.mechanisms", "SCRAM-SHA-256"),
+        ("backup.interval.ms", "3600000"),
+    ]);
+    let listeners = format!(
+        "PLAINTEXT://{},SASL_PLAINTEXT://{secured}",
+        node.broker.bootstrap()
+    );
+    node.broker.set_option("listeners", &listeners);
+    let client = &mut node.start();
+    node.broker.wait_for_log("the backup is up to date");
+    create_user(client, "clerk", "secret");
+    client.create_topic("allowed", 1);
+    client.create_topic("hidden", 1);
+    acls::create(
+        client,
+        [acl("Allow Describe Topic allowed").with_principal(str_bytes("User:clerk"))],
+    );
+    node.broker.stop();
+    fs::remove_dir_all(node.broker.log_dir()).unwrap();
+    node.restore("");
+
+    let file = node.broker.directory().join("clerk.properties");
+    let properties = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\nsasl.jaas.config=\
+        org.apache.kafka.common.security.scram.ScramLoginModule required username=clerk password=secret;";
+    fs::write(&file, properties).unwrap();
+    let mut list = Command::new(binary());
+    list.args([
+        "topics",
+        "--list",
+        "--bootstrap-server",
+        &secured,
+        "--command-config",
+    ]);
+    assert_eq!(
+        run("topics", list.arg(file), b"", LIMIT)
+            .expect_success()
+            .text(),
+        "allowed\n"
+    );
 }
 
 #[test]

@@ -2,5 +2,6 @@
 
 mod a_cluster_comes_back;
 mod a_topic_comes_back;
+mod mistakes_can_be_undone;
 mod site;
 mod trouble_spares_the_backup;

@@ -1,19 +1,19 @@
 //! A store that fails or loses objects, wrong options, and clusters that must leave a backup alone.
 
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
-use protocol_tests::cluster::Cluster;
-use protocol_tests::log_dirs::{compacted_up_to, copy_dir, files_below};
+use protocol_tests::log_dirs::{SmallFileSystem, compacted_up_to, copy_dir, files_below};
 use protocol_tests::process::run;
 use protocol_tests::skip_unless_barnabas;
-use protocol_tests::topics::{create_topic, delete_topic};
+use protocol_tests::topics::{create_topic, delete_records, delete_topic};
 use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::wire::Connection;
 
 use super::site::{AGE, EAGERLY_COMPACTED, Node, Site, put, table};
 use crate::tiered::numbered::{assert_log, create_with_remote_part, write};
-use crate::tiered::store::{URL, command_of, expect_of, let_rounds_pass};
+use crate::tiered::store::{URL, command_of, let_rounds_pass};
 
 const NO_RETENTION: (&str, &str) = ("backup.retention.ms", "0");
 
@@ -249,40 +249,45 @@ fn a_wiped_backup_is_noticed_at_the_next_cut() {
 }
 
 #[test]
-fn voters_that_were_not_emptied_keep_a_copy_of_their_metadata() {
+fn a_damaged_batch_on_the_disk_is_reported_and_does_not_fill_the_store() {
     skip_unless_barnabas!();
     let site = Site::new();
-    let mut cluster = Cluster::start_combined(3, &site.options(&[]));
-    cluster.wait_until("a cut is complete", || {
-        (1..=3).any(|id| {
-            cluster
-                .node(id)
-                .output()
-                .contains("the backup is up to date")
-        })
-    });
-    site.store.take_away();
-    cluster.create_topic("newer", 1, 3, &[]);
-    cluster.kill(1);
-    fs::remove_dir_all(cluster.node(1).log_dir()).unwrap();
-    [2, 3].into_iter().for_each(|id| cluster.freeze(id));
-    site.store.bring_back();
-    expect_of(cluster.node(1), "restore --execute", 1, &["voter 2 runs"]);
-    [2, 3].into_iter().for_each(|id| cluster.kill(id));
-    expect_of(cluster.node(1), "restore --execute", 0, &[]);
-    cluster.launch(&[1, 2, 3]);
-    let line = cluster.node(2).wait_for_log("kept a copy of the metadata");
-    let kept = line
-        .split_once("dir=")
-        .unwrap()
-        .1
-        .split(' ')
-        .next()
-        .unwrap();
-    expect_of(
-        cluster.node(2),
-        &format!("quorum rebuild --from {kept}"),
-        0,
-        &["topics    __remote_log_metadata, newer"],
-    );
+    let mut node = site.prepare(&[NO_RETENTION]);
+    let client = &mut node.start();
+    client.create_topic("t", 1);
+    for _ in 0..3 {
+        client.produce("t", -1, &[&vec![0; 700_000]]);
+    }
+    node.wait_for_cut();
+    let segment = node.broker.log_dir().join(format!("t-0/{:020}.log", 0));
+    let segment = fs::File::options().write(true).open(segment).unwrap();
+    segment.write_all_at(b"damage", 2_000_000).unwrap();
+    // Only a cluster that has changed renews its copies.
+    client.create_topic("later", 1);
+    node.broker
+        .wait_for_log("deleted records stay in the backup");
+    node.wait_for_cut();
+    let packs = site.objects("packs");
+    node.wait_for_cut();
+    assert!(site.objects("packs").iter().all(|it| packs.contains(it)));
+    node.expect("backup verify", 0, &[]);
+}
+
+#[test]
+fn the_backup_catches_up_with_a_store_that_was_full_while_a_log_was_purged() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let Some(disk) = SmallFileSystem::mount(&site.store.path(), "4m") else {
+        return;
+    };
+    let (mut node, mut client) = start_saved(&site, &[]);
+    disk.fill();
+    write(&mut client, 10..20);
+    node.broker.wait_for_log("the backup is not up to date");
+    assert_eq!(delete_records(&mut client, "t", 15).0, 0);
+    node.expect("restore", 0, &["t: 0..10"]);
+    disk.free();
+    node.wait_for_cut();
+    node.destroy();
+    assert_log(&mut node.restore(""), 15..20);
 }

@@ -1,0 +1,149 @@
+//! Restores that should not have happened, or that come late.
+
+use std::fs;
+
+use kafka_protocol::messages::FindCoordinatorRequest;
+use nix::sys::signal::Signal;
+use protocol_tests::broker::CLUSTER_ID;
+use protocol_tests::cluster::Cluster;
+use protocol_tests::log_dirs::names_in;
+use protocol_tests::process::run;
+use protocol_tests::skip_unless_barnabas;
+use protocol_tests::timeouts::SHORT_SESSION;
+use protocol_tests::topics::create_topic;
+use protocol_tests::transactions::stable_offset;
+use protocol_tests::wait::{LIMIT, wait_until};
+use protocol_tests::wire::{Connection, commit_request, now_ms, str_bytes};
+
+use super::site::Site;
+use crate::tiered::numbered::{assert_log, write};
+use crate::tiered::store::{command_of, expect_of, let_rounds_pass};
+
+const OTHER_ID: &str = "Zk3v0cYbT1qkx8mN5uW2hA";
+
+#[test]
+fn a_running_cluster_keeps_its_store_and_a_silent_one_can_take_it_back() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let (mut original, mut node) = (site.prepare(&[]), site.prepare(&[]));
+    let client = &mut original.start();
+    client.create_topic("t", 1);
+    original.wait_for_cut();
+    node.broker.set_option("cluster.id", OTHER_ID);
+    node.expect("restore", 0, &["Before --execute", "still runs"]);
+    node.expect("restore --execute", 1, &["still runs", "--rehearse"]);
+    write(client, 0..2);
+    original.wait_for_cut();
+
+    original.broker.kill();
+    assert_log(&mut node.restore(""), 0..2);
+    node.wait_for_cut();
+    node.destroy();
+    let owner = site.store.path().join("barnabas/owner");
+    let text = fs::read_to_string(&owner).unwrap();
+    fs::write(owner, text.replace(OTHER_ID, CLUSTER_ID)).unwrap();
+    original.start();
+    original.expect("tiered take-over --execute", 0, &[]);
+    write(&mut Connection::open(&original.broker), 2..3);
+    original.wait_for_cut();
+    assert_log(&mut node.restore("--rehearse"), 0..3);
+}
+
+#[test]
+fn nodes_that_were_not_emptied_stop_and_can_continue_the_former_cluster() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let mut cluster = Cluster::start_combined(3, &site.options(&[SHORT_SESSION]));
+    cluster.create_topic("older", 3, 3, &[]);
+    cluster.wait_until("a cut has the topic", || {
+        let plan = run(
+            "the plan",
+            &mut command_of(cluster.node(1), "restore"),
+            b"",
+            LIMIT,
+        );
+        plan.all_text().contains("older: 0..0")
+    });
+    site.store.take_away();
+    cluster.create_topic("newer", 1, 3, &[]);
+    for topic in ["older", "newer"] {
+        cluster.write(topic, &["not in the backup"]);
+    }
+    [2, 3].into_iter().for_each(|id| cluster.freeze(id));
+    cluster.kill(1);
+    fs::remove_dir_all(cluster.node(1).log_dir()).unwrap();
+    site.store.bring_back();
+    expect_of(cluster.node(1), "restore --execute", 1, &["voter 2 runs"]);
+    [2, 3].into_iter().for_each(|id| cluster.kill(id));
+    expect_of(cluster.node(1), "restore --execute", 0, &[]);
+    cluster.launch(&[1, 2, 3]);
+    // The quorum lasts only until both have stopped.
+    let stopped = cluster.wait_for("a node refuses its disks", || {
+        [2, 3]
+            .into_iter()
+            .find(|id| cluster.node(*id).output().contains("is not empty"))
+    });
+    let output = cluster.node(stopped).output();
+    let line = output
+        .lines()
+        .find(|it| it.contains("kept a copy of the metadata"));
+    let kept = line
+        .unwrap()
+        .split(' ')
+        .find_map(|it| it.strip_prefix("dir="))
+        .unwrap();
+    for id in cluster.ids() {
+        cluster.node(id).process().signal(Signal::SIGKILL);
+        cluster.node_mut(id).wait_for_exit();
+    }
+    assert!(names_in(&cluster.node(stopped).log_dir()).contains(&"newer-0".to_owned()));
+
+    fs::remove_dir_all(cluster.node(1).log_dir()).unwrap();
+    expect_of(
+        cluster.node(stopped),
+        &format!("quorum rebuild --execute --from {kept}"),
+        0,
+        &[],
+    );
+    cluster.start_all();
+    for topic in ["older", "newer"] {
+        cluster.wait_until_in_sync(topic);
+        assert_eq!(
+            cluster.equal_replicas(topic).values(),
+            ["not in the backup"]
+        );
+    }
+}
+
+#[test]
+fn records_and_offsets_outlast_an_outage_that_is_longer_than_their_retention() {
+    const RETENTION_MS: i64 = 6000;
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let mut node = site.prepare(&[("offsets.retention.check.interval.ms", "50")]);
+    let client = &mut node.start();
+    create_topic(client, "t", &[("retention.ms", &RETENTION_MS.to_string())]);
+    let commit = commit_request("g", "t", 0).with_retention_time_ms(RETENTION_MS);
+    wait_until("the offset is committed", || {
+        client.call(
+            0,
+            &FindCoordinatorRequest::default().with_key(str_bytes("g")),
+        );
+        client.call(4, &commit).topics[0].partitions[0].error_code == 0
+    });
+    write(client, 0..3);
+    node.wait_for_cut();
+    node.destroy();
+    let lost_ms = now_ms();
+    wait_until("the retention has passed", || {
+        now_ms() > lost_ms + RETENTION_MS
+    });
+
+    let client = &mut node.restore("");
+    let_rounds_pass();
+    assert_log(client, 0..3);
+    assert_eq!(stable_offset(client, "g", "t"), Some(0));
+    wait_until("retention resumes", || {
+        client.start_offset("t") == 3 && stable_offset(client, "g", "t") == Some(-1)
+    });
+}
