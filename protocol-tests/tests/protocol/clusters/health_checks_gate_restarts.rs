@@ -9,6 +9,7 @@ use protocol_tests::health::{HttpServer, assert_fails_with, health_of};
 use protocol_tests::replicas::PATIENT;
 use protocol_tests::slow_disk::{HeldCalls, HeldFile};
 use protocol_tests::timeouts::{SHORT_SESSION, keep_default_timeouts};
+use protocol_tests::topics::{BROKER, SET, alter_options};
 use protocol_tests::wire::str_bytes;
 use protocol_tests::{BrokerKind, skip_unless_barnabas};
 
@@ -212,4 +213,74 @@ fn the_check_uses_the_certificate_of_the_node_and_names_a_missing_permission() {
     http[&2].wait_for("/can-stop?accept-unavoidable", "200 can stop\n");
     allow("Allow Describe Cluster");
     http[&1].wait_for("/can-stop", "200 can stop\n");
+}
+
+#[test]
+fn a_broker_is_synced_once_it_has_caught_up_in_all_partitions_with_a_leader() {
+    const SYNCED: &str = "/readyz?synced";
+    skip_unless_barnabas!();
+    let mut cluster = prepare(
+        &[Roles::Broker, Roles::Broker, Roles::Controller],
+        &[("replica.lag.time.max.ms", "2000")],
+    );
+    let http = enable_http(&mut cluster);
+    cluster.start_all();
+    http[&3].wait_for(SYNCED, "200 ready\n");
+    cluster.create_topic_on(
+        "t",
+        &[&[1, 2]],
+        &[("leader.replication.throttled.replicas", "*")],
+    );
+    let throttle = |cluster: &Cluster, rate| {
+        let change = ("leader.replication.throttled.rate", SET, Some(rate));
+        assert_eq!(
+            alter_options(&mut cluster.connect(1), (BROKER, "1"), &[change]),
+            0
+        );
+    };
+    let fall_behind = |cluster: &Cluster| {
+        throttle(cluster, "1");
+        (0..8).for_each(|_| cluster.write("t", &[&"x".repeat(900_000)]));
+    };
+    cluster.stop(2);
+    fall_behind(&cluster);
+    cluster.stop(1);
+    cluster.restart(2);
+    http[&2].wait_for(SYNCED, "200 ready\n");
+
+    cluster.restart(1);
+    http[&2].wait_for(
+        SYNCED,
+        "503 not ready\ncatching up: the broker is not yet in sync in 1 partition (t-0)\n",
+    );
+    assert_eq!(http[&2].get("/readyz?other"), "200 ready\n");
+    throttle(&cluster, "1000000000");
+    http[&2].wait_for(SYNCED, "200 ready\n");
+    assert_eq!(cluster.replica(2, "t").unwrap().log_end_offset, 8);
+
+    cluster.freeze(2);
+    fall_behind(&cluster);
+    cluster.resume(2);
+    cluster.wait_for_isr("t", &[1]);
+    http[&2].wait_for(SYNCED, "200 ready\n");
+    assert_eq!(cluster.partitions_at(2, "t").unwrap()[0].isr, [1]);
+}
+
+#[test]
+fn a_cluster_can_shrink_only_by_brokers_without_replicas() {
+    skip_unless_barnabas!();
+    let mut cluster = prepare(&[Roles::Both, Roles::Broker, Roles::Broker], &[]);
+    let http = HttpServer::enable(cluster.node_mut(1));
+    cluster.start_all();
+    cluster.create_topic_on("t", &[&[1, 2]], &[]);
+    cluster.kill(2);
+    assert_eq!(http.get("/can-shrink?from-id=3"), "200 can shrink\n");
+    let refusal = http.get("/can-shrink?from-id=2");
+    assert!(
+        refusal.starts_with("503 ") && refusal.contains("balance --drain 2,3 --execute"),
+        "{refusal}"
+    );
+    for query in ["", "?from-id=", "?from-id=99999999999", "?from=3"] {
+        assert!(http.get(&format!("/can-shrink{query}")).starts_with("400 "));
+    }
 }
