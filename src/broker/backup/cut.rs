@@ -122,6 +122,8 @@ message! {
         unused_segments: Vec<RemoteLogSegmentMetadataRecord>,
     } tagged {
         0 writer: Writer,
+        // For how long retention still pauses after an earlier restore.
+        1 remaining_pause_ms: i64,
     }
 }
 
@@ -216,6 +218,10 @@ impl Cut {
     /// Takes over the metadata but for leaders and registrations, whose changes need no cut.
     pub(crate) fn set_metadata(&mut self, image: &MetadataImage, end_offset: i64) {
         let mut leader_epoch = self.counters.leader_epoch;
+        let resumes_ms = image
+            .restore()
+            .map_or(0, |it| it.retention_resumes_ms(i64::MAX));
+        self.remaining_pause_ms = resumes_ms.saturating_sub(self.time_ms).max(0);
         self.metadata.clear();
         for mut record in image.records() {
             if let Record::Partition(it) = &mut record {

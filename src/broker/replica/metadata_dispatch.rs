@@ -205,7 +205,9 @@ impl ReplicaManager {
         let concerns_all = self.has_outdated_proof.swap(false, Ordering::AcqRel)
             || (changes.configs.iter()).any(|it| it.kind == ResourceType::Broker)
             || (!image.configs.is_clone_of(&before.configs)
-                && config::has_synced_user_topic(image) != config::has_synced_user_topic(&before));
+                && (config::has_synced_user_topic(image)
+                    != config::has_synced_user_topic(&before)
+                    || image.restore() != before.restore()));
         if changes.configs.is_empty() && !concerns_all {
             return;
         }

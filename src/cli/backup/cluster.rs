@@ -210,7 +210,7 @@ fn describe(
     format!(
         "{}\nThe new cluster {} gets {}, {} and {}, with their options, groups, schemas and quotas.\n\
          Its voters are {}, and its brokers {}; --brokers names others.\n\
-         Open transactions are aborted, and retention by time pauses for as long as the cut is old.\n{store}",
+         Open transactions are aborted, and retention by time pauses for as long as the outage has lasted.\n{store}",
         offsets(&logs),
         cut.cluster_id,
         counted(topics, "topic"),

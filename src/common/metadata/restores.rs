@@ -1,11 +1,13 @@
 //! What the metadata says of a restore from the backup.
 
+use std::ops::Range;
+
 use crate::image::MetadataImage;
 use crate::image::configs::{Resource, ResourceType};
 use crate::image::topics::Partition;
 use crate::names::CLUSTER_METADATA_TOPIC;
 use crate::record::{ConfigRecord, Record};
-use barnabas_base::{LeaderEpoch, TopicId, Uuid};
+use barnabas_base::{LeaderEpoch, NodeId, TopicId, Uuid};
 
 /// An option of `__cluster_metadata`. No request can change it, since no topic has that name.
 const OPTION: &str = "barnabas.restore";
@@ -14,7 +16,7 @@ const OPTION: &str = "barnabas.restore";
 pub const REHEARSAL_LIST_ID: TopicId = TopicId(Uuid(*b"rehearsal's list"));
 
 /// The restore that has founded a cluster.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restore {
     /// The name of the cut from which brokers load their replicas.
     pub cut: String,
@@ -23,9 +25,8 @@ pub struct Restore {
     pub metadata_offset: i64,
     /// Whether the cluster must never write to the store.
     pub is_rehearsal: bool,
-    /// The time of the restore, and the age of its cut then.
-    pub time_ms: i64,
-    pub outage_ms: i64,
+    /// From the cut until the last broker began to serve its records, and endless before the first.
+    pub outage_ms: Range<i64>,
 }
 
 impl Restore {
@@ -40,8 +41,8 @@ impl Restore {
                 self.epoch.0,
                 self.metadata_offset,
                 self.is_rehearsal,
-                self.time_ms,
-                self.outage_ms
+                self.outage_ms.start,
+                self.outage_ms.end
             )),
         })
     }
@@ -49,8 +50,8 @@ impl Restore {
     /// The time until which nothing with this retention expires. Consumers could not read during the
     /// outage, so they get that time back. The limit keeps a log below twice its usual size.
     pub fn retention_resumes_ms(&self, retention_ms: i64) -> i64 {
-        self.time_ms
-            .saturating_add(self.outage_ms.min(retention_ms))
+        let Range { start, end } = self.outage_ms;
+        end.saturating_add(end.saturating_sub(start).min(retention_ms))
     }
 
     /// Whether a partition has had no leader yet, so that the backup has all its records.
@@ -85,8 +86,16 @@ impl MetadataImage {
             epoch: LeaderEpoch(fields.next()?.parse().ok()?),
             metadata_offset: fields.next()?.parse().ok()?,
             is_rehearsal: fields.next()?.parse().ok()?,
-            time_ms: fields.next().unwrap_or("0").parse().ok()?,
-            outage_ms: fields.next().unwrap_or("0").parse().ok()?,
+            outage_ms: fields.next().unwrap_or("0").parse().ok()?
+                ..fields.next().unwrap_or("0").parse().ok()?,
+        })
+    }
+
+    /// The restore, if a broker has replicas that have had no leader since then.
+    pub fn restore_awaiting(&self, node: NodeId) -> Option<Restore> {
+        self.restore().filter(|restore| {
+            self.partitions_on_broker(node)
+                .any(|it| restore.awaits_leader(it.2))
         })
     }
 

@@ -337,7 +337,7 @@ impl ControllerState {
                 ?next,
                 "the state of a broker changes"
             );
-            records = self.enter_state(next, id, request.broker_epoch);
+            records = self.enter_state(now, next, id, request.broker_epoch);
         } else if is_confirmed_now && next == BrokerControlState::Unfenced {
             let waits = |p: &Partition| !p.has_leader() && p.replicas.contains(&id);
             records = self.leader_and_isr_updates(BrokerTransition::default(), waits);
@@ -362,12 +362,18 @@ impl ControllerState {
         self.image.topics.iter().any(leads)
     }
 
-    fn enter_state(&self, next: BrokerControlState, id: NodeId, broker_epoch: i64) -> Vec<Record> {
+    fn enter_state(
+        &self,
+        now: Now,
+        next: BrokerControlState,
+        id: NodeId,
+        broker_epoch: i64,
+    ) -> Vec<Record> {
         match next {
             BrokerControlState::Fenced | BrokerControlState::ShutdownNow => {
                 self.fence_broker(id, broker_epoch)
             }
-            BrokerControlState::Unfenced => self.unfence_broker(id, broker_epoch),
+            BrokerControlState::Unfenced => self.unfence_broker(now, id, broker_epoch),
             BrokerControlState::ControlledShutdown => {
                 self.begin_controlled_shutdown(id, broker_epoch)
             }
@@ -384,7 +390,7 @@ impl ControllerState {
     }
 
     /// Unfences a broker, which may then become the leader of partitions that have none.
-    fn unfence_broker(&self, id: NodeId, broker_epoch: i64) -> Vec<Record> {
+    fn unfence_broker(&self, now: Now, id: NodeId, broker_epoch: i64) -> Vec<Record> {
         let transition = BrokerTransition {
             broker_to_add: Some(id),
             ..BrokerTransition::default()
@@ -392,6 +398,10 @@ impl ControllerState {
         let mut records = vec![registration_change_record(id, broker_epoch, |change| {
             change.fenced = UNFENCE
         })];
+        if let Some(mut restore) = self.image.restore_awaiting(id) {
+            restore.outage_ms.end = now.wall_ms;
+            records.push(restore.to_record());
+        }
         records.extend(self.leader_and_isr_updates(transition, |p| !p.has_leader()));
         records
     }

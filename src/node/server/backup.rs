@@ -7,7 +7,7 @@ use super::fault::Fault;
 use super::parts::NodeParts;
 use super::preflight::has_partitions;
 use barnabas_api::context::BrokerServices;
-use barnabas_backup::restoring::{awaits_restore, claim_disks, load_at_start};
+use barnabas_backup::restoring::{claim_disks, load_at_start};
 use barnabas_backup::{Archive, Backup, Key};
 use barnabas_config::BrokerConfig;
 use barnabas_metadata::image::MetadataImage;
@@ -40,7 +40,7 @@ fn archive(node: &NodeParts, tiered: &TieredStorage) -> Result<Archive, String> 
 
 /// Ends the start of a broker that joins a restored cluster with the disks of the former one.
 pub(super) async fn check_disks(node: &NodeParts, image: &MetadataImage) -> Result<(), Fault> {
-    let Some(restore) = image.restore().filter(|_| awaits_restore(image, node.id)) else {
+    let Some(restore) = image.restore_awaiting(node.id) else {
         return Ok(());
     };
     let config = node.options.startup_config();
@@ -62,7 +62,7 @@ pub(super) async fn load_restored_replicas(
     replicas: &Arc<ReplicaManager>,
     image: &Arc<MetadataImage>,
 ) -> Result<(), Fault> {
-    if !awaits_restore(image, node.id) {
+    if image.restore_awaiting(node.id).is_none() {
         return Ok(());
     }
     let load = async {

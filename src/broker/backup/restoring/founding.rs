@@ -73,16 +73,14 @@ impl Founding {
             (cut.mark_offset, cut.mark_id) = (0, cut.list_id.0);
             cut.unused_segments = unused_segments(&cut, catalog);
         }
-        let time_ms = clock::wall_ms();
         let restore = Restore {
             cut: cut.name().to_string(),
             epoch: LeaderEpoch(cut.counters.leader_epoch),
             metadata_offset: cut.counters.metadata_offset,
             is_rehearsal,
-            time_ms,
-            outage_ms: time_ms - cut.time_ms,
+            outage_ms: cut.time_ms.saturating_sub(cut.remaining_pause_ms)..i64::MAX,
         };
-        let image = Arc::new(layout.image(&cut, &restore)?);
+        let image = Arc::new(layout.image(&cut, &restore, clock::wall_ms())?);
         Ok(Self {
             cut,
             image,

@@ -45,15 +45,6 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// Each log syncs a few files, and a disk does many syncs at once.
 const THREADS: usize = 8;
 
-/// Whether a broker has replicas that have had no leader since a restore.
-pub fn awaits_restore(image: &MetadataImage, node: NodeId) -> bool {
-    image.restore().is_some_and(|restore| {
-        image
-            .partitions_on_broker(node)
-            .any(|it| restore.awaits_leader(it.2))
-    })
-}
-
 /// Must precede the opening of the logs, which would set aside or truncate those of the former cluster.
 /// `used_dir` is a directory with logs. Unless this restore has written them, they may be newer than the backup.
 pub async fn claim_disks(

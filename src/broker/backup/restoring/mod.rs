@@ -13,6 +13,6 @@ mod reading;
 pub mod topic;
 
 pub use self::founding::{Founding, UNFINISHED_FILE, check_directories};
-pub use self::loading::{awaits_restore, claim_disks, load_at_start};
+pub use self::loading::{claim_disks, load_at_start};
 pub use self::plan::Layout;
 pub use self::reading::{Batches, Progress, Selection};

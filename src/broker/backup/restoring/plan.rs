@@ -84,7 +84,12 @@ impl Layout {
 
     /// The image with which the cluster of a founding cut begins. No partition has a leader, and only its
     /// first replica counts as in sync, so no producer waits for a broker that still loads.
-    pub(super) fn image(&self, cut: &Cut, restore: &Restore) -> Result<MetadataImage, Fault> {
+    pub(super) fn image(
+        &self,
+        cut: &Cut,
+        restore: &Restore,
+        now_ms: i64,
+    ) -> Result<MetadataImage, Fault> {
         let saved = cut.image()?;
         let (former, former_list) = (
             Self::brokers_of(&saved),
@@ -117,7 +122,7 @@ impl Layout {
                     // Groups may be beyond the end of the log, which is mended as after such an election.
                     it.unclean_elections.push(UncleanElection {
                         leader_epoch: LeaderEpoch(leader_epoch.0 + 1),
-                        timestamp: restore.time_ms,
+                        timestamp: now_ms,
                     });
                 }
                 number += 1;

@@ -17,7 +17,7 @@ use protocol_tests::wire::{Connection, commit_request, now_ms, str_bytes};
 
 use super::site::Site;
 use crate::tiered::numbered::{assert_log, write};
-use crate::tiered::store::{command_of, expect_of, let_rounds_pass};
+use crate::tiered::store::{command_of, expect_of};
 
 const OTHER_ID: &str = "Zk3v0cYbT1qkx8mN5uW2hA";
 
@@ -117,7 +117,7 @@ fn nodes_that_were_not_emptied_stop_and_can_continue_the_former_cluster() {
 
 #[test]
 fn records_and_offsets_outlast_an_outage_that_is_longer_than_their_retention() {
-    const RETENTION_MS: i64 = 6000;
+    const RETENTION_MS: i64 = 10_000;
     skip_unless_barnabas!();
     let site = Site::new();
     let mut node = site.prepare(&[("offsets.retention.check.interval.ms", "50")]);
@@ -134,13 +134,21 @@ fn records_and_offsets_outlast_an_outage_that_is_longer_than_their_retention() {
     write(client, 0..3);
     node.wait_for_cut();
     node.destroy();
+    node.expect("restore --execute", 0, &[]);
     let lost_ms = now_ms();
     wait_until("the retention has passed", || {
         now_ms() > lost_ms + RETENTION_MS
     });
 
+    // A second restore, from a new cut, must not end the pause.
+    node.start();
+    node.wait_for_cut();
+    node.destroy();
     let client = &mut node.restore("");
-    let_rounds_pass();
+    let restored_ms = now_ms();
+    wait_until("the second outage is made up for", || {
+        now_ms() > restored_ms + RETENTION_MS / 5
+    });
     assert_log(client, 0..3);
     assert_eq!(stable_offset(client, "g", "t"), Some(0));
     wait_until("retention resumes", || {
