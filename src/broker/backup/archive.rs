@@ -35,6 +35,10 @@ impl Archive {
         })
     }
 
+    pub async fn has_cuts(&self) -> Result<bool, Fault> {
+        Ok(!self.list(CUTS).await?.cuts.is_empty())
+    }
+
     /// This has no deadline, since a large bucket takes
     /// many requests, each with its own.
     pub(crate) async fn list(&self, folder: &str) -> Result<Catalog, Fault> {

@@ -35,7 +35,8 @@ pub enum Fault {
     Gap { partition: String, offset: i64 },
     #[error(
         "the store has the backup of another cluster, or of this one before it lost its disks. Restore \
-         it with `barnabas restore`, or give this cluster a remote.log.storage.url of its own. To give that \
+         it with `barnabas restore` into emptied data directories, \
+         or give this cluster a remote.log.storage.url of its own. To give that \
          backup up, delete the folder backup/ in the store"
     )]
     OtherCluster,

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::fault::Fault;
 use super::parts::NodeParts;
@@ -11,9 +12,13 @@ use barnabas_backup::restoring::{claim_disks, load_at_start};
 use barnabas_backup::{Archive, Backup, Key};
 use barnabas_config::BrokerConfig;
 use barnabas_metadata::image::MetadataImage;
-use barnabas_os::tasks;
+use barnabas_os::{clock, tasks};
 use barnabas_replica::manager::ReplicaManager;
 use barnabas_tiered_storage::TieredStorage;
+
+/// A store that is away must not keep a new cluster from starting.
+const LIST_TIMEOUT: Duration = Duration::from_secs(10);
+const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Refuses options with which a broker would seem to have a backup, and have none.
 pub(super) fn check_options(config: &BrokerConfig) -> Result<(), String> {
@@ -53,6 +58,41 @@ pub(super) async fn check_disks(node: &NodeParts, image: &MetadataImage) -> Resu
             "this broker cannot join a cluster that was restored from its backup: {why}"
         ))
     })
+}
+
+/// Ends the start of an empty cluster beside a backup, as after a wiped namespace. It would take writes
+/// that it cannot save, and give the ids of the saved schemas to others.
+pub(super) async fn check_new_cluster(
+    node: &NodeParts,
+    tiered: Option<&TieredStorage>,
+    image: &MetadataImage,
+) -> Result<(), Fault> {
+    let is_new =
+        node.options.startup_config().backup_enable && image.topics.iter().next().is_none();
+    let Some(tiered) = tiered.filter(|it| is_new && !it.is_read_only()) else {
+        return Ok(());
+    };
+    let archive = archive(node, tiered).map_err(Fault::Option)?;
+    if !matches!(
+        clock::timeout(LIST_TIMEOUT, archive.has_cuts()).await,
+        Ok(Ok(true))
+    ) {
+        return Ok(());
+    }
+    // Another broker of this cluster may have been quicker, and written the first cut.
+    let mut images = node.quorum.image();
+    let has_topics = async {
+        images
+            .wait_for(|it| it.image.topics.iter().next().is_some())
+            .await
+            .is_ok()
+    };
+    let is_own = clock::timeout(METADATA_TIMEOUT, has_topics)
+        .await
+        .unwrap_or(false);
+    is_own
+        .then_some(())
+        .ok_or_else(|| Fault::Option(barnabas_backup::Fault::OtherCluster.to_string()))
 }
 
 /// Without its records, a replica would be elected and begin an empty log. So each failure ends the start.

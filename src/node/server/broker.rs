@@ -108,6 +108,7 @@ impl Broker {
         backup::check_disks(node, &image).await?;
         let tiered =
             tiered::create(node, route, &services, &brokers, &listeners.advertised).await?;
+        backup::check_new_cluster(node, tiered.as_deref(), &image).await?;
         load_logs(&replicas, node.quorum.clone(), applied, tiered.is_some()).await?;
         backup::load_restored_replicas(node, tiered.as_deref(), &replicas, &image).await?;
         disks::watch_log_dirs(node, &replicas);

@@ -142,9 +142,19 @@ fn an_empty_node_a_rehearsal_and_the_former_cluster_change_nothing() {
     former.broker.stop();
     let before = contents(&site);
     let mut node = site.prepare(&[NO_RETENTION]);
+    node.broker.launch();
+    let (status, output) = node.broker.wait_for_exit();
+    assert!(
+        !status.success() && output.contains("Restore it with `barnabas restore`"),
+        "{output}"
+    );
+    node.broker.set_option("backup.enable", "false");
     node.start().create_topic("t", 1);
+    node.broker.stop();
+    node.broker.set_option("backup.enable", "true");
+    node.start();
     node.broker
-        .wait_for_log("Restore it with `barnabas restore`");
+        .wait_for_log("not up to date: the store has the backup of another");
     node.destroy();
     let client = &mut node.restore("--rehearse");
     write(client, 10..13);
