@@ -83,7 +83,9 @@ impl BrokerConfig {
             }
             "ssl.client.auth" if is("required") => true,
             "console.read.only" => self.console.is_some() && is("true"),
-            "remote.log.storage.read.only" => self.remote_store().is_some() && is("true"),
+            "remote.log.storage.read.only" | "backup.enable" => {
+                self.remote_store().is_some() && is("true")
+            }
             "delete.topic.enable" => is("false"),
             "log.flush.interval.messages" => number == Some(1),
             "offsets.retention.minutes" => number > self.integer_value(option),

@@ -41,6 +41,7 @@ const DELETION_OPTIONS: &[&str] = &[
 
 /// Options that keep records or offsets. No node starts if one is misspelled.
 const RETENTION_OPTIONS: &[&str] = &[
+    "backup.enable",
     "log.cleanup.policy",
     "log.retention.hours",
     "log.retention.minutes",

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 
 use protocol_tests::log_dirs::{SmallFileSystem, compacted_up_to, copy_dir, files_below};
 use protocol_tests::process::run;
-use protocol_tests::skip_unless_barnabas;
 use protocol_tests::topics::{create_topic, delete_records, delete_topic};
 use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::wire::Connection;
+use protocol_tests::{Broker, skip_unless_barnabas};
 
 use super::site::{AGE, EAGERLY_COMPACTED, Node, Site, put, table};
 use crate::tiered::numbered::{assert_log, create_with_remote_part, write};
@@ -300,4 +300,17 @@ fn the_backup_catches_up_with_a_store_that_was_full_while_a_log_was_purged() {
     node.wait_for_cut();
     node.destroy();
     assert_log(&mut node.restore(""), 15..20);
+}
+
+#[test]
+fn a_misspelled_switch_prevents_the_start() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let mut node = Broker::prepare(&site.store.options(&[("backup.enabled", "true")]));
+    node.launch();
+    let (status, output) = node.wait_for_exit();
+    assert!(
+        !status.success() && output.contains("backup.enabled"),
+        "{output}"
+    );
 }
