@@ -58,7 +58,7 @@ impl CutName {
         (name.to_string() == key).then_some(name)
     }
 
-    fn is_founding(self) -> bool {
+    pub fn is_founding(self) -> bool {
         self.id.epoch == FOUNDING_EPOCH
     }
 }

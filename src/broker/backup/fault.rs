@@ -56,7 +56,9 @@ pub enum Fault {
     Batch(i64),
     #[error("the message is malformed")]
     Malformed,
-    #[error("{0} is not empty: a restore needs empty data directories, so move its content away")]
+    #[error(
+        "{0} is not empty: a restore needs empty data directories, so choose others, or move its content away while no node uses it"
+    )]
     NotEmpty(PathBuf),
     #[error("{0} cannot be written: {1}")]
     Disk(PathBuf, std::io::Error),

@@ -43,6 +43,17 @@ pub(super) async fn restore(args: &RestoreArgs) -> Result<(), String> {
     let founding = founding.await.map_err(|why| why.to_string())?;
     print(&describe(&founding, args.rehearse));
     warn_of_topics(&cut, &founding.layout);
+    if !args.rehearse
+        && source
+            .catalog
+            .cuts
+            .last()
+            .is_some_and(|it| it.is_founding())
+    {
+        print(
+            "An earlier restore has not started yet. If it succeeded, just start its node; this one would replace it.",
+        );
+    }
     let obstacle = check_node(config, &founding, args.rehearse).await;
     if !args.execute {
         if let Err(why) = obstacle {
@@ -64,12 +75,17 @@ pub(super) async fn restore(args: &RestoreArgs) -> Result<(), String> {
     let Layout {
         voters, brokers, ..
     } = &founding.layout;
+    let next = if args.rehearse {
+        "This rehearsal has no backup, so keep real applications away from it."
+    } else {
+        "Then restart the applications."
+    };
     print(&if voters.len() == 1 && voters == brokers {
-        "The cluster is restored. Start the node, and then restart the applications.".to_owned()
+        format!("The cluster is restored. Start the node. {next}")
     } else {
         format!(
             "The cluster is restored on this node. Start it first, and then all other nodes, with empty data directories and \
-             cluster.id={}. The first election needs all voters. Then restart the applications.",
+             cluster.id={}. The first election needs all voters. {next}",
             founding.cut.cluster_id
         )
     });
@@ -119,7 +135,6 @@ async fn check_node(
     Founding { image, cut, .. }: &Founding,
     is_rehearsal: bool,
 ) -> Result<(), String> {
-    check_directories(config).map_err(|why| why.to_string())?;
     if config.remote_log_storage_read_only && !is_rehearsal {
         return Err("remote.log.storage.read.only is true, but a restored cluster takes the store over: add --rehearse, or remove the option".to_owned());
     }
@@ -149,7 +164,10 @@ async fn check_node(
             cut.writer.host, cut.writer.port
         ));
     }
-    Ok(())
+    // This comes last, since its advice would be wrong for the directories of a running node.
+    check_directories(config)
+        .map(drop)
+        .map_err(|why| why.to_string())
 }
 
 /// Returns `None` without a response. The address may belong to another program by now, so this sends

@@ -108,5 +108,9 @@ async fn verify(args: &SourceArgs) -> Result<(), String> {
 }
 
 fn exit_code(result: Result<(), String>) -> ExitCode {
-    ExitCode::from(u8::from(result.map_err(print_error).is_err()))
+    ExitCode::from(u8::from(
+        result
+            .map_err(|why| print_error(format_args!("error: {why}")))
+            .is_err(),
+    ))
 }

@@ -57,6 +57,15 @@ pub(super) async fn restore(args: &RestoreArgs, topic: &str) -> Result<(), Strin
     print(&format!(
         "The topic {name} {verb} with these offsets and its former options. Groups get no offsets for it."
     ));
+    if args.source.at.is_none()
+        && target
+            .has_original(topic, selection.logs[0].partition.id)
+            .await
+    {
+        print(&format!(
+            "This is a copy of the present topic {topic}. For a deleted one of that name, add --at with a time before its deletion."
+        ));
+    }
     if !is_begun {
         target.create(new, args.execute).await?;
     }
@@ -143,6 +152,11 @@ impl<'a> NewLogs<'a> {
                 .collect();
         }
         Ok(())
+    }
+
+    async fn has_original(&mut self, topic: &str, id: TopicId) -> bool {
+        let found = self.admin.metadata(Some(&[topic])).await;
+        found.is_ok_and(|it| it.topics.iter().any(|it| TopicId::from(it.id) == id))
     }
 
     /// The topic as it is created, and its saved options.

@@ -32,6 +32,12 @@ fn a_running_cluster_keeps_its_store_and_a_silent_one_can_take_it_back() {
     node.broker.set_option("cluster.id", OTHER_ID);
     node.expect("restore", 0, &["Before --execute", "still runs"]);
     node.expect("restore --execute", 1, &["still runs", "--rehearse"]);
+    original.expect("restore --execute", 1, &["still runs"]);
+    original.expect(
+        "restore --topic t --as copy",
+        0,
+        &["a copy of the present topic t"],
+    );
     write(client, 0..2);
     original.wait_for_cut();
 
@@ -135,6 +141,7 @@ fn records_and_offsets_outlast_an_outage_that_is_longer_than_their_retention() {
     node.wait_for_cut();
     node.destroy();
     node.expect("restore --execute", 0, &[]);
+    node.expect("restore --execute", 1, &["just start its node"]);
     let lost_ms = now_ms();
     wait_until("the retention has passed", || {
         now_ms() > lost_ms + RETENTION_MS
