@@ -17,7 +17,7 @@ pub(super) struct Decoder {
     schemas: Schemas,
 }
 
-fn framed(record: &ReceivedRecord, side: Side) -> Option<(SchemaId, Vec<u8>)> {
+pub(super) fn framed(record: &ReceivedRecord, side: Side) -> Option<(SchemaId, Vec<u8>)> {
     let data = if side == Side::Key {
         &record.key
     } else {

@@ -2,8 +2,9 @@
 //! (org.apache.kafka.tools.consumer.DefaultMessageFormatter).
 
 use std::io::{self, Write};
+use std::sync::Once;
 
-use crate::decoder::Decoder;
+use crate::decoder::{Decoder, framed};
 use crate::dump_log::InternalFormatter;
 use crate::properties::Properties;
 use barnabas_client::consumer::ReceivedRecord;
@@ -11,6 +12,7 @@ use barnabas_protocol::records::batch::TimestampType;
 use barnabas_record_text::filter::Filter;
 use barnabas_record_text::scalar::Scalar;
 use barnabas_record_text::schemas::Side;
+use barnabas_tool_support::output::print_error;
 use barnabas_tool_support::registry_client::RegistryClient;
 
 /// What to print of a record, in this order.
@@ -187,6 +189,11 @@ impl RecordFormat {
         let Some(filter) = &self.filter else {
             return Ok(true);
         };
+        if filter.field.is_some() && self.decoder.is_none() && framed(record, Side::Value).is_some()
+        {
+            static HINT: Once = Once::new();
+            HINT.call_once(|| print_error("warning: records seem to have a schema, and --field sees their fields only with --schema-registry"));
+        }
         let mut texts = [Vec::new(), Vec::new(), Vec::new()];
         for (column, text) in [Column::Key, Column::Value, Column::Headers]
             .into_iter()
