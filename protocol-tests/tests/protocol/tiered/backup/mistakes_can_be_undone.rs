@@ -4,8 +4,8 @@ use std::fs;
 
 use kafka_protocol::messages::FindCoordinatorRequest;
 use nix::sys::signal::Signal;
-use protocol_tests::broker::CLUSTER_ID;
-use protocol_tests::cluster::Cluster;
+use protocol_tests::broker::{BrokerKind, CLUSTER_ID};
+use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::log_dirs::names_in;
 use protocol_tests::process::run;
 use protocol_tests::skip_unless_barnabas;
@@ -161,4 +161,27 @@ fn records_and_offsets_outlast_an_outage_that_is_longer_than_their_retention() {
     wait_until("retention resumes", || {
         client.start_offset("t") == 3 && stable_offset(client, "g", "t") == Some(-1)
     });
+}
+
+#[test]
+fn three_empty_nodes_do_not_serve_beside_their_backup() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let mut former = site.prepare(&[]);
+    former.start();
+    former.wait_for_cut();
+    former.destroy();
+    let mut cluster = Cluster::prepare(
+        &[(BrokerKind::Barnabas, Roles::Both); 3],
+        &site.options(&[]),
+    );
+    cluster.launch(&[1, 2, 3]);
+    let count = |text| {
+        (1..=3)
+            .filter(|id| cluster.node(*id).output().contains(text))
+            .count()
+    };
+    // The last node may be left without a quorum.
+    cluster.wait_until("a majority has refused", || count("Restore it with") >= 2);
+    assert_eq!(count("Server started"), 0);
 }
