@@ -28,6 +28,7 @@ pub mod health;
 pub mod http;
 pub mod installation;
 pub mod java;
+pub mod kubernetes;
 pub mod link;
 pub mod load;
 pub mod log_dirs;

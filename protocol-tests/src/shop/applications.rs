@@ -17,6 +17,14 @@ const NUMBERS_OF_A_START: u64 = 1_000_000;
 /// The nodes that the applications have in their configuration.
 const FIRST_NODES: [i32; 3] = [1, 2, 3];
 
+/// How the applications reach a cluster. The lists are separated by commas.
+pub struct Addresses {
+    pub brokers: String,
+    pub registries: String,
+    /// The file of the trusted certificates; empty for an unsecured cluster.
+    pub authority: String,
+}
+
 pub(super) struct Applications {
     /// Each program with the number of its lines that the journal has.
     programs: [(RunningProgram, usize); 2],
@@ -26,8 +34,12 @@ pub(super) struct Applications {
 
 impl Applications {
     pub(super) fn start(machines: &Machines) -> Self {
+        Self::start_at(&addresses(machines, &FIRST_NODES))
+    }
+
+    pub(super) fn start_at(addresses: &Addresses) -> Self {
         Self {
-            programs: start_programs(machines, 0),
+            programs: start_programs(addresses, 0),
             starts: 1,
             journal: Journal::default(),
         }
@@ -72,7 +84,7 @@ impl Applications {
 
     /// Starts the stopped applications with the present settings.
     pub(super) fn resume(&mut self, machines: &Machines) {
-        self.programs = start_programs(machines, self.starts);
+        self.programs = start_programs(&addresses(machines, &FIRST_NODES), self.starts);
         self.starts += 1;
         self.wait_for_progress();
     }
@@ -132,49 +144,53 @@ impl Applications {
     }
 }
 
-fn start_programs(machines: &Machines, earlier_starts: u64) -> [(RunningProgram, usize); 2] {
-    let [brokers, registries, authority] = &settings(machines, &FIRST_NODES);
+fn start_programs(at: &Addresses, earlier_starts: u64) -> [(RunningProgram, usize); 2] {
     let first = (earlier_starts * NUMBERS_OF_A_START).to_string();
-    let arguments = [registries, authority, &first].map(String::as_str);
+    let arguments = [&at.registries, &at.authority, &first].map(String::as_str);
     let programs = [
-        start_java_source_at("ShopBilling.java", brokers, &arguments),
-        start_python_script_at("shop/applications.py", brokers, &arguments),
+        start_java_source_at("ShopBilling.java", &at.brokers, &arguments),
+        start_python_script_at("shop/applications.py", &at.brokers, &arguments),
     ];
     programs.map(|program| (program, 0))
 }
 
 pub(super) fn start_churn(machines: &Machines) -> RunningProgram {
-    let [brokers, registries, authority] = &settings(machines, &FIRST_NODES);
+    let at = addresses(machines, &FIRST_NODES);
     start_python_script_at(
         "shop/churn.py",
-        brokers,
-        &[registries, authority, &machines.administrator()],
+        &at.brokers,
+        &[&at.registries, &at.authority, &machines.administrator()],
     )
 }
 
 /// Reads all records, and the registered schemas at every broker.
 pub(super) fn audit(machines: &Machines, journal: &Journal) -> String {
-    let [brokers, registries, authority] = &settings(machines, &machines.cluster.running_brokers());
+    audit_at(
+        &addresses(machines, &machines.cluster.running_brokers()),
+        journal,
+    )
+}
+
+pub(super) fn audit_at(at: &Addresses, journal: &Journal) -> String {
     let ids: Vec<_> = journal.schemas.iter().map(|it| it.0.to_string()).collect();
-    let arguments = [registries, authority].into_iter().chain(&ids);
+    let arguments = [&at.registries, &at.authority].into_iter().chain(&ids);
     let arguments: Vec<_> = arguments.map(String::as_str).collect();
-    let audit = start_python_script_at("shop/audit.py", brokers, &arguments);
+    let audit = start_python_script_at("shop/audit.py", &at.brokers, &arguments);
     let status = audit.wait_for_exit(TOOL_LIMIT);
     assert!(status.success(), "{status}: {}", audit.last_output());
     audit.output()
 }
 
-/// The bootstrap servers, the URLs of the registry, and the file of the trusted certificates.
-fn settings(machines: &Machines, nodes: &[i32]) -> [String; 3] {
+fn addresses(machines: &Machines, nodes: &[i32]) -> Addresses {
     let authority = machines.home().join("secrets/ca.pem");
     let (scheme, port, authority) = match machines.is_secured() {
         true => ("https", machines.port_in(REGISTRY), utf8(&authority)),
         false => ("http", OPEN_REGISTRY_PORT, ""),
     };
     let url = |id: &i32| format!("{scheme}://{}", machines.address(*id, port));
-    [
-        Vec::from_iter(nodes.iter().map(|id| machines.client_address(*id))).join(","),
-        Vec::from_iter(nodes.iter().map(url)).join(","),
-        authority.to_owned(),
-    ]
+    Addresses {
+        brokers: Vec::from_iter(nodes.iter().map(|id| machines.client_address(*id))).join(","),
+        registries: Vec::from_iter(nodes.iter().map(url)).join(","),
+        authority: authority.to_owned(),
+    }
 }

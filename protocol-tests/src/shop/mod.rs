@@ -23,14 +23,17 @@ pub mod power_cuts;
 mod services;
 pub mod soak;
 mod steps;
+mod workload;
 
 use std::path::Path;
 use std::time::Instant;
 
+pub use self::applications::Addresses;
 use self::applications::Applications;
 pub use self::checker::Report;
 use self::services::Services;
 pub use self::steps::{STEPS, Step};
+pub use self::workload::Workload;
 use crate::machines::Machines;
 use crate::minio::{self, Minio};
 use crate::power::Disks;

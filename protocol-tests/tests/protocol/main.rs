@@ -10,6 +10,7 @@ mod costs;
 mod dev;
 mod groups;
 mod installation;
+mod kubernetes;
 mod manual;
 mod monitoring;
 mod newer;

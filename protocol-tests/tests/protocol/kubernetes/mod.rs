@@ -1,0 +1,8 @@
+//! The Helm chart and its page.
+
+mod backlog;
+mod installation;
+mod pods_follow_the_page;
+mod the_api_server_accepts_the_chart;
+mod the_chart_renders;
+mod the_shop_stays_open;
