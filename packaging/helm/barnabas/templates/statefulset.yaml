@@ -104,10 +104,6 @@ spec:
           livenessProbe:
             httpGet: { path: /healthz, port: http }
             timeoutSeconds: 5
-          readinessProbe:
-            httpGet: { path: "/readyz?synced", port: http }
-            timeoutSeconds: 5
-            periodSeconds: 2
           {{- if $hasQuorum }}
           # A rolling update ignores the disruption budget, and begins even while another pod is down.
           lifecycle:
@@ -116,6 +112,11 @@ spec:
                 command: [barnabas, health, can-stop, "--address=localhost:9404", --accept-unavoidable, --wait={{ .Values.stopWaitSeconds }}]
           {{- end }}
           {{- end }}
+          # It fails in maintenance, so a mistaken rollback to such a revision ends after one pod.
+          readinessProbe:
+            httpGet: { path: "/readyz?synced", port: http }
+            timeoutSeconds: 5
+            periodSeconds: 2
           env:
             - { name: BARNABAS_COMMAND_CONFIG, value: /etc/barnabas/client.properties }
             {{- range .Values.extraEnv }}
