@@ -36,6 +36,8 @@ spec:
   replicas: 3
   # No node is ready alone, so the default policy would wait for the first pod forever.
   podManagementPolicy: Parallel
+  # DNS caches keep the former address of a pod for this long.
+  minReadySeconds: 30
   updateStrategy:
     type: RollingUpdate
   selector:

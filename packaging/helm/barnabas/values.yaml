@@ -99,6 +99,8 @@ monitoring:
 maintenance: false
 # How long a pod that is told to stop waits until the cluster can do without it.
 stopWaitSeconds: 120
+# The pause after each pod of a rolling update, in which DNS caches drop its former address.
+minReadySeconds: 30
 
 # Most of this memory is for the page cache.
 resources:

@@ -2,6 +2,7 @@
 //! A failed liveness probe or a stop that hangs fails the test.
 
 use std::path::Path;
+use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -134,8 +135,16 @@ impl Pod {
     fn report(&self, phase: &str, is_ready: bool) {
         let mut status = self.sandbox.pod["status"].clone();
         status["phase"] = phase.into();
+        let now = run(
+            "date",
+            Command::new("date").args(["-u", "+%FT%TZ"]),
+            b"",
+            LIMIT,
+        )
+        .text();
+        let value = if is_ready { "True" } else { "False" };
         status["conditions"] =
-            json!([{"type": "Ready", "status": if is_ready { "True" } else { "False" }}]);
+            json!([{"type": "Ready", "status": value, "lastTransitionTime": now.trim()}]);
         api::set_status(&format!("pods/{}", self.name()), &status);
     }
 }

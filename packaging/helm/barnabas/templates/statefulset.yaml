@@ -15,6 +15,9 @@ spec:
   replicas: {{ include "barnabas.pods" . }}
   # No node is ready alone, so the default policy would wait for the first pod forever.
   podManagementPolicy: Parallel
+  {{- if $hasQuorum }}
+  minReadySeconds: {{ .Values.minReadySeconds }}
+  {{- end }}
   updateStrategy:
     type: RollingUpdate
     # With an explicit partition, a deleted pod always returns with the newest template.

@@ -31,7 +31,10 @@ fn a_rolling_update_waits_for_a_backlog() {
     let Some(cluster) = Kubernetes::start() else {
         return;
     };
-    install(&cluster, &json!({"stopWaitSeconds": 0}));
+    install(
+        &cluster,
+        &json!({"stopWaitSeconds": 0, "minReadySeconds": 0}),
+    );
     backlog::roll(&cluster, &[2], "");
 }
 
