@@ -22,6 +22,21 @@
 {{- if and .external.loadBalancerSourceRanges (eq .external.type "NodePort") }}
 {{- fail "external.loadBalancerSourceRanges does not restrict node ports: remove it, and use a firewall" }}
 {{- end }}
+{{- if and .external.host (not .external.type) }}
+{{- fail "external.host needs external.type: NodePort or LoadBalancer" }}
+{{- end }}
+{{- if and .zones.enabled (hasKey .config "broker.rack") }}
+{{- fail "zones.enabled sets broker.rack, so remove it from config" }}
+{{- end }}
+{{- if hasPrefix "file:" .bucket.url }}
+{{- $isMounted := false }}
+{{- range .extraVolumeMounts }}
+{{- $isMounted = or $isMounted (hasPrefix (print "file://" .mountPath) $.Values.bucket.url) }}
+{{- end }}
+{{- if not $isMounted }}
+{{- fail "a directory in bucket.url needs its own volume, shared by all pods: add it to extraVolumes and extraVolumeMounts" }}
+{{- end }}
+{{- end }}
 {{- if and .users (not .auth.secret) }}
 {{- fail "users need auth.secret, which holds their passwords and turns on authentication" }}
 {{- end }}
@@ -44,12 +59,15 @@
 {{- /* `helm template` finds no objects. The API server and the nodes then refuse these changes, but later. */}}
 {{- $clusterId := include "barnabas.clusterId" . }}
 {{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "metadata" "annotations" dict }}
-{{- $storedId := get $installed "barnabas/cluster-id" }}
 {{- range lookup "v1" "Pod" .Release.Namespace (print $name "-0") | dig "spec" "containers" list }}
 {{- range .env }}
-{{- if eq .name "KAFKA_CLUSTER_ID" }}{{ $storedId = .value }}{{ end }}
+{{- /* Only the pods of packaging/kubernetes.yaml have this variable. */}}
+{{- if and (eq .name "KAFKA_CLUSTER_ID") (not (hasKey $installed "barnabas/nodes")) }}
+{{- $installed = dict "barnabas/cluster-id" .value "barnabas/nodes" "3" "barnabas/protocol" "PLAINTEXT" }}
 {{- end }}
 {{- end }}
+{{- end }}
+{{- $storedId := get $installed "barnabas/cluster-id" }}
 {{- if and $storedId (ne $storedId $clusterId) }}
 {{- fail (printf "the volumes belong to another cluster id: set clusterId=%s" $storedId) }}
 {{- end }}

@@ -50,14 +50,17 @@ spec:
           {{- end }}
       {{- if .Values.zones.enabled }}
       topologySpreadConstraints:
+        {{- if .Values.zones.required }}
         # The voters must be spread by themselves, or one zone could get their majority.
         - topologyKey: {{ .Values.zones.label }}
           maxSkew: 1
           whenUnsatisfiable: DoNotSchedule
+          nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels: { {{ include "barnabas.selector" . }} }
             matchExpressions:
               - { key: apps.kubernetes.io/pod-index, operator: In, values: {{ until (int .Values.nodes) | toStrings | toJson }} }
+        {{- end }}
         - topologyKey: {{ .Values.zones.label }}
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway

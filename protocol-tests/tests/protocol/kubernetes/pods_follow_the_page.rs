@@ -238,6 +238,10 @@ fn the_chart_adopts_the_manifest_of_the_previous_release() {
     cluster
         .shell
         .write("values.yaml", "clusterId: Zk3v0cYbT1qkx8mN5uW2hA");
+    cluster.shell.expect_refusal(
+        &format!("{UPGRADE} --take-ownership --set nodes=1"),
+        "set nodes=3",
+    );
     cluster.follow(block("Without Helm", 0));
     assert!(addresses().iter().all(|it| !before.contains(it)));
     expect_orders(&cluster);

@@ -83,6 +83,9 @@ fn wrong_values_are_refused_with_their_reason() {
         auth.secret=a,users.admin.mechanisms={b} super users
         schemas.orders.schema=a need registry.enabled
         backup.secret=a needs bucket.url
+        bucket.url=file:///var/lib/barnabas/backup needs its own volume
+        external.host=a needs external.type
+        zones.enabled=true,config.broker\\.rack=a remove it from config
         topics.orders.replicas=4 more replicas than
         monitoring.rules=alerts.yml use --set-file";
     for (values, reason) in cases.lines().map(|it| it.trim().split_once(' ').unwrap()) {
