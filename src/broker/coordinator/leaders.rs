@@ -65,8 +65,17 @@ impl LeaderConnections {
         request: &R,
     ) -> Option<Result<R::Response, ClientError>> {
         let address = self.address(leader)?;
+        // After a power loss, the next process can be in service before a check sees the fence.
+        let epoch = || {
+            (self.image)()
+                .brokers
+                .registration(leader)
+                .filter(|it| !it.fenced)
+                .map(|it| it.epoch)
+        };
+        let first = epoch()?;
         let fenced = async {
-            while (self.image)().is_alive(leader) {
+            while epoch() == Some(first) {
                 clock::sleep(FENCING_CHECK_INTERVAL).await;
             }
         };
