@@ -76,7 +76,12 @@ fn tiered_topics_lose_nothing() {
 
 #[test]
 fn backups_lose_nothing() {
-    for seed in seeds_of(Some("backup".to_owned()), 0).take(BACKUP_SEEDS) {
+    // A connection that leads to another broker, and a short power loss during a cut.
+    let rare = [1_023_437, 1_032_166];
+    for seed in seeds_of(Some("backup".to_owned()), 0)
+        .take(BACKUP_SEEDS)
+        .chain(rare)
+    {
         let result = run_in_new_process(seed, &[]);
         result.unwrap_or_else(|failure| panic!("seed {seed}: {failure}"));
     }

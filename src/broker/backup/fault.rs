@@ -42,6 +42,8 @@ pub enum Fault {
     OtherCluster,
     #[error("its backup.key.file or its store differs from that of the other brokers")]
     OtherSettings,
+    #[error("broker {0} responds at its address")]
+    OtherBroker(NodeId),
     #[error("broker {0} fails: {1}")]
     Broker(NodeId, String),
     #[error("the commits of transactions have not come to rest in time")]

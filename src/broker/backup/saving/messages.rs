@@ -36,6 +36,9 @@ message! {
     pub(super) struct Round {
         id: Uuid,
         key_fingerprint: Uuid,
+    } tagged {
+        // A connection may lead to a broker that had the address of this one for a moment.
+        0 receiver: i32 = -1,
     }
 
     /// The bounds of a log at its leader. `end` is -1 while that cannot serve it.

@@ -38,6 +38,7 @@ impl Moment {
         let round = Round {
             id: random::random_uuid(),
             key_fingerprint: backup.archive.key.fingerprint,
+            ..Round::default()
         };
         let brokers = image.alive_brokers().map(|it| it.id).collect();
         let mut this = Self {
@@ -74,7 +75,13 @@ impl Moment {
     }
 
     async fn ask_all(&mut self, backup: &Backup, step: Step, round: Round) {
-        let ask = |id| async move { (id, backup.ask::<Vec<Position>>(id, step, round).await) };
+        let ask = |id: NodeId| async move {
+            let round = Round {
+                receiver: id.0,
+                ..round
+            };
+            (id, backup.ask::<Vec<Position>>(id, step, round).await)
+        };
         for (broker, answer) in join_all(self.brokers.clone().into_iter().map(ask)).await {
             let positions = answer.unwrap_or_else(|fault| {
                 if [Step::PauseCommits, Step::ResumeCommits].contains(&step) {

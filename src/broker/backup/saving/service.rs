@@ -159,7 +159,10 @@ impl Backup {
                 .await
             {
                 Some(Ok(response)) if response.error_code == 0 => return Ok(response.content),
-                Some(Ok(response)) => String::from_utf8_lossy(&response.content).into_owned(),
+                Some(Ok(response)) => {
+                    self.brokers.record_refusal(broker);
+                    String::from_utf8_lossy(&response.content).into_owned()
+                }
                 Some(Err(why)) => why.to_string(),
                 None => "it is fenced".to_owned(),
             };
@@ -181,8 +184,11 @@ impl Backup {
         let (step, body) = request.split_first().ok_or(Fault::Malformed)?;
         let step = *Step::ALL.get(usize::from(*step)).ok_or(Fault::Malformed)?;
         let round = || {
-            let round = Some(decode::<Round>(body)?);
-            round
+            let (round, node) = (decode::<Round>(body)?, self.tiered.links.node);
+            if ![-1, node.0].contains(&round.receiver) {
+                return Err(Fault::OtherBroker(node));
+            }
+            Some(round)
                 .filter(|it| it.key_fingerprint == self.archive.key.fingerprint)
                 .ok_or(Fault::OtherSettings)
         };
