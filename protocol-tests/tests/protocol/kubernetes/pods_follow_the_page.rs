@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use protocol_tests::kubernetes::Kubernetes;
 use protocol_tests::kubernetes::api::{self, text};
+use protocol_tests::kubernetes::{Kubernetes, NAMESPACE};
 use protocol_tests::skip;
 use protocol_tests::wait::{pause, wait_until};
 use serde_json::{Value, json};
@@ -24,6 +24,24 @@ fn write_orders(cluster: &Kubernetes) {
 fn expect_orders(cluster: &Kubernetes) {
     let read = "console-consumer --topic orders --partition 0 --offset earliest --max-messages 3";
     assert_eq!(cluster.tool(read), "1\n2\n3\n");
+}
+
+fn begin_maintenance(cluster: &Kubernetes) {
+    cluster.follow(block("Maintenance", 0));
+    let sleeps = |pod: &&Value| {
+        pod["spec"]["containers"][0]["command"][0] == "sleep"
+            && pod["status"]["phase"] == "Running"
+            && pod["metadata"]["deletionTimestamp"].is_null()
+    };
+    let set = api::get(&format!(
+        "/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets/barnabas"
+    ));
+    wait_until("the new pods run", || {
+        set["spec"]["replicas"]
+            == api::items(&api::get("pods")["items"])
+                .filter(sleeps)
+                .count()
+    });
 }
 
 #[test]
@@ -178,7 +196,7 @@ fn restore(mut values: Value, brokers: &str) {
     cluster.ask("helm uninstall barnabas");
     cluster.ask("kubectl delete persistentvolumeclaims --all");
 
-    cluster.follow(block("Maintenance", 0));
+    begin_maintenance(&cluster);
     cluster.ask(
         block("Backup and restore", 0)
             .replace("0,1,2", brokers)
@@ -203,7 +221,7 @@ fn tls_and_users_are_added_in_maintenance() {
         "values.yaml",
         page().section("TLS and users").blocks_in("yaml")[0],
     );
-    cluster.follow(block("Maintenance", 0));
+    begin_maintenance(&cluster);
     cluster.follow(block("Maintenance", 1));
     cluster.ask(ROLLOUT);
     expect_orders(&cluster);
