@@ -76,8 +76,8 @@ fn tiered_topics_lose_nothing() {
 
 #[test]
 fn backups_lose_nothing() {
-    // A connection that leads to another broker, and a short power loss during a cut.
-    let rare = [1_023_437, 1_032_166];
+    // A connection that leads to another broker, a short power loss during a cut, and a late first cut.
+    let rare = [1_023_437, 1_032_166, 1_024_543];
     for seed in seeds_of(Some("backup".to_owned()), 0)
         .take(BACKUP_SEEDS)
         .chain(rare)

@@ -137,35 +137,31 @@ impl Catalog {
         }
     }
 
-    /// The expired cuts, and those that a restore to any time since `since_ms` may need. After a
-    /// restore, all earlier cuts stay for a whole retention, since it may have taken the wrong one.
-    pub(crate) fn split_at(&self, since_ms: i64) -> (&[CutName], &[CutName]) {
-        let generation = self.cuts.last().map(|it| it.id.generation);
-        let replaces_earlier = |it: &CutName| {
-            it.is_complete
-                && !it.is_founding()
-                && it.time_ms <= since_ms
-                && Some(it.id.generation) == generation
-        };
-        self.cuts
-            .split_at(self.cuts.iter().rposition(replaces_earlier).unwrap_or(0))
+    /// The oldest cut that a restore to any time since `since_ms` may need, if the backup reaches that
+    /// far back. All before it have expired.
+    ///
+    /// A restore may have taken the wrong cut, so earlier generations stay for a whole retention. An old
+    /// enough cut of the last one shows that it is over.
+    pub(crate) fn horizon(&self, since_ms: i64) -> Option<CutName> {
+        let generation = self.cuts.last()?.id.generation;
+        let oldest = *self.choices(Some(since_ms), false).first()?;
+        (oldest.id.generation == generation).then_some(oldest)
     }
 
-    /// The objects of the packs up to the cut `last` that no kept cut needs. Each cut of a writer adds
+    /// The expired cuts and the kept ones.
+    pub(crate) fn split_at(&self, horizon: Option<CutName>) -> (&[CutName], &[CutName]) {
+        self.cuts
+            .split_at(self.cuts.partition_point(|it| Some(*it) < horizon))
+    }
+
+    /// The objects of the packs up to the horizon that no kept cut needs. Each cut of a writer adds
     /// only its own packs to its predecessor, so it is enough to know those `used` by its first kept cut.
-    pub(crate) fn garbage(
-        &self,
-        first_kept: &[CutName],
-        used: &BTreeSet<Uuid>,
-        last: CutId,
-    ) -> Vec<String> {
+    /// Later packs stay even without a cut, since that of a replaced coordinator may still arrive.
+    pub(crate) fn garbage(&self, horizon: Option<CutName>, used: &BTreeSet<Uuid>) -> Vec<String> {
         let is_garbage = |key: &&String| {
             split(key, PACKS).is_some_and(|(cut, id, _)| {
-                cut <= last
+                horizon.is_some_and(|it| cut <= it.id)
                     && id.parse().is_ok_and(|id| !used.contains(&id))
-                    && !first_kept
-                        .iter()
-                        .any(|it| have_same_writer(it.id, cut) && it.id < cut)
             })
         };
         self.sizes.keys().filter(is_garbage).cloned().collect()
@@ -231,10 +227,28 @@ mod tests {
         ];
         let expired = |count: usize, since_ms| {
             let catalog = Catalog::new(cuts[..count].iter().map(|it| (it.to_string(), 1)));
-            catalog.split_at(since_ms).0.len()
+            catalog.split_at(catalog.horizon(since_ms)).0.len()
         };
         assert_eq!([expired(3, 19), expired(3, 99)], [0, 1]);
         assert_eq!([expired(4, 99), expired(5, 89), expired(5, 90)], [0, 0, 4]);
+    }
+
+    #[test]
+    fn the_packs_of_a_cut_that_may_yet_arrive_stay_until_it_would_expire() {
+        let pack = Pack {
+            cut: name(0, 2, 20, true).id,
+            id: Uuid([1; 16]),
+            objects: 1,
+            bytes: 1,
+        };
+        let cuts = [name(0, 1, 10, true), name(0, 3, 30, true)].map(|it| it.to_string());
+        let catalog = Catalog::new(pack.keys().chain(cuts).map(|it| (it, 1)));
+        let garbage = |since_ms| {
+            catalog
+                .garbage(catalog.horizon(since_ms), &BTreeSet::new())
+                .len()
+        };
+        assert_eq!([9, 29, 30].map(garbage), [0, 0, 1]);
     }
 
     #[test]
@@ -270,12 +284,13 @@ mod tests {
             }
             let mut catalog = Catalog::new(keys.into_iter().map(|it| (it, 1)));
             for since in [1 + random.next_below(38), 39] {
-                let first = first_of_each_writer(catalog.split_at(cuts[since].time_ms).1);
+                let horizon = catalog.horizon(cuts[since].time_ms);
+                let first = first_of_each_writer(catalog.split_at(horizon).1);
                 let used = cuts
                     .iter()
                     .filter(|it| first.contains(&it.name()))
                     .flat_map(Cut::packs);
-                for key in catalog.garbage(&first, &used.map(|it| it.id).collect(), cuts[39].id) {
+                for key in catalog.garbage(horizon, &used.map(|it| it.id).collect()) {
                     catalog.sizes.remove(&key);
                 }
                 assert!(

@@ -75,7 +75,8 @@ impl Backup {
             let before = catalog.cuts.iter().rfind(|it| it.id < first.cut);
             since_ms = since_ms.min(before.map_or(i64::MIN, |it| it.time_ms));
         }
-        let (expired, kept) = catalog.split_at(since_ms);
+        let horizon = catalog.horizon(since_ms);
+        let (expired, kept) = catalog.split_at(horizon);
         // Cuts go first, so that none names a pack that is gone.
         self.delete(term, expired.iter().map(ToString::to_string).collect())
             .await?;
@@ -95,8 +96,7 @@ impl Backup {
                 cut => used.extend(cut?.packs().map(|it| it.id)),
             }
         }
-        self.delete(term, catalog.garbage(&first_kept, &used, last.id))
-            .await?;
+        self.delete(term, catalog.garbage(horizon, &used)).await?;
         let mut findings = findings.lock();
         findings.oldest = kept.first().map(|it| it.id);
         findings.oldest_ms = kept
