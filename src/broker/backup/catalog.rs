@@ -141,11 +141,11 @@ impl Catalog {
     /// far back. All before it have expired.
     ///
     /// A restore may have taken the wrong cut, so earlier generations stay for a whole retention. An old
-    /// enough cut of the last one shows that it is over.
-    pub(crate) fn horizon(&self, since_ms: i64) -> Option<CutName> {
+    /// enough cut of the last one shows that it is over, unless the caller `has_waited` that long itself.
+    pub(crate) fn horizon(&self, since_ms: i64, has_waited: bool) -> Option<CutName> {
         let generation = self.cuts.last()?.id.generation;
         let oldest = *self.choices(Some(since_ms), false).first()?;
-        (oldest.id.generation == generation).then_some(oldest)
+        (has_waited || oldest.id.generation == generation).then_some(oldest)
     }
 
     /// The expired cuts and the kept ones.
@@ -227,7 +227,7 @@ mod tests {
         ];
         let expired = |count: usize, since_ms| {
             let catalog = Catalog::new(cuts[..count].iter().map(|it| (it.to_string(), 1)));
-            catalog.split_at(catalog.horizon(since_ms)).0.len()
+            catalog.split_at(catalog.horizon(since_ms, false)).0.len()
         };
         assert_eq!([expired(3, 19), expired(3, 99)], [0, 1]);
         assert_eq!([expired(4, 99), expired(5, 89), expired(5, 90)], [0, 0, 4]);
@@ -245,7 +245,7 @@ mod tests {
         let catalog = Catalog::new(pack.keys().chain(cuts).map(|it| (it, 1)));
         let garbage = |since_ms| {
             catalog
-                .garbage(catalog.horizon(since_ms), &BTreeSet::new())
+                .garbage(catalog.horizon(since_ms, false), &BTreeSet::new())
                 .len()
         };
         assert_eq!([9, 29, 30].map(garbage), [0, 0, 1]);
@@ -284,7 +284,7 @@ mod tests {
             }
             let mut catalog = Catalog::new(keys.into_iter().map(|it| (it, 1)));
             for since in [1 + random.next_below(38), 39] {
-                let horizon = catalog.horizon(cuts[since].time_ms);
+                let horizon = catalog.horizon(cuts[since].time_ms, false);
                 let first = first_of_each_writer(catalog.split_at(horizon).1);
                 let used = cuts
                     .iter()

@@ -46,6 +46,8 @@ pub(super) struct Findings {
     pub(super) lost: BTreeSet<Uuid>,
     /// Whether the store lacks that cut, or has cuts of a later writer.
     pub(super) is_outdated: bool,
+    /// When the coordinator took up the backup in the store.
+    pub(super) since: Option<Instant>,
     pub(super) oldest: Option<CutId>,
     /// No cut has an earlier state of the cluster than that of this time.
     pub(super) oldest_ms: i64,
@@ -269,6 +271,7 @@ impl Rounds<'_> {
         }
         *self.findings.lock() = Findings {
             last: Arc::new(last),
+            since: Some(clock::now()),
             ..Findings::default()
         };
         // A full store takes no cut before a sweep.

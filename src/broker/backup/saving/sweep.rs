@@ -17,7 +17,7 @@ use barnabas_tiered_storage::objects::BACKUP_FOLDER;
 
 const LOGGER: &str = "barnabas::backup";
 
-const SWEEPS_IN_RETENTION: u64 = 24;
+const SWEEPS_IN_RETENTION: u32 = 24;
 const PERIOD_MAX: Duration = Duration::from_secs(3600);
 
 impl Backup {
@@ -28,9 +28,7 @@ impl Backup {
         findings: &Mutex<Findings>,
         has_new_cut: &Notify,
     ) {
-        let period = Duration::from_millis(
-            self.config().backup_retention_ms.unsigned_abs() / SWEEPS_IN_RETENTION,
-        );
+        let period = self.retention() / SWEEPS_IN_RETENTION;
         let period = period.min(PERIOD_MAX).max(self.interval());
         loop {
             has_new_cut.notified().await;
@@ -47,9 +45,16 @@ impl Backup {
         }
     }
 
+    fn retention(&self) -> Duration {
+        Duration::from_millis(self.config().backup_retention_ms.unsigned_abs())
+    }
+
     /// Returns whether nothing is left that can expire.
     async fn sweep(&self, term: Term, findings: &Mutex<Findings>) -> Result<bool, Fault> {
-        let last = findings.lock().last.clone();
+        let (last, since) = {
+            let findings = findings.lock();
+            (findings.last.clone(), findings.since)
+        };
         let catalog = self.archive.list(BACKUP_FOLDER).await?;
         let is_cut_lost = last.time_ms > 0 && !catalog.cuts.contains(&last.name());
         if is_cut_lost
@@ -75,7 +80,9 @@ impl Backup {
             let before = catalog.cuts.iter().rfind(|it| it.id < first.cut);
             since_ms = since_ms.min(before.map_or(i64::MIN, |it| it.time_ms));
         }
-        let horizon = catalog.horizon(since_ms);
+        // A store that has been full since a restore has no cut of this cluster.
+        let has_waited = since.is_some_and(|it| clock::now() - it >= self.retention());
+        let horizon = catalog.horizon(since_ms, has_waited);
         let (expired, kept) = catalog.split_at(horizon);
         // Cuts go first, so that none names a pack that is gone.
         self.delete(term, expired.iter().map(ToString::to_string).collect())

@@ -303,6 +303,28 @@ fn the_backup_catches_up_with_a_store_that_was_full_while_a_log_was_purged() {
 }
 
 #[test]
+fn a_store_that_is_full_after_a_restore_is_cleaned_up() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let Some(disk) = SmallFileSystem::mount(&site.store.path(), "4m") else {
+        return;
+    };
+    let mut node = site.prepare(&[]);
+    let client = &mut node.start();
+    client.create_topic("erased", 1);
+    client.produce("erased", -1, &[&vec![1; 500_000]]);
+    node.wait_for_cut();
+    delete_topic(client, "erased");
+    node.wait_for_cut();
+    node.destroy();
+    node.expect("restore --execute", 0, &["is restored"]);
+    disk.fill();
+    node.broker.set_option("backup.retention.ms", "1000");
+    node.start();
+    node.broker.wait_for_log("the backup is up to date");
+}
+
+#[test]
 fn a_misspelled_switch_prevents_the_start() {
     skip_unless_barnabas!();
     let site = Site::new();
