@@ -38,7 +38,7 @@ impl TieredStorage {
     }
 
     /// The high watermark of a controller that a majority has followed after this call.
-    async fn committed_offset(&self) -> Option<i64> {
+    pub async fn committed_offset(&self) -> Option<i64> {
         let quorum = &self.links.quorum;
         if quorum.is_only_voter() {
             return Some(*quorum.high_watermark().borrow());

@@ -18,7 +18,7 @@ use barnabas_tiered_storage::TieredStorage;
 
 /// A store that is away must not keep a new cluster from starting.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
-const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Refuses options with which a broker would seem to have a backup, and have none.
 pub(super) fn check_options(config: &BrokerConfig) -> Result<(), String> {
@@ -80,19 +80,23 @@ pub(super) async fn check_new_cluster(
         return Ok(());
     }
     // Another broker of this cluster may have been quicker, and written the first cut.
-    let mut images = node.quorum.image();
-    let has_topics = async {
-        images
-            .wait_for(|it| it.image.topics.iter().next().is_some())
-            .await
-            .is_ok()
-    };
-    let is_own = clock::timeout(METADATA_TIMEOUT, has_topics)
-        .await
-        .unwrap_or(false);
-    is_own
-        .then_some(())
-        .ok_or_else(|| Fault::Option(barnabas_backup::Fault::OtherCluster.to_string()))
+    // Its topic `__remote_log_metadata` was committed before that.
+    let mut committed = None;
+    loop {
+        let metadata = node.quorum.image().borrow().clone();
+        if metadata.image.topics.iter().next().is_some() {
+            return Ok(());
+        }
+        if committed.is_some_and(|it| metadata.end_offset >= it) {
+            return Err(Fault::Option(
+                barnabas_backup::Fault::OtherCluster.to_string(),
+            ));
+        }
+        if committed.is_none() {
+            committed = Box::pin(tiered.committed_offset()).await;
+        }
+        clock::sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// Without its records, a replica would be elected and begin an empty log. So each failure ends the start.
