@@ -6,6 +6,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
@@ -32,6 +33,8 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(600);
 const TIME_MAX: Duration = Duration::from_secs(15);
 /// Renewals write each byte once more, so they get this time and as much as the new batches have taken.
 const RENEWAL_TIME: Duration = Duration::from_secs(4);
+/// They get no such extra time once the age of the backup exceeds the interval by this much.
+const DELAY_MAX: Duration = Duration::from_secs(25);
 /// How long segments stay as they are for an unfinished copy, beyond the interval of the cuts.
 const PIN_TIME: Duration = Duration::from_secs(40);
 /// A log is compacted all the same when it has grown by half and by this much, or a slow store would
@@ -55,6 +58,7 @@ impl Backup {
             context,
             shared,
             deadline: clock::now() + TIME_MAX,
+            is_renewing: false,
         };
         let result = tokio::try_join!(
             async { Ok(copier.run(&mut tasks).await) },
@@ -91,6 +95,7 @@ struct Copier<'a> {
     context: Context,
     shared: PackWriter,
     deadline: Instant,
+    is_renewing: bool,
 }
 
 /// A log at its leader, and its bounds in the cut.
@@ -116,8 +121,13 @@ impl Copier<'_> {
             }
         }
         if !saved.is_out_of_time {
-            self.deadline = clock::now() + TIME_MAX.min(RENEWAL_TIME + (clock::now() - begun));
+            let busy = clock::now() - begun;
+            let age = Duration::from_millis(self.context.age_ms.unsigned_abs()) + busy;
+            let spare = (self.backup.interval() + DELAY_MAX).saturating_sub(age);
+            self.deadline =
+                clock::now() + spare.min(RENEWAL_TIME + busy).clamp(RENEWAL_TIME, TIME_MAX);
         }
+        self.is_renewing = true;
         whole.sort_by_key(|(_, log)| (log.renewal.is_empty(), log.copy.tail.since_ms));
         for (source, log) in whole {
             // A renewal that fails keeps its progress, or each round would upload the same batches again.
@@ -133,6 +143,12 @@ impl Copier<'_> {
             shared: self.shared.finish().await,
             ..saved
         }
+    }
+
+    /// The last cut before a stop does not wait for renewals.
+    fn has_time(&self) -> bool {
+        clock::now() < self.deadline
+            && !(self.is_renewing && self.backup.is_stopping.load(Ordering::Relaxed))
     }
 
     async fn continue_log(
@@ -225,7 +241,7 @@ impl Copier<'_> {
     }
 
     async fn renew(&mut self, source: &Source, log: &mut SavedLog) -> Result<(), Fault> {
-        if log.renewal.is_empty() && clock::now() < self.deadline {
+        if log.renewal.is_empty() && self.has_time() {
             log.renewal.extend(self.due_renewal(source, &log.copy));
         }
         if let Some(copy) = log.renewal.first_mut()
@@ -272,7 +288,7 @@ impl Copier<'_> {
     ) -> Result<bool, Fault> {
         let (end, mut may_begin_again) = (source.position.end, !copy.is_empty());
         let has_news = copy.end < end;
-        while copy.end < end && clock::now() < self.deadline {
+        while copy.end < end && self.has_time() {
             let is_affordable =
                 copy.is_empty() || source.size() < copy.first_size * 3 / 2 + PINNED_GROWTH_BYTES;
             if !copy.was_whole && source.is_compacted() && is_affordable {
@@ -309,7 +325,7 @@ impl Copier<'_> {
         while matches!(result, Ok(Verdict::Fits))
             && copy.end < source.position.end
             && own.bytes() < OWN_BYTES_MAX
-            && clock::now() < self.deadline
+            && self.has_time()
         {
             result = self.add_slice(source, copy, Some(&mut own)).await;
         }

@@ -1,6 +1,7 @@
 //! The backup on one broker, and its answers to the coordinator.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -57,6 +58,7 @@ pub struct Backup {
     /// The rounds in a row whose uploads have succeeded, as if many had before the start.
     pub(super) successes: Mutex<u8>,
     pub(super) damage_reported: Mutex<Option<Instant>>,
+    pub(super) is_stopping: AtomicBool,
     /// A request for a round at once, and the signal for its success.
     pub(super) is_urgent: Notify,
     pub(super) urgent_round: Mutex<Option<oneshot::Sender<()>>>,
@@ -88,6 +90,7 @@ impl Backup {
             age: Mutex::default(),
             successes: Mutex::new(u8::MAX),
             damage_reported: Mutex::default(),
+            is_stopping: AtomicBool::new(false),
             is_urgent: Notify::new(),
             urgent_round: Mutex::default(),
         });
@@ -110,6 +113,7 @@ impl Backup {
         if self.term_in(&self.tiered.metadata().image).is_none() {
             return;
         }
+        self.is_stopping.store(true, Ordering::Relaxed);
         let (sender, saved) = oneshot::channel();
         *self.urgent_round.lock() = Some(sender);
         self.is_urgent.notify_one();
