@@ -1,10 +1,14 @@
 //! The hook before an upgrade or a rollback of the chart.
 
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
 use clap::Args;
 
 use crate::cli::health::http::ask;
 use barnabas_config::listeners::HttpAddress;
 use barnabas_http::{FROM_ID, HAS_REPLICAS, Question};
+use barnabas_os::disk::Disk;
 use barnabas_os::net;
 
 #[derive(Debug, Args)]
@@ -18,9 +22,19 @@ pub(crate) struct ShrinkArgs {
     /// The port of http.address.
     #[arg(long)]
     port: u16,
+    /// A file with the present number of pods, which is missing before the first installation.
+    #[arg(long, value_name = "FILE", default_value = "/mnt/installed/pods")]
+    installed: PathBuf,
 }
 
-pub(super) async fn check(ShrinkArgs { pods, host, port }: &ShrinkArgs) -> Result<(), String> {
+pub(super) async fn check(
+    ShrinkArgs {
+        pods,
+        host,
+        port,
+        installed,
+    }: &ShrinkArgs,
+) -> Result<(), String> {
     let host = |id: u16| host.replace("{id}", &id.to_string());
     let (query, mut reasons) = (format!("{FROM_ID}{pods}"), Vec::new());
     for id in 0..*pods {
@@ -42,11 +56,24 @@ pub(super) async fn check(ShrinkArgs { pods, host, port }: &ShrinkArgs) -> Resul
         reasons.extend(answer.lines);
     }
     // The hook also runs before the rollback of a broken cluster, and in Argo CD before the first start.
-    if net::resolve(&host(*pods), *port).await.is_err() {
+    // The name reveals a pod that was added by hand. That it does not resolve proves nothing by itself.
+    if installed_pods(installed)? <= *pods && net::resolve(&host(*pods), *port).await.is_err() {
         return Ok(());
     }
     Err(format!(
         "broker {pods} would be removed, and no node can confirm that it is empty. Repair the cluster first, or keep the broker.\n{}",
         reasons.join("\n")
     ))
+}
+
+fn installed_pods(file: &Path) -> Result<u16, String> {
+    let name = file.display();
+    match Disk.read(file) {
+        Ok(bytes) => String::from_utf8_lossy(&bytes)
+            .trim()
+            .parse()
+            .map_err(|_| format!("{name} has no number")),
+        Err(why) if why.kind() == ErrorKind::NotFound => Ok(0),
+        Err(why) => Err(format!("{name}: {why}")),
+    }
 }

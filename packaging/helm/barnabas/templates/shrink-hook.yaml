@@ -1,7 +1,8 @@
 {{- $name := include "barnabas.name" . }}
 {{- $pods := include "barnabas.pods" . | int }}
 {{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-{{- $mayShrink := or (not $installed) (gt (int $installed.spec.replicas) $pods) }}
+{{- $declared := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "pods" 0 }}
+{{- $mayShrink := or (not $installed) (gt (max $installed.spec.replicas $declared) $pods) }}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -27,3 +28,8 @@ spec:
             - --pods={{ $pods }}
             - --host={{ $name }}-{id}.{{ include "barnabas.domain" . }}
             - --port=9404
+          volumeMounts:
+            - { name: installed, mountPath: /mnt/installed, readOnly: true }
+      volumes:
+        - name: installed
+          configMap: { name: {{ $name }}, optional: true }

@@ -102,6 +102,26 @@ fn a_bad_option_stops_at_the_first_pod_and_is_rolled_back() {
 }
 
 #[test]
+fn a_cluster_without_pods_does_not_shrink() {
+    let Some(cluster) = Kubernetes::start() else {
+        return;
+    };
+    install(
+        &cluster,
+        &json!({"nodes": 1, "extraBrokers": 1, "stopWaitSeconds": 1}),
+    );
+    cluster.ask("kubectl scale statefulset barnabas --replicas=0");
+    wait_until_gone("barnabas-1");
+    wait_until_gone("barnabas-0");
+    cluster.shell.expect_refusal(
+        &format!("{UPGRADE} --set extraBrokers=0"),
+        "barnabas-can-shrink",
+    );
+    let log = cluster.agent.log("barnabas-can-shrink");
+    assert!(log.contains("no node can confirm"), "{log}");
+}
+
+#[test]
 fn brokers_learn_their_zone_and_load_balancer() {
     let Some(cluster) = Kubernetes::start() else {
         return;
