@@ -137,25 +137,43 @@ impl Catalog {
         }
     }
 
-    /// The oldest cut that a restore to any time since `since_ms` may need, if the backup reaches that
-    /// far back. All before it have expired.
+    /// The last cut up to `since_ms`, if the backup reaches that far back. It and all later ones stay.
     ///
     /// A restore may have taken the wrong cut, so earlier generations stay for a whole retention. An old
     /// enough cut of the last one shows that it is over, unless the caller `has_waited` that long itself.
     pub(crate) fn horizon(&self, since_ms: i64, has_waited: bool) -> Option<CutName> {
         let generation = self.cuts.last()?.id.generation;
-        let oldest = *self.choices(Some(since_ms), false).first()?;
+        let oldest = *self.choices(Some(since_ms), true).first()?;
         (has_waited || oldest.id.generation == generation).then_some(oldest)
     }
 
-    /// The expired cuts and the kept ones.
-    pub(crate) fn split_at(&self, horizon: Option<CutName>) -> (&[CutName], &[CutName]) {
-        self.cuts
-            .split_at(self.cuts.partition_point(|it| Some(*it) < horizon))
+    /// Sorts the cuts into the expired ones, those that stay before the horizon, and the rest.
+    ///
+    /// A restore to any time since `since_ms` needs a complete cut. Until one of a restored cluster is
+    /// that old, its founding cut stays too, and so does the original of that, which has the same time.
+    pub(crate) fn split_at(
+        &self,
+        horizon: Option<CutName>,
+        since_ms: i64,
+    ) -> (Vec<CutName>, Vec<CutName>, &[CutName]) {
+        let (early, later) = self
+            .cuts
+            .split_at(self.cuts.partition_point(|it| Some(*it) < horizon));
+        let complete = self.choices(Some(since_ms), false).first().copied();
+        let founding = self
+            .cuts
+            .iter()
+            .rfind(|it| it.is_founding() && Some(**it) > complete);
+        let (spared, expired) = early.iter().copied().partition(|it| {
+            (it.is_complete && Some(*it) >= complete)
+                || founding.is_some_and(|cut| cut.time_ms == it.time_ms)
+        });
+        (expired, spared, later)
     }
 
     /// The objects of the packs up to the horizon that no kept cut needs. Each cut of a writer adds
-    /// only its own packs to its predecessor, so it is enough to know those `used` by its first kept cut.
+    /// only its own packs to its predecessor, so it is enough to know those `used` by its first cut from the
+    /// horizon on, and by the spared ones.
     /// Later packs stay even without a cut, since that of a replaced coordinator may still arrive.
     pub(crate) fn garbage(&self, horizon: Option<CutName>, used: &BTreeSet<Uuid>) -> Vec<String> {
         let is_garbage = |key: &&String| {
@@ -227,10 +245,31 @@ mod tests {
         ];
         let expired = |count: usize, since_ms| {
             let catalog = Catalog::new(cuts[..count].iter().map(|it| (it.to_string(), 1)));
-            catalog.split_at(catalog.horizon(since_ms, false)).0.len()
+            catalog
+                .split_at(catalog.horizon(since_ms, false), since_ms)
+                .0
+                .len()
         };
         assert_eq!([expired(3, 19), expired(3, 99)], [0, 1]);
         assert_eq!([expired(4, 99), expired(5, 89), expired(5, 90)], [0, 0, 4]);
+    }
+
+    #[test]
+    fn incomplete_cuts_expire_but_not_the_last_complete_one_or_the_restored_one() {
+        let cuts = [
+            name(0, 1, 10, true),
+            name(0, 1, 20, true),
+            name(0, 1, 30, true),
+            name(1, 0, 10, true),
+            name(1, 1, 40, false),
+            name(1, 1, 50, false),
+        ];
+        let expired = |count: usize| {
+            let catalog = Catalog::new(cuts[..count].iter().map(|it| (it.to_string(), 1)));
+            catalog.split_at(catalog.horizon(99, true), 99).0
+        };
+        assert_eq!(expired(4), [cuts[1]]);
+        assert_eq!(expired(6), [cuts[1], cuts[4]]);
     }
 
     #[test]
@@ -285,7 +324,7 @@ mod tests {
             let mut catalog = Catalog::new(keys.into_iter().map(|it| (it, 1)));
             for since in [1 + random.next_below(38), 39] {
                 let horizon = catalog.horizon(cuts[since].time_ms, false);
-                let first = first_of_each_writer(catalog.split_at(horizon).1);
+                let first = first_of_each_writer(catalog.split_at(horizon, cuts[since].time_ms).2);
                 let used = cuts
                     .iter()
                     .filter(|it| first.contains(&it.name()))

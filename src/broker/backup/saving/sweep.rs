@@ -83,28 +83,23 @@ impl Backup {
         // A store that has been full since a restore has no cut of this cluster.
         let has_waited = since.is_some_and(|it| clock::now() - it >= self.retention());
         let horizon = catalog.horizon(since_ms, has_waited);
-        let (expired, kept) = catalog.split_at(horizon);
+        let (expired, spared, later) = catalog.split_at(horizon, since_ms);
         // Cuts go first, so that none names a pack that is gone.
         self.delete(term, expired.iter().map(ToString::to_string).collect())
             .await?;
-        let (first_kept, mut used) = (
-            first_of_each_writer(kept),
-            BTreeSet::from_iter(last.packs().map(|it| it.id)),
-        );
-        for name in &first_kept {
+        let mut used = BTreeSet::from_iter(last.packs().map(|it| it.id));
+        for name in spared.iter().chain(&first_of_each_writer(later)) {
+            let stands_for_others = later.contains(name)
+                && later
+                    .iter()
+                    .any(|it| it != name && have_same_writer(it.id, name.id));
             match self.archive.read_cut(*name).await {
-                Err(fault)
-                    if fault.is_loss()
-                        && kept
-                            .iter()
-                            .filter(|it| have_same_writer(it.id, name.id))
-                            .count()
-                            == 1 => {}
+                Err(fault) if fault.is_loss() && !stands_for_others => {}
                 cut => used.extend(cut?.packs().map(|it| it.id)),
             }
         }
         self.delete(term, catalog.garbage(horizon, &used)).await?;
-        let mut findings = findings.lock();
+        let (kept, mut findings) = ([&spared, later].concat(), findings.lock());
         findings.oldest = kept.first().map(|it| it.id);
         findings.oldest_ms = kept
             .iter()

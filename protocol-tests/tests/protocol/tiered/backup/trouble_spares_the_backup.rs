@@ -1,17 +1,20 @@
 //! A store that fails or loses objects, wrong options, and clusters that must leave a backup alone.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
+use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::log_dirs::{SmallFileSystem, compacted_up_to, copy_dir, files_below};
+use protocol_tests::metrics::MetricsEndpoint;
 use protocol_tests::process::run;
 use protocol_tests::topics::{create_topic, delete_records, delete_topic};
 use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::wire::Connection;
-use protocol_tests::{Broker, skip_unless_barnabas};
+use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 
-use super::site::{AGE, EAGERLY_COMPACTED, Node, Site, put, table};
+use super::site::{AGE, EAGERLY_COMPACTED, Node, Site, put, table, wait_for_cut};
 use crate::tiered::numbered::{assert_log, create_with_remote_part, write};
 use crate::tiered::store::{URL, command_of, let_rounds_pass};
 
@@ -322,6 +325,46 @@ fn a_store_that_is_full_after_a_restore_is_cleaned_up() {
     node.broker.set_option("backup.retention.ms", "1000");
     node.start();
     node.broker.wait_for_log("the backup is up to date");
+}
+
+#[test]
+fn incomplete_cuts_expire_and_leave_the_last_complete_one_whole() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let nodes = [Roles::Both, Roles::Broker].map(|it| (BrokerKind::Barnabas, it));
+    let mut cluster = Cluster::prepare(
+        &nodes,
+        &site.options(&[
+            NO_RETENTION,
+            (
+                "rlmm.config.remote.log.metadata.topic.replication.factor",
+                "1",
+            ),
+            ("rlmm.config.remote.log.metadata.topic.min.isr", "1"),
+        ]),
+    );
+    let metrics = MetricsEndpoint::enable(cluster.node_mut(1));
+    cluster.node_mut(1).restart();
+    wait_for_cut(cluster.node(1), metrics);
+    cluster.node_mut(2).restart();
+    for (topic, broker) in [("saved", 1), ("later", 1), ("offline", 2)] {
+        cluster.create_topic_on(topic, &[&[broker]], &[]);
+    }
+    let client = &mut cluster.connect(1);
+    client.produce("saved", -1, &[b"record"]);
+    wait_for_cut(cluster.node(1), metrics);
+    cluster.node_mut(2).stop();
+    cluster.node(1).wait_for_log("the backup is not up to date");
+    delete_topic(client, "saved");
+    let mut seen = BTreeSet::new();
+    cluster.wait_until("five further cuts", || {
+        client.produce("later", -1, &[b"record"]);
+        seen.extend(site.objects("cuts").pop());
+        seen.len() > 5
+    });
+    cluster.wait_until("two cuts are left", || site.objects("cuts").len() == 2);
+    cluster.node_mut(1).kill();
+    assert_eq!(site.prepare(&[]).restore("").fetch("saved", 0).len(), 1);
 }
 
 #[test]
