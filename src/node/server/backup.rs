@@ -10,11 +10,14 @@ use super::preflight::has_partitions;
 use barnabas_api::context::BrokerServices;
 use barnabas_backup::restoring::{claim_disks, load_at_start};
 use barnabas_backup::{Archive, Backup, Key};
+use barnabas_base::logging::warn;
 use barnabas_config::BrokerConfig;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_os::{clock, tasks};
 use barnabas_replica::manager::ReplicaManager;
 use barnabas_tiered_storage::TieredStorage;
+
+const LOGGER: &str = "barnabas::server::backup";
 
 /// A store that is away must not keep a new cluster from starting.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -73,10 +76,13 @@ pub(super) async fn check_new_cluster(
         return Ok(());
     };
     let archive = archive(node, tiered).map_err(Fault::Option)?;
-    if !matches!(
-        clock::timeout(LIST_TIMEOUT, archive.has_cuts()).await,
-        Ok(Ok(true))
-    ) {
+    let Ok(Ok(has_cuts)) = clock::timeout(LIST_TIMEOUT, archive.has_cuts()).await else {
+        warn!(
+            "this cluster starts empty, and cannot check whether its store has a backup to restore"
+        );
+        return Ok(());
+    };
+    if !has_cuts {
         return Ok(());
     }
     // Another broker of this cluster may have been quicker, and written the first cut.
