@@ -196,15 +196,16 @@ fn a_backup_that_is_a_minute_behind_fires_until_it_catches_up() {
     ]);
     let prometheus = start_monitored(&mut broker);
     broker.wait_for_log("the backup is up to date");
-    let [store, away] = ["store", "away"].map(|it| broker.directory().join(it));
-    fs::rename(&store, &away).unwrap();
+    // A store that is gone may have been emptied, which makes the age infinite at once.
+    let obstacle = broker.directory().join("store/backup/packs");
+    fs::write(&obstacle, "").unwrap();
     let mut client = Connection::open(&broker);
     create_topic(&mut client, "orders", &[]);
     client.produce("orders", -1, &[b"not saved"]);
     prometheus.wait_for_value("barnabas_backup_age_seconds > bool 20", 1.0);
     prometheus.expect_silence();
     prometheus.expect_alerts(&[("BarnabasBackupIsOld", "no complete backup")]);
-    fs::rename(&away, &store).unwrap();
+    fs::remove_file(&obstacle).unwrap();
     prometheus.expect_alerts(&[]);
 }
 
