@@ -106,6 +106,10 @@ fn a_virtual_hosted_address_has_no_bucket_in_its_path() {
     // MinIO takes the first part of the prefix for its bucket.
     node.set_option(URL, "s3://in-the-host/tier/one/cluster");
     node.set_option("remote.log.storage.s3.virtual.hosted.enable", "true");
+    node.set_option(
+        "remote.log.storage.s3.endpoint",
+        &format!("http://{}/", minio.address()),
+    );
     node.restart();
     wait_until("the store is claimed", || minio.objects().contains(OWNER));
 }

@@ -57,6 +57,9 @@ impl Backup {
         };
         let catalog = self.archive.list(BACKUP_FOLDER).await?;
         let is_cut_lost = last.time_ms > 0 && !catalog.cuts.contains(&last.name());
+        if is_cut_lost {
+            error!(cut = %last.name(), "the store does not list the last cut of the backup");
+        }
         if is_cut_lost
             || catalog
                 .cuts

@@ -64,7 +64,8 @@ pub(super) fn open(
         if reqwest::Url::parse(&endpoint).is_err() || endpoint.parse::<hyper::Uri>().is_err() {
             return Err("the endpoint has an invalid host or port".to_owned());
         }
-        builder = builder.with_endpoint(endpoint);
+        // In a virtual-hosted address, the crate would make a last slash part of each key.
+        builder = builder.with_endpoint(endpoint.trim_end_matches('/'));
     }
     if let Some(region) = first_of(
         &config.remote_log_storage_s3_region,
