@@ -11,6 +11,7 @@ use crate::cut::{self, Cut};
 use crate::fault::{Fault, blocking};
 use crate::key::Key;
 use barnabas_base::Uuid;
+use barnabas_os::clock;
 use barnabas_protocol::records::compress::{Codec, Compression, decompress};
 use barnabas_tiered_storage::fault::Fault as StoreFault;
 use barnabas_tiered_storage::objects::Objects;
@@ -46,9 +47,8 @@ impl Archive {
             key: format!("{folder}/"),
             source,
         };
-        Ok(Catalog::new(
-            self.objects.0.list(folder).await.map_err(failed)?,
-        ))
+        let objects = self.objects.0.list(folder).await.map_err(failed)?;
+        Ok(Catalog::new(clock::wall_ms(), objects))
     }
 
     pub async fn read_cut(&self, name: CutName) -> Result<Cut, Fault> {

@@ -102,14 +102,19 @@ pub struct Catalog {
     /// Oldest first.
     pub cuts: Vec<CutName>,
     pub sizes: BTreeMap<String, u64>,
+    pub(crate) listed_ms: i64,
 }
 
 impl Catalog {
-    pub(crate) fn new(objects: impl IntoIterator<Item = (String, u64)>) -> Self {
+    pub(crate) fn new(listed_ms: i64, objects: impl IntoIterator<Item = (String, u64)>) -> Self {
         let sizes = BTreeMap::from_iter(objects);
         let mut cuts = Vec::from_iter(sizes.keys().filter_map(|it| CutName::parse(it)));
         cuts.sort_unstable();
-        Self { cuts, sizes }
+        Self {
+            cuts,
+            sizes,
+            listed_ms,
+        }
     }
 
     /// The cuts that a restore can take, the best one first.
@@ -119,7 +124,17 @@ impl Catalog {
                 && (it.is_complete || allows_incomplete)
                 && at_ms.is_none_or(|at| it.time_ms <= at)
         };
-        self.cuts.iter().rev().copied().filter(fits).collect()
+        // What follows a later cut is later too, whatever its clock said, unless that cut is from the future.
+        let later_ms = at_ms.unwrap_or(i64::MAX).saturating_add(1)..=self.listed_ms;
+        let mut earlier = self.cuts.split(|it| later_ms.contains(&it.time_ms));
+        earlier
+            .next()
+            .into_iter()
+            .flatten()
+            .rev()
+            .copied()
+            .filter(fits)
+            .collect()
     }
 
     pub(crate) fn check(&self, pack: &Pack) -> Result<(), Fault> {
@@ -201,6 +216,8 @@ mod tests {
     use super::*;
     use barnabas_os::random::TestRng;
 
+    const NOW_MS: i64 = 1000;
+
     fn name(generation: i32, epoch: i32, time_ms: i64, is_complete: bool) -> CutName {
         CutName {
             id: CutId {
@@ -224,6 +241,7 @@ mod tests {
         ];
         let foreign = ["backup/cuts/notes.txt", "backup/cuts/9-9-9-9.complete"].map(String::from);
         let catalog = Catalog::new(
+            NOW_MS,
             cuts.iter()
                 .map(ToString::to_string)
                 .chain(foreign)
@@ -244,7 +262,7 @@ mod tests {
             name(1, 1, 90, true),
         ];
         let expired = |count: usize, since_ms| {
-            let catalog = Catalog::new(cuts[..count].iter().map(|it| (it.to_string(), 1)));
+            let catalog = Catalog::new(NOW_MS, cuts[..count].iter().map(|it| (it.to_string(), 1)));
             catalog
                 .split_at(catalog.horizon(since_ms, false), since_ms)
                 .0
@@ -265,11 +283,32 @@ mod tests {
             name(1, 1, 50, false),
         ];
         let expired = |count: usize| {
-            let catalog = Catalog::new(cuts[..count].iter().map(|it| (it.to_string(), 1)));
+            let catalog = Catalog::new(NOW_MS, cuts[..count].iter().map(|it| (it.to_string(), 1)));
             catalog.split_at(catalog.horizon(99, true), 99).0
         };
         assert_eq!(expired(4), [cuts[1]]);
         assert_eq!(expired(6), [cuts[1], cuts[4]]);
+    }
+
+    #[test]
+    fn a_cut_with_a_wrong_time_lets_no_other_expire_and_keeps_none() {
+        for time_ms in [1, i64::MAX] {
+            let wrong = CutName {
+                time_ms,
+                ..name(0, 2, 30, true)
+            };
+            let cuts = [
+                name(0, 1, 10, true),
+                name(0, 1, 20, true),
+                wrong,
+                name(0, 3, 40, true),
+            ];
+            let catalog = Catalog::new(NOW_MS, cuts.map(|it| (it.to_string(), 1)));
+            assert_eq!(
+                [15, 45].map(|it| catalog.horizon(it, false)),
+                [Some(cuts[0]), Some(cuts[3])]
+            );
+        }
     }
 
     #[test]
@@ -281,7 +320,7 @@ mod tests {
             bytes: 1,
         };
         let cuts = [name(0, 1, 10, true), name(0, 3, 30, true)].map(|it| it.to_string());
-        let catalog = Catalog::new(pack.keys().chain(cuts).map(|it| (it, 1)));
+        let catalog = Catalog::new(NOW_MS, pack.keys().chain(cuts).map(|it| (it, 1)));
         let garbage = |since_ms| {
             catalog
                 .garbage(catalog.horizon(since_ms, false), &BTreeSet::new())
@@ -321,7 +360,7 @@ mod tests {
                 keys.extend(pack.keys().chain([cut.name().to_string()]));
                 cuts.push(cut);
             }
-            let mut catalog = Catalog::new(keys.into_iter().map(|it| (it, 1)));
+            let mut catalog = Catalog::new(NOW_MS, keys.into_iter().map(|it| (it, 1)));
             for since in [1 + random.next_below(38), 39] {
                 let horizon = catalog.horizon(cuts[since].time_ms, false);
                 let first = first_of_each_writer(catalog.split_at(horizon, cuts[since].time_ms).2);

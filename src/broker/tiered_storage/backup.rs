@@ -73,8 +73,7 @@ impl TieredStorage {
     pub fn release_segments_before(&self, time_ms: i64) {
         // One wrong clock must not release them all.
         let time_ms = time_ms.min(clock::wall_ms());
-        self.released_before_ms
-            .fetch_max(time_ms, Ordering::Relaxed);
+        self.released_before_ms.store(time_ms, Ordering::Relaxed);
     }
 
     pub(crate) fn has_backup(&self) -> bool {

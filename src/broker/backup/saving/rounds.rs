@@ -195,9 +195,17 @@ impl Rounds<'_> {
             .config()
             .backup_retention_ms
             .min(millis(MARK_INTERVAL));
+        let oldest_ms = {
+            let mut findings = self.findings.lock();
+            // A time from before the clock was set back would release all segments at once.
+            if findings.oldest_ms > clock::wall_ms() {
+                findings.oldest_ms = 0;
+            }
+            findings.oldest_ms
+        };
         let status = Status {
             age_ms: self.age_ms(),
-            released_before_ms: self.findings.lock().oldest_ms - margin_ms,
+            released_before_ms: oldest_ms - margin_ms,
         };
         let brokers = Vec::from_iter(
             self.backup
