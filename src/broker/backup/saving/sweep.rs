@@ -9,7 +9,8 @@ use tokio::sync::Notify;
 
 use super::rounds::{Findings, Term};
 use super::service::Backup;
-use crate::catalog::{first_of_each_writer, have_same_writer};
+use crate::catalog::{Catalog, CutName, first_of_each_writer, have_same_writer};
+use crate::cut::CutId;
 use crate::fault::Fault;
 use barnabas_base::logging::{error, info, warn};
 use barnabas_os::clock;
@@ -74,19 +75,25 @@ impl Backup {
                 .filter_map(|it| Some((it, catalog.check(it).err()?))),
         );
         let mut since_ms = clock::wall_ms().saturating_sub(self.config().backup_retention_ms);
-        if let Some((first, fault)) = lost.iter().min_by_key(|it| it.0.cut) {
+        if let Some((_, fault)) = lost.first() {
             // All objects seem to be missing while a directory is not mounted.
             self.tiered.permit_backup(false).await?;
             findings.lock().lost = lost.iter().map(|it| it.0.id).collect();
             error!("the backup has lost objects, so their records are saved again: {fault}");
-            // A full store needs space for that, but the cuts from before the loss may be the only whole ones.
-            let before = catalog.cuts.iter().rfind(|it| it.id < first.cut);
+        }
+        let earlier_loss = self.loss_of_complete_cut(&catalog, last.id).await?;
+        if let Some(first) = lost.iter().map(|it| it.0.cut).chain(earlier_loss).min() {
+            // A full store needs space for the repair, but the cuts from before the loss may be the only whole ones.
+            let before = catalog.cuts.iter().rfind(|it| it.id < first);
             since_ms = since_ms.min(before.map_or(i64::MIN, |it| it.time_ms));
         }
         // A store that has been full since a restore has no cut of this cluster.
         let has_waited = since.is_some_and(|it| clock::now() - it >= self.retention());
         let horizon = catalog.horizon(since_ms, has_waited);
-        let (expired, spared, later) = catalog.split_at(horizon, since_ms);
+        let (mut expired, mut spared, later) = catalog.split_at(horizon, since_ms);
+        if let Some(awaited) = self.awaited_cut() {
+            spared.extend(expired.extract_if(.., |it| *it == awaited));
+        }
         // Cuts go first, so that none names a pack that is gone.
         self.delete(term, expired.iter().map(ToString::to_string).collect())
             .await?;
@@ -103,7 +110,7 @@ impl Backup {
         }
         self.delete(term, catalog.garbage(horizon, &used)).await?;
         let (kept, mut findings) = ([&spared, later].concat(), findings.lock());
-        findings.oldest = kept.first().map(|it| it.id);
+        findings.oldest = kept.iter().map(|it| it.id).min();
         findings.oldest_ms = kept
             .iter()
             .map(|it| it.time_ms)
@@ -111,6 +118,37 @@ impl Backup {
             .unwrap_or(0)
             .max(findings.oldest_ms);
         Ok(kept.len() <= 1 && lost.is_empty())
+    }
+
+    /// The cut that wrote the first lost object of the newest complete one, if that precedes `last`.
+    async fn loss_of_complete_cut(
+        &self,
+        catalog: &Catalog,
+        last: CutId,
+    ) -> Result<Option<CutId>, Fault> {
+        let Some(&name) = catalog
+            .choices(None, false)
+            .first()
+            .filter(|it| it.id < last)
+        else {
+            return Ok(None);
+        };
+        match self.archive.read_cut(name).await {
+            Err(fault) if fault.is_loss() => Ok(Some(name.id)),
+            cut => Ok(cut?
+                .packs()
+                .filter(|it| catalog.check(it).is_err())
+                .map(|it| it.cut)
+                .min()),
+        }
+    }
+
+    /// The cut of a restore, while some broker has yet to load it.
+    fn awaited_cut(&self) -> Option<CutName> {
+        let image = self.tiered.metadata().image;
+        let restore = image.restore()?;
+        let mut partitions = image.topics.iter().flat_map(|it| it.partitions.values());
+        CutName::parse(&restore.cut).filter(|_| partitions.any(|it| restore.awaits_leader(it)))
     }
 
     async fn delete(&self, term: Term, keys: Vec<String>) -> Result<(), Fault> {
