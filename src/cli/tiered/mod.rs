@@ -95,7 +95,7 @@ impl BrokerArgs {
     }
 }
 
-/// The store and the cluster.
+/// The store, the cluster, and how its list is read.
 #[derive(Debug, Args)]
 struct Places {
     #[command(flatten)]
@@ -107,6 +107,10 @@ struct Places {
     /// A file with properties of the client, for TLS and SASL.
     #[arg(long, value_name = "FILE")]
     command_config: Option<String>,
+    /// Delete objects even if __remote_log_metadata has records that cannot be decoded. Use it only
+    /// if a client wrote them by mistake, and no broker of a newer release.
+    #[arg(long)]
+    ignore_unknown_records: bool,
 }
 
 #[derive(Debug, Args)]
@@ -183,7 +187,7 @@ async fn check_store(args: &BrokerArgs) -> Result<bool, String> {
 /// Prints the report, and returns whether it is good.
 async fn compare(args: &CompareArgs) -> Result<bool, String> {
     let mut survey = Survey::take(&args.places).await?;
-    survey.check_unknown_records(args.delete_unlisted);
+    survey.check_unknown_records(args.delete_unlisted && !args.places.ignore_unknown_records);
     let (store, mut problems) = (survey.store.clone(), std::mem::take(&mut survey.problems));
     let has_unlisted = (survey.topics.iter()).any(|it| !it.compared.unlisted.is_empty());
     if !survey.has_list && (has_unlisted || args.delete_unlisted) {

@@ -84,7 +84,9 @@ impl Survey {
         let finding =
             format!("records of {REMOTE_LOG_METADATA_TOPIC} that cannot be decoded: {count}");
         if count > 0 && may_delete {
-            self.problems.push(finding);
+            self.problems.push(format!(
+                "{finding}. If a client wrote them by mistake, add --ignore-unknown-records"
+            ));
         } else if count > 0 {
             print_error(format_args!("Note: {finding}."));
         }

@@ -22,7 +22,7 @@ pub(super) enum Goal {
 /// Returns whether the plan has no problem.
 pub(super) async fn run(args: &AdoptArgs, goal: Goal) -> Result<bool, String> {
     let mut survey = Survey::take(&args.places).await?;
-    survey.check_unknown_records(args.give_up_newer_records);
+    survey.check_unknown_records(args.give_up_newer_records && !args.places.ignore_unknown_records);
     let (Some(owner), []) = (survey.owner.clone(), &survey.problems[..]) else {
         survey.problems.iter().for_each(print_error);
         return Ok(false);

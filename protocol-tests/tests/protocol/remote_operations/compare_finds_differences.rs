@@ -230,6 +230,12 @@ fn nothing_is_deleted_without_the_owner_and_the_whole_list() {
     );
     assert_eq!(delete_records(&mut client, LIST, -1).0, 17);
     assert!(orphan.exists() && !absent.exists());
+    expect(
+        &compare(&broker, &format!("{DELETE} --ignore-unknown-records")),
+        0,
+        &[],
+    );
+    assert!(!orphan.exists());
 }
 
 #[test]
