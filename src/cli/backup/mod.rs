@@ -95,7 +95,10 @@ async fn verify(args: &SourceArgs) -> Result<(), String> {
     if let Err(fault) = source.read_all(&Selection::new(&cut, None)).await {
         return Err(source.explain(fault, cut.name()).await);
     }
-    print("The cut is whole: nothing that a restore needs is missing or damaged.");
+    print(&format!(
+        "The cut of {} is intact: none of its objects is missing or damaged.",
+        text::time(cut.time_ms)
+    ));
     let newest = source
         .catalog
         .choices(args.at, true)

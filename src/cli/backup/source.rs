@@ -81,6 +81,14 @@ impl<'a> Source<'a> {
             (None, _) => format!(
                 "the first backup in {store} is not complete; --allow-incomplete takes what it has"
             ),
+            (Some(oldest), Some(topic))
+                if self.choices() != self.catalog.choices(self.args.at, true) =>
+            {
+                format!(
+                    "no complete cut since {} has the topic {topic}; --allow-incomplete also searches the others",
+                    time(oldest)
+                )
+            }
             (Some(oldest), Some(topic)) if !self.choices().is_empty() => {
                 format!("no cut since {} has the topic {topic}", time(oldest))
             }
@@ -231,7 +239,7 @@ impl<'a> Source<'a> {
             .filter(|it| !it.is_complete && self.args.at.is_none())
         {
             lines.push(format!(
-                "A cut of {} is incomplete; --allow-incomplete takes it.",
+                "Incomplete cuts reach up to {}; --allow-incomplete may restore newer records from them.",
                 time(newer.time_ms)
             ));
         }

@@ -110,7 +110,7 @@ fn a_single_node_returns_with_all_that_it_had() {
     write(client, 10..13);
     wait_for_offset(client, EARLIEST_LOCAL, 12);
     node.expect("tiered compare", 0, &[]);
-    node.expect("backup verify", 0, &["is whole"]);
+    node.expect("backup verify", 0, &["is intact"]);
 }
 
 #[test]

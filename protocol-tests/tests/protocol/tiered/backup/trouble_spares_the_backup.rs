@@ -16,7 +16,7 @@ use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 
 use super::site::{AGE, EAGERLY_COMPACTED, Node, Site, put, table, wait_for_cut};
 use crate::tiered::numbered::{assert_log, create_with_remote_part, write};
-use crate::tiered::store::{URL, command_of, let_rounds_pass};
+use crate::tiered::store::{URL, command_of, expect_of, let_rounds_pass};
 
 const NO_RETENTION: (&str, &str) = ("backup.retention.ms", "0");
 
@@ -363,6 +363,12 @@ fn incomplete_cuts_expire_and_leave_the_last_complete_one_whole() {
         seen.len() > 5
     });
     cluster.wait_until("two cuts are left", || site.objects("cuts").len() == 2);
+    expect_of(
+        cluster.node(1),
+        "restore --topic other",
+        1,
+        &["--allow-incomplete also searches"],
+    );
     cluster.node_mut(1).kill();
     assert_eq!(site.prepare(&[]).restore("").fetch("saved", 0).len(), 1);
 }
