@@ -15,6 +15,7 @@ use barnabas_os::clock;
 use barnabas_protocol::records::compress::{Codec, Compression, decompress};
 use barnabas_tiered_storage::fault::Fault as StoreFault;
 use barnabas_tiered_storage::objects::Objects;
+use barnabas_tiered_storage::store::Pace;
 
 /// An object holds at least one batch, whatever its size.
 const OBJECT_BYTES_MAX: u64 = i32::MAX as u64;
@@ -81,7 +82,7 @@ impl Archive {
                 .compress(&bytes)
                 .or(Err(Fault::Interrupted))
         };
-        self.write(cut.name().to_string(), blocking(compress).await?)
+        self.write(cut.name().to_string(), blocking(compress).await?, None)
             .await
     }
 
@@ -96,10 +97,18 @@ impl Archive {
         blocking(move || key.open(&name, object.into()).map(Bytes::from)).await
     }
 
-    pub(crate) async fn write(&self, name: String, content: Vec<u8>) -> Result<(), Fault> {
+    pub(crate) async fn write(
+        &self,
+        name: String,
+        content: Vec<u8>,
+        pace: Option<Pace>,
+    ) -> Result<(), Fault> {
         let key = self.key.clone();
         let (object, name) = blocking(move || Ok((key.seal(&name, content), name))).await?;
-        self.objects.put(&name, object.into()).await?;
+        match pace {
+            Some(pace) => self.objects.put_paced(&name, object.into(), pace).await?,
+            None => self.objects.put(&name, object.into()).await?,
+        };
         Ok(())
     }
 }

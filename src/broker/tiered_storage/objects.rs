@@ -17,7 +17,7 @@ use crate::fault::Fault;
 use crate::indexes::{self, Indexes};
 use crate::list::record::TopicIdPartitionEntry;
 use crate::list::state::RemoteSegment;
-use crate::store::{COMPLETION_TIMEOUT, Store, StoreError, StoreResult, Tag};
+use crate::store::{COMPLETION_TIMEOUT, Pace, Store, StoreError, StoreResult, Tag};
 use barnabas_base::{NodeId, TopicId, Uuid};
 use barnabas_log::remote_part::History;
 use barnabas_metadata::names;
@@ -178,6 +178,10 @@ async fn within<T>(limit: Duration, key: &str, request: StoreResult<'_, T>) -> R
 impl Objects {
     pub async fn put(&self, key: &str, content: Bytes) -> Result<Tag, Fault> {
         in_time(key, self.0.put(key, content)).await
+    }
+
+    pub async fn put_paced(&self, key: &str, content: Bytes, pace: Pace) -> Result<Tag, Fault> {
+        in_time(key, self.0.put_paced(key, content, pace)).await
     }
 
     pub(crate) async fn create(&self, key: &str, content: Bytes) -> Result<(), Fault> {

@@ -6,13 +6,13 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
 
 use super::compaction::{self, Cleaner, Verdict};
 use super::messages::{Context, Position, Save, Saved, Task};
+use super::pacing::{self, Schedule};
 use super::packing::PackWriter;
 use super::service::Backup;
 use crate::archive::Slice;
@@ -51,6 +51,7 @@ const WASTE_BYTES_MAX: i64 = 64 << 20;
 
 impl Backup {
     pub(super) async fn save(&self, Save { context, mut tasks }: Save) -> Result<Saved, Fault> {
+        let schedule = self.schedule(&context, &tasks).await;
         let (sender, uploads) = mpsc::channel(1);
         let shared = PackWriter::new(context.cut, sender);
         let copier = Copier {
@@ -62,7 +63,7 @@ impl Backup {
         };
         let result = tokio::try_join!(
             async { Ok(copier.run(&mut tasks).await) },
-            self.upload(context.store_id, uploads)
+            self.upload(context.store_id, uploads, schedule)
         );
         let successes = self.successes.lock().saturating_add(1);
         *self.successes.lock() = if result.is_ok() { successes } else { 0 };
@@ -78,6 +79,30 @@ impl Backup {
         Ok(Saved {
             logs: tasks.into_iter().map(|it| it.log).collect(),
             ..result?.0
+        })
+    }
+
+    async fn schedule(&self, context: &Context, tasks: &[Task]) -> Schedule {
+        let age = Duration::from_millis(context.age_ms.unsigned_abs());
+        let (spare_time, mut backlog_bytes) = (pacing::spare_time(self.interval(), age), 0);
+        for Task { position, log } in tasks {
+            let start = log.copy.end.max(position.local_start);
+            // The copy of this log meets the same faults, and reports them.
+            if start < position.end
+                && !spare_time.is_zero()
+                && let Ok(source) = self.source(*position)
+            {
+                backlog_bytes += source.bytes_from(start).await.unwrap_or(0);
+            }
+        }
+        Schedule::new(backlog_bytes, spare_time, self.is_stopping.subscribe())
+    }
+
+    fn source(&self, position: Position) -> Result<Source, Fault> {
+        let replicas = &self.tiered.links.replicas;
+        Ok(Source {
+            partition: replicas.hosted_partition(position.topic, position.index)?,
+            position,
         })
     }
 
@@ -147,8 +172,7 @@ impl Copier<'_> {
 
     /// The last cut before a stop does not wait for renewals.
     fn has_time(&self) -> bool {
-        clock::now() < self.deadline
-            && !(self.is_renewing && self.backup.is_stopping.load(Ordering::Relaxed))
+        clock::now() < self.deadline && !(self.is_renewing && *self.backup.is_stopping.borrow())
     }
 
     async fn continue_log(
@@ -157,16 +181,7 @@ impl Copier<'_> {
         log: &mut SavedLog,
     ) -> Result<Source, Fault> {
         log.is_behind = true;
-        let partition = self
-            .backup
-            .tiered
-            .links
-            .replicas
-            .hosted_partition(position.topic, position.index)?;
-        let source = Source {
-            partition,
-            position,
-        };
+        let source = self.backup.source(position)?;
         if !self.fit_to_log(&source, log).await? {
             self.pin(&source);
             return Ok(source);

@@ -8,12 +8,14 @@
 //! - `copies`: a leader continues the copies of its logs.
 //! - `compaction`: decides whether batches that the cleaner has thinned out fit a copy.
 //! - `packing`: fills and uploads packs.
+//! - `pacing`: spreads those uploads over time.
 //! - `sweep`: the coordinator deletes what has expired, and finds what is lost.
 
 mod compaction;
 mod copies;
 mod messages;
 mod moment;
+mod pacing;
 mod packing;
 mod rounds;
 mod service;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::sync::mpsc;
 
+use super::pacing::Schedule;
 use super::service::Backup;
 use crate::archive::Slice;
 use crate::cut::{CutId, Pack};
@@ -12,6 +13,7 @@ use crate::fault::Fault;
 use crate::key;
 use barnabas_base::Uuid;
 use barnabas_os::{clock, memory, random};
+use barnabas_tiered_storage::store::Pace;
 
 /// An object is full at this size. Each is one request, and is in memory as a whole.
 const OBJECT_BYTES: usize = 4 << 20;
@@ -83,6 +85,7 @@ impl Backup {
         &self,
         store_id: Uuid,
         mut uploads: mpsc::Receiver<Upload>,
+        schedule: Schedule,
     ) -> Result<(), Fault> {
         let Some(first) = uploads.recv().await else {
             return Ok(());
@@ -99,13 +102,23 @@ impl Backup {
         let proven = 2_usize.saturating_pow((*self.successes.lock()).into());
         let all =
             stream::iter([first]).chain(stream::poll_fn(|context| uploads.poll_recv(context)));
-        let mut keys = Vec::new();
-        let write = |(key, object): Upload| {
+        let (mut keys, mut next_position) = (Vec::new(), 0);
+        // An object waits before its encryption, and so holds back the reads for later ones too.
+        let when_due = |upload: Upload| {
+            let (schedule, position) = (schedule.clone(), next_position);
+            next_position += upload.1.len() as u64;
+            async move {
+                schedule.clone().wait_for(position).await;
+                let pace = Pace::new(move |sent| schedule.clone().wait_for(position + sent));
+                Ok((upload, pace))
+            }
+        };
+        let write = |((key, object), pace): (Upload, Pace)| {
             keys.push(key.clone());
-            self.archive.write(key, object)
+            self.archive.write(key, object, Some(pace))
         };
         let result = all
-            .map(Ok)
+            .then(when_due)
             .try_for_each_concurrent(wanted.min(affordable).min(proven).max(1), write)
             .await;
         if result.is_err() {

@@ -1,7 +1,6 @@
 //! The backup on one broker, and its answers to the coordinator.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -9,7 +8,7 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use super::messages::{NO_AGE, Position, Round, Status, Step};
 use super::moment;
@@ -58,7 +57,7 @@ pub struct Backup {
     /// The rounds in a row whose uploads have succeeded, as if many had before the start.
     pub(super) successes: Mutex<u8>,
     pub(super) damage_reported: Mutex<Option<Instant>>,
-    pub(super) is_stopping: AtomicBool,
+    pub(super) is_stopping: watch::Sender<bool>,
     /// A request for a round at once, and the signal for its success.
     pub(super) is_urgent: Notify,
     pub(super) urgent_round: Mutex<Option<oneshot::Sender<()>>>,
@@ -90,7 +89,7 @@ impl Backup {
             age: Mutex::default(),
             successes: Mutex::new(u8::MAX),
             damage_reported: Mutex::default(),
-            is_stopping: AtomicBool::new(false),
+            is_stopping: watch::Sender::new(false),
             is_urgent: Notify::new(),
             urgent_round: Mutex::default(),
         });
@@ -113,7 +112,7 @@ impl Backup {
         if self.term_in(&self.tiered.metadata().image).is_none() {
             return;
         }
-        self.is_stopping.store(true, Ordering::Relaxed);
+        self.is_stopping.send_replace(true);
         let (sender, saved) = oneshot::channel();
         *self.urgent_round.lock() = Some(sender);
         self.is_urgent.notify_one();

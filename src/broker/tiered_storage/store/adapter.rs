@@ -6,10 +6,12 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, TryFutureExt, TryStreamExt, stream};
 use object_store::path::Path;
-use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, UpdateVersion};
+use object_store::{
+    MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, PutOptions, UpdateVersion,
+};
 
 use super::errors::{may_be_unsupported, may_refuse_condition, reduce};
-use super::interface::{PartialObject, Store, StoreError, StoreResult, Tag};
+use super::interface::{Pace, PartialObject, Store, StoreError, StoreResult, Tag};
 use super::staging;
 use barnabas_os::tasks;
 
@@ -30,10 +32,15 @@ impl Adapter {
         e_tag.filter(|_| self.directory.is_none())
     }
 
-    fn write<'a>(&'a self, key: &'a str, content: Bytes, mode: PutMode) -> StoreResult<'a, Tag> {
+    fn write<'a>(
+        &'a self,
+        key: &'a str,
+        content: Bytes,
+        options: PutOptions,
+    ) -> StoreResult<'a, Tag> {
         Box::pin(async move {
             let path = path(key)?;
-            let written = self.inner.put_opts(&path, content.into(), mode.into());
+            let written = self.inner.put_opts(&path, content.into(), options);
             Ok(self.tag(written.await.map_err(reduce)?.e_tag))
         })
     }
@@ -75,11 +82,18 @@ impl Adapter {
 
 impl Store for Adapter {
     fn put<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, Tag> {
-        self.write(key, content, PutMode::Overwrite)
+        self.write(key, content, PutOptions::default())
+    }
+
+    fn put_paced<'a>(&'a self, key: &'a str, content: Bytes, pace: Pace) -> StoreResult<'a, Tag> {
+        // The crate passes this on to `http` with each attempt.
+        let mut options = PutOptions::default();
+        options.extensions.insert(pace);
+        self.write(key, content, options)
     }
 
     fn create<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, ()> {
-        self.write(key, content, PutMode::Create)
+        self.write(key, content, PutMode::Create.into())
             .map_ok(drop)
             .boxed()
     }

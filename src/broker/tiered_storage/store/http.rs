@@ -5,9 +5,11 @@ use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures_util::stream;
+use bytes::Bytes;
+use futures_util::{FutureExt, StreamExt, stream};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::Method;
+use hyper::body::Frame;
 use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
@@ -15,7 +17,7 @@ use object_store::client::{
 };
 use reqwest::redirect::Policy;
 
-use super::interface::COMPLETION_TIMEOUT;
+use super::interface::{COMPLETION_TIMEOUT, Pace};
 use barnabas_authentication::tls;
 use barnabas_config::OptionValues;
 use barnabas_config::tls::TlsOptions;
@@ -25,6 +27,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a server may be silent, beyond the time for sending the body of the request.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
 const SLOWEST_BYTES_PER_SECOND: u64 = 200 << 10;
+/// A server hashes and writes this much in under a millisecond.
+const PACED_PIECE_BYTES: usize = 64 << 10;
 
 #[derive(Clone, Debug)]
 pub(super) struct Connections(reqwest::Client);
@@ -84,6 +88,10 @@ impl HttpService for Connections {
         } else {
             SILENCE_TIMEOUT
         };
+        let body = match head.extensions.get::<Pace>() {
+            Some(pace) => paced_body(body, pace.clone()),
+            None => body.into(),
+        };
         let request = (self.0.request(head.method, head.uri.to_string()))
             .headers(head.headers)
             .body(body);
@@ -96,6 +104,15 @@ impl HttpService for Connections {
         let frames = |body| StreamBody::new(stream::try_unfold(body, next_frame));
         Ok(hyper::Response::from(response).map(|body| HttpResponseBody::new(frames(body))))
     }
+}
+
+/// The request has its `Content-Length`, so the server gets the same bytes as without a pace.
+fn paced_body(body: Bytes, pace: Pace) -> reqwest::Body {
+    let pieces = stream::iter((0..body.len()).step_by(PACED_PIECE_BYTES)).then(move |start| {
+        let piece = body.slice(start..body.len().min(start + PACED_PIECE_BYTES));
+        (pace.wait_after(start as u64)).map(|()| io::Result::Ok(Frame::data(piece)))
+    });
+    reqwest::Body::wrap(StreamBody::new(pieces))
 }
 
 async fn within<T>(

@@ -1,6 +1,8 @@
 //! The requests to a store. The simulation has a store of its own behind them.
 
 use std::ops::Range;
+use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -29,8 +31,34 @@ pub type StoreResult<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
 /// disk changes a file without a sign.
 pub type Tag = Option<String>;
 
+/// Delays the pieces of an upload.
+#[derive(Clone)]
+pub struct Pace(Arc<dyn Fn(u64) -> Wait + Send + Sync>);
+
+/// The body of a request must be `Sync`.
+type Wait = Pin<Box<dyn Future<Output = ()> + Send + Sync>>;
+
+impl Pace {
+    /// `wait` gets the number of bytes that are sent, and ends when the next ones may follow.
+    pub fn new<F>(wait: impl Fn(u64) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = ()> + Send + Sync + 'static,
+    {
+        Self(Arc::new(move |sent| Box::pin(wait(sent))))
+    }
+
+    pub(super) fn wait_after(&self, sent_bytes: u64) -> Wait {
+        (self.0)(sent_bytes)
+    }
+}
+
 pub trait Store: Send + Sync {
     fn put<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, Tag>;
+
+    /// [`Self::put`] at a pace, as far as the store receives an object in pieces.
+    fn put_paced<'a>(&'a self, key: &'a str, content: Bytes, _pace: Pace) -> StoreResult<'a, Tag> {
+        self.put(key, content)
+    }
 
     /// Writes an object unless it exists.
     fn create<'a>(&'a self, key: &'a str, content: Bytes) -> StoreResult<'a, ()>;

@@ -27,7 +27,7 @@ use object_store::prefix::PrefixStore;
 
 use self::adapter::Adapter;
 pub(crate) use self::interface::COMPLETION_TIMEOUT;
-pub use self::interface::{PartialObject, Store, StoreError, StoreResult, Tag};
+pub use self::interface::{Pace, PartialObject, Store, StoreError, StoreResult, Tag};
 use barnabas_config::BrokerConfig;
 use barnabas_config::remote_store::{StoreLocation, URL_OPTION};
 use barnabas_os::disk::Disk;
