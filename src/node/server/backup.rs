@@ -87,7 +87,7 @@ pub(super) async fn check_new_cluster(
     }
     // Another broker of this cluster may have been quicker, and written the first cut.
     // Its topic `__remote_log_metadata` was committed before that.
-    let mut committed = None;
+    let (mut committed, mut is_logged) = (None, false);
     loop {
         let metadata = node.quorum.image().borrow().clone();
         if metadata.image.topics.iter().next().is_some() {
@@ -100,6 +100,11 @@ pub(super) async fn check_new_cluster(
         }
         if committed.is_none() {
             committed = Box::pin(tiered.committed_offset()).await;
+        }
+        if committed.is_none() && !std::mem::replace(&mut is_logged, true) {
+            warn!(
+                "waiting for the active controller, to learn whether the backup in the store is that of this cluster"
+            );
         }
         clock::sleep(POLL_INTERVAL).await;
     }
