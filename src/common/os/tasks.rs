@@ -130,7 +130,7 @@ impl Tasks {
         if sim::is_active() {
             return drop(sim::process::spawn(self.tracker.track_future(reported)));
         }
-        worker.spawn(Box::pin(self.tracker.track_future(reported)));
+        worker.spawn_here(Box::pin(self.tracker.track_future(reported)));
     }
 
     /// Waits until the group is asked to stop.

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 /// The least time between two reports of a worker. A burst of work spreads after two of them.
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_millis(10);
 /// The tasks return to one worker after a light load of this length.
-const PERIOD: Duration = Duration::from_secs(1);
+pub(super) const PERIOD: Duration = Duration::from_secs(1);
 
 /// The times of one thread, which only rise.
 #[derive(Clone, Copy, Debug, Default)]

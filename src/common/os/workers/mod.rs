@@ -24,7 +24,7 @@ use tokio::runtime::{Handle, Runtime};
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-use self::load::WorkerLoad;
+use self::load::{PERIOD, WorkerLoad};
 use self::task::{CURRENT_OWNER, Task, TaskState};
 use super::runtime_id::RuntimeId;
 #[cfg(any(test, feature = "sim"))]
@@ -231,10 +231,16 @@ impl Worker {
     /// Starts a task that belongs to this worker.
     pub(super) fn spawn(self: &Arc<Self>, future: BoxFuture<'static, ()>) {
         let place = self.thread().place_of(self.index);
-        self.sibling(place).run(future, self.index);
+        self.sibling(place).run(future, self.index, 0);
     }
 
-    fn run(self: &Arc<Self>, future: BoxFuture<'static, ()>, owner: usize) {
+    /// The same for a task whose load is not known yet, which this worker runs itself at first.
+    pub(super) fn spawn_here(self: &Arc<Self>, future: BoxFuture<'static, ()>) {
+        let stays_until = clock::stopwatch_nanos() + PERIOD.as_secs() * 1_000_000_000;
+        self.run(future, self.index, stays_until);
+    }
+
+    fn run(self: &Arc<Self>, future: BoxFuture<'static, ()>, owner: usize, stays_until: u64) {
         let state = TaskState {
             future: Some(future),
             runtime: RuntimeId::NO_WORKER,
@@ -242,6 +248,7 @@ impl Worker {
         let task = Arc::new(Task {
             worker: Arc::downgrade(self),
             owner,
+            stays_until,
             state: state.into(),
         });
         self.state
@@ -467,6 +474,21 @@ mod tests {
         clock::timeout(Duration::from_secs(60), story)
             .await
             .unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_new_connection_joins_the_first_worker_only_after_a_period() {
+        let pool = WorkerPool::start("worker").unwrap();
+        let (last, began) = (pool.workers.last().unwrap(), clock::now());
+        let (end, has_ended) = oneshot::channel();
+        last.spawn_here(Box::pin(async move {
+            while Worker::current().unwrap().index != 0 {
+                clock::sleep(BLOCKED_AFTER).await;
+            }
+            end.send(clock::now()).unwrap();
+        }));
+        let joined = clock::timeout(Duration::from_secs(60), has_ended).await;
+        assert_eq!(joined.unwrap().unwrap() >= began + PERIOD, last.index != 0);
     }
 
     /// Returns the former thread.

@@ -2,6 +2,9 @@
 //!
 //! Each task belongs to one worker, but under a light load the first worker runs them all (see `load`).
 //! A task moves when it is woken next, so idle connections cost nothing.
+//!
+//! A new connection stays on its own worker at first. Many begin with a burst, such as a handshake or
+//! a backlog, and after a late move the kernel needs a good part of a second to balance its cores.
 
 use std::cell::Cell;
 use std::sync::Weak;
@@ -30,6 +33,8 @@ pub(super) struct Task {
     pub(super) worker: Weak<Worker>,
     /// The index of the worker that runs it under a heavy load.
     pub(super) owner: usize,
+    /// Until this time of the monotonic clock, in nanoseconds, that worker runs it under any load.
+    pub(super) stays_until: u64,
     /// Is not locked during a poll, which may block.
     pub(super) state: Mutex<TaskState>,
 }
@@ -80,9 +85,10 @@ impl Task {
         }
         let place = thread.place_of(self.owner);
         if place != thread.worker
+            && now >= self.stays_until
             && let Some(pool) = self.worker.upgrade().and_then(|it| it.pool.upgrade())
         {
-            pool.workers[place].run(future, self.owner);
+            pool.workers[place].run(future, self.owner, 0);
             return Poll::Ready(());
         }
         CURRENT_OWNER.set(self.owner);
