@@ -5,3 +5,4 @@ mod a_topic_comes_back;
 mod mistakes_can_be_undone;
 mod site;
 mod trouble_spares_the_backup;
+mod uploads_are_paced;
