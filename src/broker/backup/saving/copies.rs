@@ -58,6 +58,7 @@ impl Backup {
             backup: self,
             context,
             shared,
+            paced_until: schedule.end(),
             deadline: clock::now() + TIME_MAX,
             is_renewing: false,
         };
@@ -119,6 +120,7 @@ struct Copier<'a> {
     backup: &'a Backup,
     context: Context,
     shared: PackWriter,
+    paced_until: Instant,
     deadline: Instant,
     is_renewing: bool,
 }
@@ -146,11 +148,11 @@ impl Copier<'_> {
             }
         }
         if !saved.is_out_of_time {
-            let busy = clock::now() - begun;
-            let age = Duration::from_millis(self.context.age_ms.unsigned_abs()) + busy;
+            // The objects of renewals queue behind the paced ones, so their time begins after those.
+            let (busy, start) = (clock::now() - begun, clock::now().max(self.paced_until));
+            let age = Duration::from_millis(self.context.age_ms.unsigned_abs()) + (start - begun);
             let spare = (self.backup.interval() + DELAY_MAX).saturating_sub(age);
-            self.deadline =
-                clock::now() + spare.min(RENEWAL_TIME + busy).clamp(RENEWAL_TIME, TIME_MAX);
+            self.deadline = start + spare.min(RENEWAL_TIME + busy).clamp(RENEWAL_TIME, TIME_MAX);
         }
         self.is_renewing = true;
         whole.sort_by_key(|(_, log)| (log.renewal.is_empty(), log.copy.tail.since_ms));

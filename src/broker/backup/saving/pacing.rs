@@ -1,8 +1,8 @@
-//! Spreads the uploads of a round over a part of the interval. In one burst, they would take the
+//! Spreads the new batches of a round over a part of the interval. In one burst, they would take the
 //! processors and the network from the requests of clients.
 //!
 //! Each byte has a time at which it is due, so uploads that are late never wait. A backup that is
-//! behind, and a broker that stops, upload at full speed.
+//! behind uploads at full speed, and so do renewals and a single node that stops.
 
 use std::time::{Duration, Instant};
 
@@ -10,10 +10,10 @@ use tokio::sync::watch;
 
 use barnabas_os::clock;
 
-/// The most that pacing adds to the age of the backup, and the same as a part of the interval.
+/// Pacing takes at most this time, and at most this part of the interval.
 const TIME_MAX: Duration = Duration::from_secs(5);
 const INTERVAL_DIVISOR: u32 = 4;
-/// A small backlog is uploaded sooner than it would have to be, and one below this size at once.
+/// The lowest rate. A backlog of less than a second at this rate is not paced.
 const BYTES_PER_SECOND_MIN: u64 = 1 << 20;
 
 /// When the bytes of a round are due.
@@ -43,6 +43,11 @@ impl Schedule {
             backlog_bytes,
             is_stopping,
         }
+    }
+
+    /// When the last of the backlog is due, and all bytes beyond it.
+    pub(super) fn end(&self) -> Instant {
+        self.start + self.length
     }
 
     /// Waits until the round may send the byte at this position.
