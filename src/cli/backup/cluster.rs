@@ -183,12 +183,9 @@ async fn is_running(config: &BrokerConfig, writer: &Writer) -> Option<bool> {
             Some(tls::client_config(&TlsOptions::of_listener(config, listener).ok()?).ok()?);
     }
     let address = Some((writer.host.as_str(), writer.port)).filter(|it| it.1 != 0)?;
-    let opened = Connection::open(address, &security, "barnabas-restore", PROBE_TIMEOUT).await;
-    let route = opened
-        .ok()?
-        .check_process(writer.incarnation_id)
-        .await
-        .ok()??;
+    let (client_id, process) = ("barnabas-restore", writer.incarnation_id);
+    let check = Connection::check_process_at(address, &security, client_id, PROBE_TIMEOUT, process);
+    let route = check.await.ok()??;
     Some(!matches!(route, Route::OtherProcess))
 }
 

@@ -80,7 +80,46 @@ impl Connection {
         Box::pin(Self::establish(address, security, client_id, timeout_after))
     }
 
+    /// [`Self::check_process`] without a login. A listener with SASL answers only one request before
+    /// that, so this is the first of a new connection.
+    pub async fn check_process_at(
+        address: (&str, u16),
+        security: &Security,
+        client_id: &str,
+        timeout_after: Duration,
+        incarnation_id: Uuid,
+    ) -> Result<Option<Route>, ClientError> {
+        let opened = Box::pin(Self::without_versions(
+            address,
+            security,
+            client_id,
+            timeout_after,
+        ));
+        opened.await?.check_process(incarnation_id).await
+    }
+
     async fn establish(
+        address: (&str, u16),
+        security: &Security,
+        client_id: &str,
+        timeout_after: Duration,
+    ) -> Result<Self, ClientError> {
+        let mut connection =
+            Self::without_versions(address, security, client_id, timeout_after).await?;
+        match connection.negotiate_versions().await {
+            Err(ClientError::Disconnected { address, source }) if security.tls.is_none() => {
+                let source = explain_end(source, "the listener may require TLS");
+                return Err(ClientError::Disconnected { address, source });
+            }
+            negotiated => negotiated?,
+        }
+        if let Some(login) = &security.login {
+            connection.log_in(login.clone()).await?;
+        }
+        Ok(connection)
+    }
+
+    async fn without_versions(
         (host, port): (&str, u16),
         security: &Security,
         client_id: &str,
@@ -96,7 +135,7 @@ impl Connection {
             Ok(Err(source)) => return Err(ClientError::NotConnected { address, source }),
             Err(_) => return Err(ClientError::TimedOut { address }),
         };
-        let mut connection = Self {
+        Ok(Self {
             stream,
             address,
             ends,
@@ -106,18 +145,7 @@ impl Connection {
             versions: HashMap::new(),
             api_versions: ApiVersionsResponse::default(),
             renewal: None,
-        };
-        match connection.negotiate_versions().await {
-            Err(ClientError::Disconnected { address, source }) if security.tls.is_none() => {
-                let source = explain_end(source, "the listener may require TLS");
-                return Err(ClientError::Disconnected { address, source });
-            }
-            negotiated => negotiated?,
-        }
-        if let Some(login) = &security.login {
-            connection.log_in(login.clone()).await?;
-        }
-        Ok(connection)
+        })
     }
 
     /// Changes the limit for each later request, for those that wait long, such as JoinGroup.
@@ -227,7 +255,7 @@ impl Connection {
         *self.ends
     }
 
-    /// Asks whether the other end is the process with this id; `None` from Apache Kafka. It needs no login.
+    /// Asks whether the other end is the process with this id; `None` from Apache Kafka.
     pub async fn check_process(
         &mut self,
         incarnation_id: Uuid,
@@ -240,7 +268,10 @@ impl Connection {
         };
         let request =
             api_versions_request().with_unknown_tagged_field(tags::PROCESS_CHECK, check.encode());
-        let fields = self.call(&request).await?.unknown_tagged_fields;
+        let version = self.version_of::<ApiVersionsRequest>();
+        let response =
+            self.call_in_version(&request, version.unwrap_or(VERSIONS_OF_API_VERSIONS[0]));
+        let fields = response.await?.unknown_tagged_fields;
         Ok(fields
             .get(&tags::PROCESS_CHECK)
             .and_then(|it| Route::decode(it)))

@@ -7,6 +7,7 @@ use nix::sys::signal::Signal;
 use protocol_tests::broker::{BrokerKind, CLUSTER_ID};
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::log_dirs::names_in;
+use protocol_tests::ports::free_port;
 use protocol_tests::process::run;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::timeouts::SHORT_SESSION;
@@ -53,6 +54,32 @@ fn a_running_cluster_keeps_its_store_and_a_silent_one_can_take_it_back() {
     write(&mut Connection::open(&original.broker), 2..3);
     original.wait_for_cut();
     assert_log(&mut node.restore("--rehearse"), 0..3);
+}
+
+#[test]
+fn a_running_cluster_that_requires_a_login_keeps_its_store() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let login = "org.apache.kafka.common.security.plain.PlainLoginModule required \
+        username=node password=secret user_node=secret;";
+    let options = [
+        ("sasl.enabled.mechanisms", "PLAIN"),
+        ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
+        ("inter.broker.listener.name", "SASL_PLAINTEXT"),
+        ("listener.name.sasl_plaintext.plain.sasl.jaas.config", login),
+    ];
+    let [mut original, node] = [(); 2].map(|()| {
+        let mut node = site.prepare(&options);
+        let (open, port) = (node.broker.bootstrap(), free_port());
+        let listeners = format!("PLAINTEXT://{open},SASL_PLAINTEXT://127.0.0.1:{port}");
+        node.broker.set_option("listeners", &listeners);
+        node
+    });
+    original.start().create_topic("t", 1);
+    original.wait_for_cut();
+    node.expect("restore --execute", 1, &["still runs", "--rehearse"]);
+    original.broker.kill();
+    node.expect("restore --execute", 0, &["is restored"]);
 }
 
 #[test]
