@@ -1,6 +1,7 @@
 //! The coordinator writes a cut every `backup.interval.ms`, unless nothing has changed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -30,6 +31,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// A failover spoils a round or two, which deserves no line in the log.
 const QUIET_FAILURES: u32 = 3;
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
+/// Longer than the work of a round, but far shorter than the requests to a hanging store take to fail.
+const LONG_ROUND: Duration = Duration::from_secs(40);
 /// A copy of the disks that is older than this lacks the mark of the store, and so writes no cut.
 const MARK_INTERVAL: Duration = Duration::from_secs(300);
 const RENEWAL_AGE_MAX_MS: i64 = 6 * 3_600_000;
@@ -142,7 +145,11 @@ impl Rounds<'_> {
         loop {
             let (begun, interval) = (clock::now(), self.backup.interval());
             let urgent = self.backup.urgent_round.lock().take();
-            let result = self.round().await;
+            let result = tokio::select! {
+                biased;
+                result = self.round() => result,
+                never = failures.report_long_round() => never,
+            };
             if let Some(saved) = urgent.filter(|_| result.is_ok()) {
                 let _ = saved.send(());
             }
@@ -525,20 +532,35 @@ struct Failures {
 }
 
 impl Failures {
+    /// Logs a round that takes too long, and never ends.
+    async fn report_long_round<T>(&mut self) -> T {
+        clock::sleep(LONG_ROUND).await;
+        self.log(
+            &"a cut is still waiting for the store, or for the disk of a broker",
+            true,
+        );
+        std::future::pending().await
+    }
+
     /// Returns the delay of the next attempt.
     fn add(&mut self, fault: &Fault) -> Duration {
         self.count += 1;
         let since = *self.since.get_or_insert_with(clock::now);
-        if (self.count > QUIET_FAILURES || clock::now() >= since + LOG_INTERVAL / 2)
+        let is_lasting = self.count > QUIET_FAILURES || clock::now() >= since + LOG_INTERVAL / 2;
+        self.log(fault, is_lasting);
+        RETRY_DELAY * (1 << (self.count - 1).min(5))
+    }
+
+    fn log(&mut self, cause: &dyn Display, is_lasting: bool) {
+        if is_lasting
             && self
                 .logged
                 .is_none_or(|at| clock::now() >= at + LOG_INTERVAL)
         {
             self.logged = Some(clock::now());
-            error!("the backup is not up to date: {fault}");
+            error!("the backup is not up to date: {cause}");
         } else {
-            debug!("the backup is not up to date: {fault}");
+            debug!("the backup is not up to date: {cause}");
         }
-        RETRY_DELAY * (1 << (self.count - 1).min(5))
     }
 }

@@ -4,15 +4,18 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use protocol_tests::cluster::{Cluster, Roles};
+use protocol_tests::link::Link;
 use protocol_tests::log_dirs::{SmallFileSystem, compacted_up_to, copy_dir, files_below};
 use protocol_tests::metrics::MetricsEndpoint;
+use protocol_tests::minio::{self, Minio};
 use protocol_tests::process::run;
 use protocol_tests::topics::{create_topic, delete_records, delete_topic};
 use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::wire::Connection;
-use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
+use protocol_tests::{Broker, BrokerKind, skip, skip_unless_barnabas};
 
 use super::site::{AGE, EAGERLY_COMPACTED, Node, Site, put, table, wait_for_cut};
 use crate::tiered::numbered::{assert_log, create_with_remote_part, write};
@@ -60,6 +63,29 @@ fn the_backup_catches_up_with_a_store_that_was_away_while_a_tombstone_went() {
     let client = &mut node.restore("");
     assert_log(client, 0..12);
     assert_eq!(Vec::from_iter(table(client, "keys").into_keys()), ["kept"]);
+}
+
+#[test]
+fn a_bucket_that_hangs_is_logged_before_its_requests_fail() {
+    skip_unless_barnabas!();
+    let Some(store) = Minio::start() else {
+        return skip("MinIO is not installed");
+    };
+    let (site, link) = (Site::new(), Link::to(&store.address()));
+    let mut node = site.prepare(&[]);
+    minio::set_bucket_and_keys(&mut node.broker, &link.address());
+    let client = &mut node.start();
+    client.create_topic("t", 1);
+    node.wait_for_cut();
+    link.set_delay(Duration::from_secs(3600));
+    write(client, 0..2);
+    node.broker
+        .wait_for_log("not up to date: a cut is still waiting for the store");
+    link.set_delay(Duration::ZERO);
+    link.reset();
+    node.wait_for_cut();
+    node.destroy();
+    assert_log(&mut node.restore(""), 0..2);
 }
 
 #[test]
