@@ -117,7 +117,11 @@ impl Backup {
         *self.urgent_round.lock() = Some(sender);
         self.is_urgent.notify_one();
         if !matches!(clock::timeout(LAST_CUT_TIMEOUT, saved).await, Ok(Ok(()))) {
-            warn!("the backup may lack the last changes until this broker starts again");
+            warn!(
+                "the last cut has not finished within {} s, so the backup may lack the newest changes; to save them, \
+                 start this broker and wait until the backup is up to date",
+                LAST_CUT_TIMEOUT.as_secs()
+            );
         }
     }
 
