@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use super::compaction::{self, Cleaner, Verdict};
 use super::messages::{Context, Position, Save, Saved, Task};
 use super::pacing::{self, Schedule};
-use super::packing::PackWriter;
+use super::packing::{PackWriter, SLICE_BYTES};
 use super::service::Backup;
 use crate::archive::Slice;
 use crate::cut::{LogCopy, OwnPack, SavedLog, Tail};
@@ -40,7 +40,6 @@ const PIN_TIME: Duration = Duration::from_secs(40);
 /// A log is compacted all the same when it has grown by half and by this much, or a slow store would
 /// fill the disk.
 const PINNED_GROWTH_BYTES: i64 = 256 << 20;
-const SLICE_BYTES: usize = 1 << 20;
 /// The backlog from which a log gets packs of its own at once, and the same for a renewal. Each cut
 /// lists all of them, so they must not be small.
 const OWN_BYTES_MIN: u64 = 64 << 20;

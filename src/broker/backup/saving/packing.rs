@@ -17,6 +17,8 @@ use barnabas_tiered_storage::store::Pace;
 
 /// An object is full at this size. Each is one request, and is in memory as a whole.
 const OBJECT_BYTES: usize = 4 << 20;
+/// The most bytes that are read from a log at once, unless a batch is larger.
+pub(super) const SLICE_BYTES: usize = 1 << 20;
 /// The uploads take at most one in so many bytes of the memory of the node.
 const MEMORY_DIVISOR: usize = 16;
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -54,6 +56,10 @@ impl PackWriter {
     }
 
     pub(super) async fn add(&mut self, slice: &Slice) {
+        if self.object.is_empty() {
+            // Growing would copy the object several times. Pages that stay empty take no memory.
+            self.object.reserve(OBJECT_BYTES + 2 * SLICE_BYTES);
+        }
         slice.append_to(&mut self.object);
         if self.object.len() >= OBJECT_BYTES {
             self.send().await;
