@@ -22,6 +22,8 @@ use protocol_tests::{Broker, BrokerKind, SeededRandom, skip, skip_unless_barnaba
 
 /// Each verdict is on the median of so many samples.
 const ROUNDS: usize = 3;
+/// Two p99s of the same cluster differ by as much as the limit, so their ratio needs more.
+const LATENCY_ROUNDS: usize = 9;
 /// The default of `backup.interval.ms`, so that each phase of the load has one cut.
 const PHASE: Duration = Duration::from_secs(20);
 const ORDERS_PER_SECOND: u32 = 2000;
@@ -36,7 +38,7 @@ fn orders_and_commits_take_little_more_cpu_and_time() {
         return skip("MinIO is not installed");
     };
     keep_default_timeouts();
-    let ratios = medians(|round| {
+    let ratios = medians(LATENCY_ROUNDS, |round| {
         let is_on_first = round.is_multiple_of(2);
         let [first, second] =
             [is_on_first, !is_on_first].map(|it| measure_orders(it.then_some(&store)));
@@ -119,7 +121,7 @@ fn a_restore_within_256_mib_has_half_the_rate_of_a_download() {
     broker.wait_for_log(UP_TO_DATE);
     broker.kill();
 
-    let [plain, restored] = medians(|_| {
+    let [plain, restored] = medians(ROUNDS, |_| {
         let seconds = [download(&store), restore(&broker, Some(&memory))];
         println!("a download and a restore: {seconds:.2?} s");
         seconds.map(|it| f64::from(RESTORED_MB) / it)
@@ -166,7 +168,7 @@ fn measure_partitions(store: &Minio, partitions: i32) -> [f64; 3] {
     broker.restart();
     broker.wait_for_log(UP_TO_DATE);
     // Each write directly follows a cut, so the next one has all of it.
-    let [cut, objects] = medians(|_| {
+    let [cut, objects] = medians(ROUNDS, |_| {
         let (before, from) = (store.objects(), broker.process().line_count());
         write_to_each(&broker, partitions, &[0; 100]);
         let line = broker
@@ -183,7 +185,7 @@ fn measure_partitions(store: &Minio, partitions: i32) -> [f64; 3] {
     let last_end = |broker: &Broker| Connection::open(broker).end_offset(TOPIC, partitions - 1);
     let end = last_end(&broker);
     broker.kill();
-    let [restored] = medians(|_| [restore(&broker, None)]);
+    let [restored] = medians(ROUNDS, |_| [restore(&broker, None)]);
     println!(
         "note: with {partitions} partitions, a cut takes {cut:.3} s and {objects} objects, \
          a restore {restored:.2} s"
@@ -232,7 +234,7 @@ fn seconds_of(command: &mut Command) -> f64 {
     start.elapsed().as_secs_f64()
 }
 
-fn medians<const N: usize>(sample: impl FnMut(usize) -> [f64; N]) -> [f64; N] {
-    let samples = Vec::from_iter((0..ROUNDS).map(sample));
+fn medians<const N: usize>(rounds: usize, sample: impl FnMut(usize) -> [f64; N]) -> [f64; N] {
+    let samples = Vec::from_iter((0..rounds).map(sample));
     std::array::from_fn(|at| median(samples.iter().map(|it| it[at]).collect()))
 }
