@@ -25,7 +25,11 @@ pub(super) const SUSTAINED: Cell = Cell {
         Figure::new("mb_per_s", "highest rate with a p99 under 100 ms", "MB/s"),
         Figure::new("ms_per_mb", "CPU at that rate", "ms per MB"),
         Figure::new("p99", "p99 from send to fetch", "ms"),
-        Figure::new("unpaced_mb_per_s", "rate while the logs are filled", "MB/s"),
+        Figure::new(
+            "unpaced_mb_per_s",
+            "rate without a limit on the delay",
+            "MB/s",
+        ),
     ],
     life: ProcessLifetime::PerSample,
     uses_other_processes: true,
@@ -67,10 +71,13 @@ fn measure(contestant: &Contestant) -> io::Result<Measurement> {
         ("segment.bytes", &(RETENTION_BYTES / 10).to_string()),
     ];
     let topic = cluster.create_topic_on("sustained", REPLICAS, &options);
-    let (began, mut batches) = (Instant::now(), RETENTION_BYTES / u64::from(BATCH_BYTES));
-    produce_to_each_node(&cluster, topic, &batch, batches)?;
-    let unpaced =
-        u32::try_from(u128::from(batches) * 1000 / began.elapsed().as_millis()).map_err(invalid)?;
+    let retained = RETENTION_BYTES / u64::from(BATCH_BYTES);
+    // The first pass is not timed: in a virtual machine, it mostly waits for memory from the host.
+    produce_to_each_node(&cluster, topic, &batch, retained)?;
+    let (began, mut batches) = (Instant::now(), 2 * retained);
+    produce_to_each_node(&cluster, topic, &batch, retained)?;
+    let unpaced = u32::try_from(u128::from(retained) * 1000 / began.elapsed().as_millis())
+        .map_err(invalid)?;
     let mb_per_s = |rate: u32| 3.0 * f64::from(rate) * f64::from(BATCH_BYTES) / 1e6;
     let mut rate = unpaced;
     while rate > 0 {
