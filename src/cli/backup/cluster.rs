@@ -12,7 +12,7 @@ use barnabas_backup::cut::{Cut, Writer};
 use barnabas_backup::restoring::{Founding, Layout, check_directories};
 use barnabas_base::NodeId;
 use barnabas_base::units::counted;
-use barnabas_client::{Connection, Security};
+use barnabas_client::{ClientError, Connection, Security};
 use barnabas_config::BrokerConfig;
 use barnabas_config::tls::TlsOptions;
 use barnabas_metadata::own_topics::is_internal_for_tools;
@@ -20,6 +20,7 @@ use barnabas_metadata::record::Record;
 use barnabas_os::{clock, net, random};
 use barnabas_protocol::process_check::Route;
 
+const CLIENT_ID: &str = "barnabas-restore";
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) async fn restore(args: &RestoreArgs) -> Result<(), String> {
@@ -157,7 +158,18 @@ async fn check_node(
             ));
         }
     }
-    if !is_rehearsal && is_running(config, &cut.writer).await == Some(true) {
+    // A restore after a disaster must not depend on what has taken the address since.
+    let assume_stopped = |why| {
+        print(&format!(
+            "Make sure that the former cluster is stopped, since this command cannot check that: {why}."
+        ));
+        false
+    };
+    if !is_rehearsal
+        && is_running(config, &cut.writer)
+            .await
+            .unwrap_or_else(assume_stopped)
+    {
         return Err(format!(
             "the cluster of this backup still runs at {}:{}, and would lose its store. Stop it first, or try the restore \
              with --rehearse; --topic brings a single topic back",
@@ -170,23 +182,28 @@ async fn check_node(
         .map_err(|why| why.to_string())
 }
 
-/// Returns `None` without a response. The address may belong to another program by now, so this sends
-/// no password.
-async fn is_running(config: &BrokerConfig, writer: &Writer) -> Option<bool> {
+/// Fails if there is no proof either way. The address may belong to another program by now, so this
+/// sends no password.
+async fn is_running(config: &BrokerConfig, writer: &Writer) -> Result<bool, String> {
+    if writer.port == 0 {
+        return Ok(false);
+    }
     let (listener, mut security) = (&config.endpoints.inter_broker, Security::default());
     if config
         .endpoints
         .protocol(listener)
         .is_some_and(|it| it.uses_tls())
     {
-        security.tls =
-            Some(tls::client_config(&TlsOptions::of_listener(config, listener).ok()?).ok()?);
+        let options = TlsOptions::of_listener(config, listener).map_err(|why| why.message)?;
+        security.tls = Some(tls::client_config(&options).map_err(|why| why.to_string())?);
     }
-    let address = Some((writer.host.as_str(), writer.port)).filter(|it| it.1 != 0)?;
-    let (client_id, process) = ("barnabas-restore", writer.incarnation_id);
-    let check = Connection::check_process_at(address, &security, client_id, PROBE_TIMEOUT, process);
-    let route = check.await.ok()??;
-    Some(!matches!(route, Route::OtherProcess))
+    let (address, process) = ((writer.host.as_str(), writer.port), writer.incarnation_id);
+    let check = Connection::check_process_at(address, &security, CLIENT_ID, PROBE_TIMEOUT, process);
+    match check.await {
+        Ok(route) => Ok(route.is_some_and(|it| it != Route::OtherProcess)),
+        Err(ClientError::NotConnected { .. }) => Ok(false),
+        Err(why) => Err(why.to_string()),
+    }
 }
 
 fn describe(

@@ -78,6 +78,8 @@ fn a_running_cluster_that_requires_a_login_keeps_its_store() {
     original.start().create_topic("t", 1);
     original.wait_for_cut();
     node.expect("restore --execute", 1, &["still runs", "--rehearse"]);
+    original.broker.process().signal(Signal::SIGSTOP);
+    node.expect("restore", 0, &["cannot check that", "did not respond"]);
     original.broker.kill();
     node.expect("restore --execute", 0, &["is restored"]);
 }
