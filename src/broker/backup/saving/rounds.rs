@@ -1,7 +1,6 @@
 //! The coordinator writes a cut every `backup.interval.ms`, unless nothing has changed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -31,7 +30,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// A failover spoils a round or two, which deserves no line in the log.
 const QUIET_FAILURES: u32 = 3;
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
-/// Longer than the work of a round, but far shorter than the requests to a hanging store take to fail.
+/// Longer than the work of a round, but shorter than the requests to a hanging store take to fail.
 const LONG_ROUND: Duration = Duration::from_secs(40);
 /// A copy of the disks that is older than this lacks the mark of the store, and so writes no cut.
 const MARK_INTERVAL: Duration = Duration::from_secs(300);
@@ -155,9 +154,7 @@ impl Rounds<'_> {
             }
             let delay = match result {
                 Ok(()) => {
-                    if std::mem::take(&mut failures).logged.is_some()
-                        | std::mem::take(&mut is_first)
-                    {
+                    if std::mem::take(&mut failures).is_reported | std::mem::take(&mut is_first) {
                         info!("the backup is up to date");
                     }
                     interval
@@ -529,16 +526,22 @@ struct Failures {
     count: u32,
     since: Option<Instant>,
     logged: Option<Instant>,
+    /// Whether the log has an error, which may be one without a fault.
+    is_reported: bool,
 }
 
 impl Failures {
-    /// Logs a round that takes too long, and never ends.
+    /// Logs a round that takes too long, unless the log has a cause already. It never ends.
     async fn report_long_round<T>(&mut self) -> T {
+        let begun = clock::now();
         clock::sleep(LONG_ROUND).await;
-        self.log(
-            &"a cut is still waiting for the store, or for the disk of a broker",
-            true,
-        );
+        // A fault that ends this round has lasted long enough to be logged.
+        self.since.get_or_insert(begun);
+        if !std::mem::replace(&mut self.is_reported, true) {
+            error!(
+                "the backup is not up to date: a cut is still waiting for the store, or for the disk of a broker"
+            );
+        }
         std::future::pending().await
     }
 
@@ -546,21 +549,16 @@ impl Failures {
     fn add(&mut self, fault: &Fault) -> Duration {
         self.count += 1;
         let since = *self.since.get_or_insert_with(clock::now);
-        let is_lasting = self.count > QUIET_FAILURES || clock::now() >= since + LOG_INTERVAL / 2;
-        self.log(fault, is_lasting);
-        RETRY_DELAY * (1 << (self.count - 1).min(5))
-    }
-
-    fn log(&mut self, cause: &dyn Display, is_lasting: bool) {
-        if is_lasting
+        if (self.count > QUIET_FAILURES || clock::now() >= since + LOG_INTERVAL / 2)
             && self
                 .logged
                 .is_none_or(|at| clock::now() >= at + LOG_INTERVAL)
         {
-            self.logged = Some(clock::now());
-            error!("the backup is not up to date: {cause}");
+            (self.logged, self.is_reported) = (Some(clock::now()), true);
+            error!("the backup is not up to date: {fault}");
         } else {
-            debug!("the backup is not up to date: {cause}");
+            debug!("the backup is not up to date: {fault}");
         }
+        RETRY_DELAY * (1 << (self.count - 1).min(5))
     }
 }
