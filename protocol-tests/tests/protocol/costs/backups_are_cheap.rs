@@ -20,7 +20,7 @@ use protocol_tests::wait::{LIMIT, pause};
 use protocol_tests::wire::{self, Connection, now_ms};
 use protocol_tests::{Broker, BrokerKind, SeededRandom, skip, skip_unless_barnabas};
 
-/// Each verdict is on the median of so many samples.
+/// Most verdicts are on the median of so many samples.
 const ROUNDS: usize = 3;
 /// Two p99s of the same cluster differ by as much as the limit, so their ratio needs more.
 const LATENCY_ROUNDS: usize = 9;

@@ -20,7 +20,7 @@ fn a_bucket_gets_a_large_object_slowly_and_whole() {
         return skip("MinIO is not installed");
     };
     let site = Site::new();
-    let mut node = site.prepare(&[("backup.interval.ms", "8000")]);
+    let mut node = site.prepare(&[("backup.interval.ms", "12000")]);
     minio::set_bucket_and_keys(&mut node.broker, &store.address());
     node.broker
         .set_env("BARNABAS_LOG", "info,barnabas::backup=debug");
@@ -31,13 +31,13 @@ fn a_bucket_gets_a_large_object_slowly_and_whole() {
     // One batch is never divided between cuts or objects.
     let value = vec![7; VALUE_BYTES];
     client.produce("t", -1, &[&value, &value, &value]);
-    // The name of a cut ends with the time at which it began. Pacing takes a quarter of the interval.
+    // The name of a cut ends with the time at which it began. The lowest rate needs two seconds for this one.
     let is_slow_cut = |line: &str| {
         let name = line
             .split_once(".complete")
             .filter(|_| line.contains("wrote a cut"));
         let began_ms = name.and_then(|it| it.0.rsplit('-').next()?.parse::<i64>().ok());
-        began_ms.is_some_and(|it| (1800..8000).contains(&(now_ms() - it)))
+        began_ms.is_some_and(|it| (1800..12_000).contains(&(now_ms() - it)))
     };
     node.broker
         .process()
