@@ -14,6 +14,9 @@ use parking_lot::Mutex;
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_millis(10);
 /// The tasks return to one worker after a light load of this length.
 pub(super) const PERIOD: Duration = Duration::from_secs(1);
+/// Clients that wait for their responses slow down with a worker that is short of a core, so a limit
+/// that is much higher can stay out of reach although one thread holds them back.
+const HEAVY_CPU_PERCENT: u32 = 30;
 
 /// The times of one thread, which only rise.
 #[derive(Clone, Copy, Debug, Default)]
@@ -59,7 +62,9 @@ impl WorkerLoad {
         period.busy += after.busy.saturating_sub(before.busy);
         let length = after.now.saturating_sub(period.start);
         if is_burst || length >= PERIOD {
-            let is_heavy = is_burst || period.cpu > length * 2 / 5 || period.busy > length * 3 / 4;
+            let is_heavy = is_burst
+                || period.cpu > length * HEAVY_CPU_PERCENT / 100
+                || period.busy > length * 3 / 4;
             self.is_spread.0.store(is_heavy, Ordering::Relaxed);
             *period = Period {
                 start: after.now,
@@ -109,6 +114,11 @@ mod tests {
         assert!(story.works(PERIOD, 1, [50, 50]));
         assert!(story.works(PERIOD * 3, 8, [6, 6]));
         assert!(!story.works(PERIOD, 8, [3, 3]));
+    }
+
+    #[test]
+    fn a_worker_that_gets_only_a_third_of_a_core_spreads() {
+        assert!(Story::default().works(PERIOD, 1, [34, 48]));
     }
 
     #[test]
