@@ -11,9 +11,9 @@ use kafka_protocol::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 use kafka_protocol::messages::{
-    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, DescribeTransactionsRequest, EndTxnRequest,
-    FindCoordinatorRequest, InitProducerIdRequest, OffsetFetchRequest, ProducerId, TransactionalId,
-    TxnOffsetCommitRequest,
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,
+    DescribeTransactionsRequest, EndTxnRequest, FindCoordinatorRequest, InitProducerIdRequest,
+    OffsetFetchRequest, ProducerId, TransactionalId, TxnOffsetCommitRequest,
 };
 use kafka_protocol::protocol::Request;
 use kafka_protocol::records::{Record, RecordBatchDecoder};
@@ -89,19 +89,25 @@ impl TransactionalProducer {
     #[track_caller]
     pub fn send(&mut self, client: &mut Connection, topic: &str, partition: i32, value: &str) {
         if self.version == TransactionVersion::V1 {
-            let added = AddPartitionsToTxnTopic::default()
-                .with_name(topic_name(topic))
-                .with_partitions(vec![partition]);
-            let request = AddPartitionsToTxnRequest::default()
-                .with_v3_and_below_transactional_id(self.transactional_id.clone())
-                .with_v3_and_below_producer_id(self.id)
-                .with_v3_and_below_producer_epoch(self.epoch)
-                .with_v3_and_below_topics(vec![added]);
-            call_ok(client, 3, &request, |it| {
-                it.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
-            });
+            assert_eq!(self.add_partition(client, topic, partition), 0);
         }
         self.send_without_adding(client, topic, partition, value);
+    }
+
+    /// Sends only the AddPartitionsToTxn request of [`Self::send`], and returns its error code.
+    pub fn add_partition(&self, client: &mut Connection, topic: &str, partition: i32) -> i16 {
+        let added = AddPartitionsToTxnTopic::default()
+            .with_name(topic_name(topic))
+            .with_partitions(vec![partition]);
+        let request = AddPartitionsToTxnRequest::default()
+            .with_v3_and_below_transactional_id(self.transactional_id.clone())
+            .with_v3_and_below_producer_id(self.id)
+            .with_v3_and_below_producer_epoch(self.epoch)
+            .with_v3_and_below_topics(vec![added]);
+        let error_code = |response: &AddPartitionsToTxnResponse| {
+            response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
+        };
+        error_code(&call_with_retries(client, 3, &request, error_code))
     }
 
     /// Sends only the Produce request of [`Self::send`].

@@ -15,6 +15,7 @@ use super::group_coordinator::GroupCoordinator;
 use super::hosted::Hosted;
 use super::leaders::{ImageSource, LeaderConnections};
 use super::lost_state::decisions::LastDecisions;
+use super::lost_state::partial_aborts::PartialAborts;
 use super::markers::MarkerWriter;
 use super::shards::{self, ShardOptions, Shards};
 use super::txn::records::{TxnRecord, TxnState, by_topic};
@@ -55,6 +56,7 @@ pub struct TxnCoordinator {
     completion_wait: Duration,
     waiting_broker_requests: Semaphore,
     pub last_decisions: LastDecisions,
+    pub(crate) partial_aborts: PartialAborts,
     /// On a broker with a backup, each commit shares this lock until it is decided.
     pub commits: RwLock<()>,
 }
@@ -128,6 +130,7 @@ impl TxnCoordinator {
             completion_wait,
             waiting_broker_requests: Semaphore::new(WAITING_BROKER_REQUESTS_MAX),
             last_decisions: LastDecisions::default(),
+            partial_aborts: PartialAborts::default(),
             commits: RwLock::default(),
         }
     }
@@ -203,6 +206,12 @@ impl TxnCoordinator {
     /// Adds or verifies partitions at this coordinator, and returns a code for each. A producer's
     /// next transaction waits here for the markers of its last one, which is shorter than a retry.
     pub async fn add_partitions(&self, request: &AddPartitions) -> Vec<ErrorCode> {
+        if request.mode == AddMode::ByProducer
+            && self.may_have_lost(&request.transactional_id)
+            && let Err(code) = Box::pin(self.check_partial_abort(request)).await
+        {
+            return vec![code; request.partitions.len()];
+        }
         self.add_partitions_or_wait(request, || Some(())).await
     }
 

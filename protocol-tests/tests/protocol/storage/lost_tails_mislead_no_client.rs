@@ -138,28 +138,59 @@ fn a_commit_reaches_a_partition_that_the_coordinator_has_lost() {
     }
 }
 
-#[test]
-fn a_transaction_does_not_end_while_a_partition_that_it_may_have_is_offline() {
-    skip_unless_barnabas!();
-    const COORDINATOR_LOAD_IN_PROGRESS: i16 = 14;
-    let mut cluster = Cluster::start_combined(3, &[]);
+/// Node 1 has the transactions and the topic `t`, and node 3 the topic `away`.
+fn start_cluster() -> Cluster {
+    let cluster = Cluster::start_combined(3, &[(CHECK_INTERVAL, "600000")]);
     for (topic, node) in [(STATE, 1), ("t", 1), ("away", 3)] {
         cluster.create_topic_on(topic, &[&[node]], &[("min.insync.replicas", "1")]);
     }
+    cluster
+}
+
+#[test]
+fn an_offline_partition_does_not_delay_the_end_of_a_transaction() {
+    skip_unless_barnabas!();
+    for (version, api_version) in [(V1, 4), (V2, 5)] {
+        let mut cluster = start_cluster();
+        let client = &mut Connection::open(cluster.node(1));
+        let mut producer = TransactionalProducer::init(client, "p", version);
+        producer.send(client, "t", 0, "kept");
+        TransactionalProducer::init(client, "lost", version);
+        cluster.stop(3);
+        let client = &mut lose_tail(cluster.node_mut(1), STATE, 2);
+        wait_for_state(client, "p", "Ongoing");
+        let response = client.call(api_version, &producer.end_request(true));
+        assert_eq!(response.error_code, 0, "{version:?}");
+        wait_for_state(client, "p", "CompleteCommit");
+        assert_eq!(read_committed(client, "t", 0).values, ["kept"]);
+    }
+}
+
+#[test]
+fn an_abort_that_has_missed_an_offline_partition_is_never_committed() {
+    skip_unless_barnabas!();
+    const PRODUCER_FENCED: i16 = 90;
+    let mut cluster = start_cluster();
     let client = &mut Connection::open(cluster.node(1));
-    let mut producer = TransactionalProducer::init(client, "p", V2);
-    producer.send(client, "t", 0, "kept");
-    producer.send(&mut Connection::open(cluster.node(3)), "away", 0, "kept");
+    let mut producer = TransactionalProducer::init(client, "p", V1);
+    producer.send(client, "t", 0, "aborted");
+    assert_eq!(producer.add_partition(client, "away", 0), 0);
+    producer.send_without_adding(&mut Connection::open(cluster.node(3)), "away", 0, "aborted");
     cluster.stop(3);
     let client = &mut lose_tail(cluster.node_mut(1), STATE, 2);
-    wait_for_state(client, "p", "Ongoing");
-    let response = client.call(5, &producer.end_request(true));
-    assert_eq!(response.error_code, COORDINATOR_LOAD_IN_PROGRESS);
+    producer.abort(client);
+    commit(&mut producer, client, "healthy");
+    assert_eq!(read_committed(client, "t", 0).values, ["healthy"]);
+
     cluster.restart(3);
+    assert_eq!(producer.add_partition(client, "away", 0), PRODUCER_FENCED);
+    let mut producer = TransactionalProducer::init(client, "p", V1);
+    let away = &mut Connection::open(cluster.node(3));
+    assert_eq!(producer.add_partition(client, "away", 0), 0);
+    producer.send_without_adding(away, "away", 0, "new");
     producer.commit(client);
     wait_for_state(client, "p", "CompleteCommit");
-    let client = &mut Connection::open(cluster.node(3));
-    assert_eq!(read_committed(client, "away", 0).values, ["kept"]);
+    assert_eq!(read_committed(away, "away", 0).values, ["new"]);
 }
 
 #[test]

@@ -20,7 +20,7 @@ use barnabas_replica::partition::Partition;
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 impl TxnCoordinator {
-    /// Returns the findings of each unfenced broker.
+    /// Returns the findings of each unfenced broker, in the order of the image.
     pub(super) async fn inquire(&self, image: &MetadataImage, inquiry: Inquiry) -> Vec<Findings> {
         let request = WriteTxnMarkersRequest {
             markers: Vec::new(),

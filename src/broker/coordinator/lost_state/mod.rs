@@ -6,29 +6,42 @@
 //! | epochs of the coordinator | a new producer is fenced, or continues an old transaction | `producers` |
 //! | a marker, or the coordinator's record of a transaction | a later epoch commits its records | `aborts` |
 //! | the same | it stays open | `orphans` |
+//! | the addition of a partition that is offline during an abort | the same epoch commits its records | `partial_aborts` |
 //!
 //! With transaction version 1, the transactions of a producer share an epoch, so more rules apply. The
 //! leaders sync the decision and the markers of an abort, which also goes to every partition that has
 //! the transaction open. A marker has the time of its decision (`decisions`), by which a partition
 //! recognizes it if the coordinator has lost the completion.
 //!
-//! `inquiry` has the questions that brokers ask each other for this.
+//! `inquiry` has the questions that brokers ask each other for this, and `search` their combined answer.
 
 mod aborts;
 pub(crate) mod decisions;
 mod inquiry;
 mod orphans;
+pub(crate) mod partial_aborts;
 mod producers;
+mod search;
 
 use crate::shards;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::names::TRANSACTION_STATE_TOPIC;
+use barnabas_metadata::record::UncleanElection;
 
-/// The time of the last election that may have lost state of a transactional id.
-pub(super) fn last_loss_of(image: &MetadataImage, transactional_id: &str) -> Option<i64> {
+/// An election that may have lost records of a coordinator.
+pub(super) struct PossibleLoss {
+    election: UncleanElection,
+    /// Whether the partition is still in the epoch that began with the election.
+    is_current_epoch: bool,
+}
+
+/// The last election that may have lost state of a transactional id.
+pub(super) fn last_loss_of(image: &MetadataImage, transactional_id: &str) -> Option<PossibleLoss> {
     let index = shards::partition_in(image, TRANSACTION_STATE_TOPIC, transactional_id)?;
-    let elections = &image
-        .partition(TRANSACTION_STATE_TOPIC, index)?
-        .unclean_elections;
-    elections.last().map(|it| it.timestamp)
+    let partition = image.partition(TRANSACTION_STATE_TOPIC, index)?;
+    let election = *partition.unclean_elections.last()?;
+    Some(PossibleLoss {
+        election,
+        is_current_epoch: election.leader_epoch == partition.leader_epoch,
+    })
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::requests::ProducerEpoch;
 use crate::entry::StoredRecord;
 use barnabas_base::{ProducerId, TopicPartition};
 use barnabas_protocol::codec::{self, Field, Malformed, Reader, Writer, message};
@@ -114,7 +115,14 @@ message! {
 
 // Topics and partitions are kept sorted.
 impl Transaction {
-    pub(super) fn contains(&self, partition: &TopicPartition) -> bool {
+    pub(crate) fn producer(&self) -> ProducerEpoch {
+        ProducerEpoch {
+            id: self.producer_id,
+            epoch: self.producer_epoch,
+        }
+    }
+
+    pub(crate) fn contains(&self, partition: &TopicPartition) -> bool {
         let topics = self.topics.as_deref().unwrap_or_default();
         let at = topics.binary_search_by(|topic| topic.name.cmp(&partition.topic));
         at.is_ok_and(|at| {

@@ -44,10 +44,7 @@ impl TxnMetadata {
     }
 
     pub(super) fn producer(&self) -> ProducerEpoch {
-        ProducerEpoch {
-            id: self.stored.producer_id,
-            epoch: self.stored.producer_epoch,
-        }
+        self.stored.producer()
     }
 
     /// Gives the transactional id to a producer. An open transaction is aborted instead, and the
