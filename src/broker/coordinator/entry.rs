@@ -34,6 +34,18 @@ pub enum JournalEntry<R> {
 /// The name and the value of a record's header.
 pub type Header<'a> = (&'a [u8], Option<&'a [u8]>);
 
+/// A header that a coordinator writes.
+pub struct OwnHeader {
+    pub name: &'static [u8],
+    pub value: Vec<u8>,
+}
+
+impl OwnHeader {
+    pub(crate) fn borrowed(&self) -> Header<'_> {
+        (self.name, Some(&self.value))
+    }
+}
+
 /// A record type with Kafka's encoding.
 pub trait StoredRecord: Sized {
     /// The encoded key.
@@ -42,9 +54,9 @@ pub trait StoredRecord: Sized {
     /// The encoded value; `None` for a tombstone.
     fn value(&self) -> Option<Vec<u8>>;
 
-    /// A header for what the value cannot hold. Apache Kafka and earlier releases ignore it.
-    fn header(&self) -> Option<Header<'_>> {
-        None
+    /// Headers for what the value cannot hold. Apache Kafka and earlier releases ignore them.
+    fn headers(&self) -> Vec<OwnHeader> {
+        Vec::new()
     }
 
     /// Completes a decoded record with one of its headers.

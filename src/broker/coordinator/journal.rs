@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::entry::{Header, JournalEntry, Producer, StoredRecord};
+use super::entry::{Header, JournalEntry, OwnHeader, Producer, StoredRecord};
 use super::failover::FailoverRoom;
 use barnabas_base::LeaderEpoch;
 use barnabas_base::logging::error;
@@ -214,27 +214,26 @@ pub(super) fn record_batch_bytes(
     limit: usize,
     compression: Compression,
 ) -> usize {
-    let (key, value, header) = (record.key(), record.value(), record.header());
-    let bytes = HEADER_LEN + record_bytes(&key, value.as_deref(), header);
+    let key = record.key();
+    let value = record.value();
+    let headers = record.headers();
+    let headers = Vec::from_iter(headers.iter().map(OwnHeader::borrowed));
+    let bytes = HEADER_LEN + record_bytes(&key, value.as_deref(), &headers);
     if bytes <= limit {
         return bytes;
     }
     let mut batch = BatchBuilder::new(0).compression(compression);
-    batch.append(
-        clock::wall_ms(),
-        Some(&key),
-        value.as_deref(),
-        header.as_slice(),
-    );
+    batch.append(clock::wall_ms(), Some(&key), value.as_deref(), &headers);
     finish(batch).len()
 }
 
 /// An upper bound for the size of a record in a batch.
-fn record_bytes(key: &[u8], value: Option<&[u8]>, header: Option<Header<'_>>) -> usize {
+fn record_bytes(key: &[u8], value: Option<&[u8]>, headers: &[Header<'_>]) -> usize {
     let bytes = |key: &[u8], value: Option<&[u8]>| {
         key.len() + value.map_or(0, <[u8]>::len) + RECORD_OVERHEAD
     };
-    bytes(key, value) + header.map_or(0, |(name, value)| bytes(name, value))
+    let header_bytes = headers.iter().map(|(name, value)| bytes(name, *value));
+    bytes(key, value) + header_bytes.sum::<usize>()
 }
 
 /// Builds a batch of the first entries, and returns it with their number. All records of a batch
@@ -274,11 +273,14 @@ fn build_batch<R: StoredRecord>(
             | JournalEntry::Transactional(..)
             | JournalEntry::EndTransaction { .. } => break,
         };
-        let (key, value, header) = (record.key(), record.value(), record.header());
-        if count > 0 && batch.size() + record_bytes(&key, value.as_deref(), header) > size_max {
+        let key = record.key();
+        let value = record.value();
+        let headers = record.headers();
+        let headers = Vec::from_iter(headers.iter().map(OwnHeader::borrowed));
+        if count > 0 && batch.size() + record_bytes(&key, value.as_deref(), &headers) > size_max {
             break;
         }
-        batch.append(now_ms, Some(&key), value.as_deref(), header.as_slice());
+        batch.append(now_ms, Some(&key), value.as_deref(), &headers);
         count += 1;
     }
     (finish(batch), count)

@@ -11,7 +11,7 @@
 //! - `share_progress`: the start offsets and the lag of share groups.
 //! - `group`: all groups and their committed offsets, kept in `__consumer_offsets`.
 //! - `lost_tails`: lowers committed offsets whose records are lost.
-//! - `informed_clients`: the clients that have fetched such an offset.
+//! - `epoch_ends`: asks leaders where the epochs of their logs end.
 //! - `txn_coordinator`: the coordinator of all transactions.
 //! - `txn`: transactional ids and their transactions, kept in `__transaction_state`.
 //! - `markers`: ends transactions in their partitions.
@@ -24,11 +24,11 @@
 
 pub mod dead_letters;
 pub mod entry;
+mod epoch_ends;
 mod failover;
 pub mod group;
 pub mod group_coordinator;
 pub mod hosted;
-pub mod informed_clients;
 mod journal;
 pub mod lag;
 pub mod leaders;

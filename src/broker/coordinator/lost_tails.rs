@@ -1,70 +1,52 @@
-//! Lowers committed offsets that lie beyond a lost tail of their partition, when they are fetched.
-//! New records get the offsets of the lost ones, and the group would skip them.
+//! Lowers committed offsets that lie beyond a lost tail of their partition. New records get the offsets
+//! of the lost ones, so the group would skip them.
 //!
-//! The stored commit stays until the group replaces it. A client may also commit an offset beyond the
-//! log on purpose, so it stays visible while the partition has no new records and the group no members.
+//! An offset that was stored before an unclean election is lowered whenever it is fetched, to the end
+//! of the records that have survived. For a later commit, this file finds that end, and
+//! `group/lost_offsets.rs` decides whether the commit is lowered too.
 //!
-//! A consumer that has kept running fetches no offsets. If it does not check leader epochs either, its
-//! next commit is refused and its group rebalances. Nothing can move a consumer that is no member, so its
-//! commits are refused until it has fetched its offset again.
+//! An election proves no loss. So nothing is refused here, and if no leader responds, an offset stays
+//! as it is, as it would in Kafka.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
-use futures_util::future::join_all;
-use kafka_protocol::messages::offset_for_leader_epoch_request::{
-    OffsetForLeaderPartition, OffsetForLeaderTopic,
+use super::epoch_ends::{EpochEnds, LogEpoch};
+use super::group::requests::{
+    CommitOffsets, CommittedPartition, FetchedOffset, FetchedTopic, Loss, PeekOffsets,
 };
-use kafka_protocol::messages::{BrokerId, OffsetForLeaderEpochRequest};
-use parking_lot::Mutex;
-
-use super::group::requests::{CommitOffsets, EndGenerationBefore, FetchedTopic};
 use super::group_coordinator::GroupCoordinator;
-use super::informed_clients::{CHECKED_FOR_MS, Client, InformedClients, Loss};
-use super::leaders::{ImageSource, LeaderConnections};
+use super::leaders::ImageSource;
 use barnabas_base::logging::warn;
-use barnabas_base::{LeaderEpoch, NodeId, TopicId};
-use barnabas_client::names::topic_name;
-use barnabas_client::{ConnectionPool, NodeConnector};
+use barnabas_base::{NodeId, TopicId};
+use barnabas_client::NodeConnector;
 use barnabas_metadata::image::MetadataImage;
-use barnabas_metadata::image::topics::{Partition, Topic};
-use barnabas_os::clock;
+use barnabas_metadata::image::topics::Partition;
+use barnabas_metadata::record::UncleanElection;
 use barnabas_os::log_limit::LogLimit;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_replica::manager::ReplicaManager;
 
 const LOGGER: &str = "barnabas::coordinator::lost_tails";
 
-const TIMEOUT: Duration = Duration::from_secs(1);
-/// For this long after an election or a start, a client must ask again if no leader responds. Java gives
-/// up after a minute.
-const PATIENCE_MS: u64 = 45_000;
-/// The first version of OffsetFetch with leader epochs. Older consumers cannot find a loss themselves.
-const FETCHED_EPOCHS_SINCE: i16 = 5;
-
-/// An epoch of a partition.
-type EpochKey = (TopicId, i32, LeaderEpoch);
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Purpose {
-    Fetch,
-    FetchWithoutEpochs,
-    CheckCommit,
-}
-
 /// Finds how much of a log has survived an unclean election.
 pub struct LostTails {
-    node: NodeId,
-    replicas: Arc<ReplicaManager>,
-    leaders: LeaderConnections,
-    /// The end offsets of past epochs, each with the epoch of the leader that has reported it.
-    ends: Mutex<BTreeMap<EpochKey, (LeaderEpoch, i64)>>,
-    informed: Mutex<InformedClients>,
+    image: ImageSource,
+    ends: EpochEnds,
     log_limit: LogLimit,
-    /// The clients whose refusal has been logged.
-    refused: Mutex<InformedClients>,
-    started: Instant,
+}
+
+/// A fetched offset that was stored before an unclean election.
+struct DoubtfulOffset<'a> {
+    topic: &'a str,
+    before_election: LogEpoch,
+    fetched: &'a mut FetchedOffset,
+}
+
+/// A commit that may be a position from before an unclean election.
+struct DoubtfulCommit<'a> {
+    election: UncleanElection,
+    before_election: LogEpoch,
+    commit: &'a mut CommittedPartition,
 }
 
 impl LostTails {
@@ -74,333 +56,135 @@ impl LostTails {
         connector: NodeConnector,
         image: ImageSource,
     ) -> Self {
-        let pool = ConnectionPool::new(connector, format!("broker-{node}-lost-tails"));
         Self {
-            node,
-            replicas,
-            leaders: LeaderConnections::new(pool, image, TIMEOUT),
-            ends: Mutex::default(),
-            informed: Mutex::default(),
+            ends: EpochEnds::new(node, replicas, connector, image.clone()),
+            image,
             log_limit: LogLimit::default(),
-            refused: Mutex::default(),
-            started: clock::now(),
         }
     }
 
-    /// Corrects the fetched offsets of a group. `reader` is the client, if it may be about to read from there.
-    pub async fn lower(
-        &self,
-        group: &str,
-        reader: Option<Client<'_>>,
-        topics: &mut [FetchedTopic],
-    ) -> Result<(), ErrorCode> {
-        if clock::now() - self.started < Duration::from_millis(PATIENCE_MS) {
-            let image = (self.leaders.image)();
-            let has_crashed = self.replicas.has_crashed();
-            if topics
-                .iter()
-                .any(|it| awaits_unclean_election(&image, it, has_crashed))
-            {
-                return Err(ErrorCode::CoordinatorLoadInProgress);
-            }
-        }
-        let purpose = if reader.is_some_and(|it| it.version < FETCHED_EPOCHS_SINCE) {
-            Purpose::FetchWithoutEpochs
-        } else {
-            Purpose::Fetch
-        };
-        let losses = self.lower_doubtful(group, topics, purpose).await?;
-        if let Some(reader) = reader {
-            for loss in &losses {
-                self.informed
-                    .lock()
-                    .insert(group, loss, reader, clock::wall_ms());
-            }
-        }
-        Ok(())
-    }
-
-    /// Whether a commit is that of a consumer which would not notice a recent loss of records.
-    pub fn may_skip(commit: &CommitOffsets, client: Client<'_>) -> bool {
-        // Clients that know member epochs check leader epochs, even if their application commits none.
-        // So do those that can name their generation in a transaction.
-        let is_old_client = if commit.producer.is_some() {
-            client.version < 3
-        } else if commit.generation >= 0 {
-            !commit.supports_member_epochs
-        } else {
-            // This spares Java's admin client and Flink, which commit without fetching first.
-            !commit.supports_member_epochs && client.software != Some("apache-kafka-java")
-        };
-        // Without a membership, kafka-go sends the epoch 0 for none.
-        let epoch_min = i32::from(commit.generation < 0);
-        is_old_client
-            && commit
-                .topics
-                .iter()
-                .flat_map(|it| &it.partitions)
-                .any(|it| {
-                    it.timestamp_min > 0
-                        && it.leader_epoch < epoch_min
-                        && clock::wall_ms().saturating_sub(it.timestamp_min) < CHECKED_FOR_MS
-                })
-    }
-
-    /// Refuses a commit that would replace a lowered offset which its consumer has not fetched.
-    pub async fn check_commit(
-        &self,
-        groups: &GroupCoordinator,
-        commit: &CommitOffsets,
-        client: Client<'_>,
-    ) -> Result<(), ErrorCode> {
-        let group = &*commit.group;
-        let mut stored = groups.send(group, commit.to_fetch()).await??;
-        let losses = self
-            .lower_doubtful(group, &mut stored, Purpose::CheckCommit)
-            .await?;
-        let skipped = skipped_by(commit, &losses);
-        let Some(lost_ms) = skipped.iter().map(|it| it.timestamp).max() else {
-            return Ok(());
-        };
-        let generation = Some(commit.generation).filter(|it| *it >= 0);
-        let is_transactional = commit.producer.is_some();
-        let code = if is_transactional {
-            // A transaction must abort instead of repeating its commit.
-            ErrorCode::IllegalGeneration
-        } else if generation.is_some() {
-            ErrorCode::RebalanceInProgress
-        } else {
-            // Clients hand this error to the application, even from an automatic commit.
-            ErrorCode::OffsetOutOfRange
-        };
-        if is_transactional || generation.is_some() {
-            let request = EndGenerationBefore {
-                group: commit.group.clone(),
-                generation,
-                lost_ms,
-            };
-            if groups.send(group, request).await? {
-                return Err(code);
-            }
-        }
-        let knows = |loss: &Loss| {
-            self.informed
-                .lock()
-                .contains(group, loss, client, is_transactional)
-                || loss.is_expired(clock::wall_ms())
-        };
-        match skipped
-            .into_iter()
-            .find(|it| generation.is_none() && !knows(it))
-        {
-            None => Ok(()),
-            Some(loss) => {
-                self.log_refusal_once(group, loss, client);
-                Err(code)
-            }
+    /// Corrects the fetched offsets of a group.
+    pub async fn lower(&self, group: &str, topics: &mut [FetchedTopic]) {
+        let mut offsets = topics.iter().flat_map(|it| &it.partitions);
+        if offsets.any(|(_, it)| it.as_ref().is_ok_and(|it| it.next_election.is_some())) {
+            Box::pin(self.lower_doubtful(group, topics)).await;
         }
     }
 
-    fn log_refusal_once(&self, group: &str, loss: &Loss, client: Client<'_>) {
-        let mut refused = self.refused.lock();
-        if !refused.contains(group, loss, client, false)
-            && let Some(line) = self.log_limit.admit()
-        {
-            refused.insert(group, loss, client, clock::wall_ms());
-            warn!(
-                group, client = client.id, address = %client.address, omitted = line.omitted,
-                "commits are refused, because their consumer may have skipped the records that replace lost ones; restart it"
-            );
-        }
-    }
-
-    /// Returns the losses for which it has lowered offsets.
-    async fn lower_doubtful(
-        &self,
-        group: &str,
-        topics: &mut [FetchedTopic],
-        purpose: Purpose,
-    ) -> Result<Vec<Loss>, ErrorCode> {
-        let mut losses = Vec::new();
-        let has_doubt = |topic: &FetchedTopic| {
-            (topic.partitions.iter()).any(|it| matches!(&it.1, Ok(it) if it.doubt.is_some()))
-        };
-        if !topics.iter().any(has_doubt) {
-            return Ok(losses);
-        }
-        let image = (self.leaders.image)();
+    async fn lower_doubtful(&self, group: &str, topics: &mut [FetchedTopic]) {
+        let image = (self.image)();
         let mut doubtful = Vec::new();
         for FetchedTopic { name, partitions } in topics {
             for (index, fetched) in partitions {
                 if let Ok(fetched) = fetched
-                    && let Some(doubt) = fetched.doubt
-                    && let Some(topic) = image.topics.topic_by_name(name)
-                    && let Some(partition) =
-                        topic.partitions.get(index).filter(|it| it.has_leader())
+                    && let Some(election) = fetched.next_election
+                    && let Some(topic) = image.topics.topic_id(name)
                 {
-                    let keys = [doubt.election.previous_epoch(), partition.leader_epoch];
-                    doubtful.push((
-                        keys.map(|it| (topic.id, *index, it)),
-                        &topic.name,
-                        doubt,
+                    doubtful.push(DoubtfulOffset {
+                        topic: name,
+                        before_election: epoch_before(election, topic, *index),
                         fetched,
-                    ));
+                    });
                 }
             }
         }
-        let keys = doubtful.iter().map(|it| it.0[0]).collect();
-        let survived = Box::pin(self.ends_of(&image, keys)).await;
-        doubtful.retain(|([key, _], .., it)| survived.get(key).is_none_or(|end| *end < it.offset));
-        let keys = doubtful
-            .iter()
-            .filter(|it| survived.contains_key(&it.0[0]))
-            .map(|it| it.0[1])
-            .collect();
-        let log_ends = Box::pin(self.ends_of(&image, keys)).await;
-        for ([past, present], topic, doubt, fetched) in doubtful {
-            let Some(&end) = survived.get(&past) else {
-                if clock::wall_ms().abs_diff(doubt.election.timestamp) < PATIENCE_MS {
-                    return Err(ErrorCode::CoordinatorLoadInProgress);
-                }
+        let epochs = doubtful.iter().map(|it| it.before_election).collect();
+        let surviving_ends = self.ends.find(epochs).await;
+        for offset in doubtful {
+            let end = surviving_ends.get(&offset.before_election).copied();
+            let Some(end) = end.filter(|end| *end < offset.fetched.offset) else {
                 continue;
             };
-            let stays_visible = purpose == Purpose::Fetch
-                && !doubt.has_members
-                && log_ends.get(&present) == Some(&end);
-            if end < 0 || stays_visible {
-                continue;
-            }
-            losses.push(Loss {
-                timestamp: doubt.election.timestamp,
-                partition: (past.0, past.1),
-                end,
-            });
-            if purpose != Purpose::CheckCommit
-                && let Some(line) = self.log_limit.admit()
-            {
+            if let Some(line) = self.log_limit.admit() {
                 warn!(
-                    group, partition = %format_args!("{topic}-{}", past.1), committed = fetched.offset, end,
+                    group,
+                    partition = %format_args!("{}-{}", offset.topic, offset.before_election.index),
+                    committed = offset.fetched.offset,
+                    end,
                     omitted = line.omitted,
                     "a group has committed records that are lost, and continues with the first new one"
                 );
             }
-            (fetched.offset, fetched.leader_epoch) = (end, -1);
+            offset.fetched.offset = end;
+            offset.fetched.leader_epoch = -1;
         }
-        Ok(losses)
     }
 
-    /// The end offsets of epochs, as far as their leaders respond.
-    async fn ends_of(&self, image: &MetadataImage, keys: Vec<EpochKey>) -> BTreeMap<EpochKey, i64> {
-        let (mut ends, mut by_leader) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
-        for key in keys {
-            let Some((_, partition)) = find(image, key) else {
-                continue;
-            };
-            let known = self.ends.lock().get(&key).copied();
-            if partition.leader == self.node {
-                let local = self.replicas.partition(key.0, key.1);
-                let led = local.filter(|it| it.check_leader(partition.leader_epoch.0).is_ok());
-                ends.extend(led.map(|it| (key, it.reader().end_offset_of_epoch(key.2).end_offset)));
-            } else if let Some((_, end)) = known.filter(|it| it.0 == partition.leader_epoch) {
-                ends.insert(key, end);
-            } else {
-                by_leader.entry(partition.leader).or_default().push(key);
-            }
-        }
-        let asked = by_leader
-            .iter()
-            .map(|(id, keys)| clock::timeout(TIMEOUT, self.ask(image, *id, keys)));
-        let reported = Vec::from_iter(join_all(asked).await.into_iter().flatten().flatten());
-        if !reported.is_empty() {
-            let epoch_of = |key| find(image, key).map(|it| it.1.leader_epoch);
-            let mut known = self.ends.lock();
-            known.extend(
-                reported
-                    .iter()
-                    .filter_map(|(key, end)| Some((*key, (epoch_of(*key)?, *end)))),
-            );
-            known.retain(|key, (epoch, _)| key.2 < *epoch && epoch_of(*key) == Some(*epoch));
-        }
-        ends.extend(reported);
-        ends
+    /// Whether a commit must pass [`Self::find_losses`] first.
+    pub fn is_doubtful(image: &MetadataImage, commit: &CommitOffsets) -> bool {
+        commit.topics.iter().any(|topic| {
+            topic.partitions.iter().any(|commit| {
+                let partition = image.partition_by_id(topic.id, commit.partition);
+                let last_election = partition.and_then(|it| it.unclean_elections.last());
+                last_election.is_some_and(|it| commit.leader_epoch < it.leader_epoch.0)
+            })
+        })
     }
 
-    async fn ask(
+    /// Adds to each offset of a commit the loss that it may lie beyond.
+    pub async fn find_losses(
         &self,
+        groups: &GroupCoordinator,
         image: &MetadataImage,
-        leader: NodeId,
-        keys: &[EpochKey],
-    ) -> Vec<(EpochKey, i64)> {
-        let mut request = OffsetForLeaderEpochRequest::default().with_replica_id(BrokerId(-1));
-        let (mut asked, mut ends) = (BTreeMap::new(), Vec::new());
-        for key in keys {
-            let Some((topic, partition)) = find(image, *key) else {
-                continue;
-            };
-            asked.insert((&*topic.name, key.1), *key);
-            let partition = OffsetForLeaderPartition::default()
-                .with_partition(key.1)
-                .with_current_leader_epoch(partition.leader_epoch.0)
-                .with_leader_epoch(key.2.0);
-            match request
-                .topics
-                .last_mut()
-                .filter(|it| it.topic.as_str() == &*topic.name)
-            {
-                Some(same) => same.partitions.push(partition),
-                None => request.topics.push(
-                    OffsetForLeaderTopic::default()
-                        .with_topic(topic_name(&topic.name))
-                        .with_partitions(vec![partition]),
-                ),
+        request: &mut CommitOffsets,
+    ) -> Result<(), ErrorCode> {
+        let peek = PeekOffsets(request.to_fetch());
+        let stored = groups.send(&request.group, peek).await??;
+        let mut doubtful = Vec::new();
+        for (topic, stored) in request.topics.iter_mut().zip(stored) {
+            for (commit, (_, stored)) in topic.partitions.iter_mut().zip(stored.partitions) {
+                if let Some(partition) = image.partition_by_id(topic.id, commit.partition)
+                    && let Some(election) = unnoticed_election(partition, commit, &stored?)
+                {
+                    doubtful.push(DoubtfulCommit {
+                        election,
+                        before_election: epoch_before(election, topic.id, commit.partition),
+                        commit,
+                    });
+                }
             }
         }
-        let response = self
-            .leaders
-            .call(leader, &request)
-            .await
-            .unwrap_or_default();
-        for topic in &response.topics {
-            for it in topic.partitions.iter().filter(|it| it.error_code == 0) {
-                let key = asked.get(&(topic.topic.as_str(), it.partition));
-                ends.extend(key.map(|key| (*key, it.end_offset)));
+        let epochs = doubtful.iter().map(|it| it.before_election).collect();
+        let surviving_ends = self.ends.find(epochs).await;
+        let beyond_loss = doubtful.iter().filter(|it| {
+            let end = surviving_ends.get(&it.before_election);
+            end.is_some_and(|end| it.commit.offset > *end)
+        });
+        let epochs = beyond_loss.map(|it| it.before_election).collect();
+        let log_ends = self.ends.find_log_ends(epochs).await;
+        for doubt in doubtful {
+            if let Some(&surviving_end) = surviving_ends.get(&doubt.before_election) {
+                doubt.commit.loss = Some(Box::new(Loss {
+                    election: doubt.election,
+                    surviving_end,
+                    log_end: log_ends.get(&doubt.before_election).copied(),
+                }));
             }
         }
-        ends
+        Ok(())
     }
 }
 
-/// The losses that the offsets of a commit lie beyond.
-fn skipped_by<'a>(commit: &CommitOffsets, losses: &'a [Loss]) -> Vec<&'a Loss> {
-    let losses = BTreeMap::from_iter(losses.iter().map(|it| (it.partition, it)));
-    let offsets = commit.topics.iter().flat_map(|topic| {
-        topic
-            .partitions
-            .iter()
-            .map(|it| ((topic.id, it.partition), it.offset))
-    });
-    // KafkaJS commits a negative offset when its position is out of range.
-    let skipped = offsets.filter_map(|(partition, offset)| {
-        losses
-            .get(&partition)
-            .filter(|it| !(0..=it.end).contains(&offset))
-    });
-    skipped.copied().collect()
+/// The first election that neither a commit nor the offset that it replaces is known to follow.
+fn unnoticed_election(
+    partition: &Partition,
+    commit: &CommittedPartition,
+    stored: &FetchedOffset,
+) -> Option<UncleanElection> {
+    let first = if stored.offset < 0 {
+        *partition.unclean_elections.last()?
+    } else {
+        stored.next_election?
+    };
+    let mut elections = partition.unclean_elections.iter().copied();
+    elections
+        .find(|it| it.leader_epoch >= first.leader_epoch && it.leader_epoch.0 > commit.leader_epoch)
 }
 
-/// Whether a commit is for a partition whose next leader may lack records. A consumer asks only once.
-fn awaits_unclean_election(image: &MetadataImage, topic: &FetchedTopic, has_crashed: bool) -> bool {
-    let committed = topic
-        .partitions
-        .iter()
-        .filter(|it| matches!(&it.1, Ok(it) if it.offset > 0));
-    let mut partitions = committed.filter_map(|it| image.partition(&topic.name, it.0));
-    // A replica that has crashed with this node stays eligible until it returns.
-    partitions
-        .any(|it| !it.has_leader() && (has_crashed || (it.isr.is_empty() && it.elr.is_empty())))
-}
-
-fn find(image: &MetadataImage, (topic, index, _): EpochKey) -> Option<(&Topic, &Partition)> {
-    let topic = image.topics.topic_by_id(topic)?;
-    Some((topic, topic.partitions.get(&index)?))
+fn epoch_before(election: UncleanElection, topic: TopicId, index: i32) -> LogEpoch {
+    LogEpoch {
+        topic,
+        index,
+        epoch: election.previous_epoch(),
+    }
 }

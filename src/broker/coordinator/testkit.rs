@@ -216,7 +216,8 @@ impl TestGroupNode {
             offset,
             leader_epoch: -1,
             metadata: "".into(),
-            timestamp_min: 0,
+            current_leader_epoch: LeaderEpoch(0),
+            loss: None,
         };
         let request = CommitOffsets {
             group: "g".into(),

@@ -190,7 +190,13 @@ impl GroupMachine {
                 });
                 Answer::EndOffsetTransaction(())
             }
-            Event::FetchOffsets(req) => Answer::FetchOffsets(self.fetch(&req)),
+            Event::FetchOffsets(req) => {
+                let fetched = self.fetch(&req);
+                if let Ok(topics) = &fetched {
+                    self.mark_fetched(&req, topics);
+                }
+                Answer::FetchOffsets(fetched)
+            }
             Event::DeleteOffsets(req) => Answer::DeleteOffsets(self.delete_offsets(ctx, &req)),
             Event::ListGroups(req) => Answer::ListGroups(self.list(&req)),
             Event::HasGroup(req) => Answer::HasGroup(self.groups.contains_key(&req.0)),
@@ -252,8 +258,10 @@ impl GroupMachine {
                 self.end_session(ctx, req);
                 Answer::EndSession(())
             }
-            Event::EndGenerationBefore(req) => {
-                Answer::EndGenerationBefore(self.end_generation_before(ctx, &req))
+            Event::PeekOffsets(req) => {
+                let answer = Answer::PeekOffsets(self.fetch(&req.0));
+                ctx.outcome.immediate_responses.push((request_id, answer));
+                return None;
             }
             Event::RaiseOffsets(req) => {
                 self.raise_offsets(ctx, &req);

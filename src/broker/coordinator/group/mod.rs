@@ -12,6 +12,7 @@
 //! - `streams`: streams groups, whose members get the tasks of a topology.
 //! - `modern`: what consumer groups, share groups and streams groups have in common.
 //! - `offsets`: commits, fetches, deletes and expires offsets.
+//! - `lost_offsets`: decides which commits lie in records that an unclean election has lost.
 //! - `describe`: lists, describes and deletes groups.
 //! - `rebalance_log`: logs each rebalance with its reason and duration.
 //! - `scenario`: runs the state machine in tests.
@@ -27,6 +28,9 @@ mod events;
 mod history_test;
 #[cfg(test)]
 mod kafka_load_test;
+mod lost_offsets;
+#[cfg(test)]
+mod lost_offsets_test;
 mod machine;
 pub mod modern;
 mod offsets;

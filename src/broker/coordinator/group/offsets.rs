@@ -10,7 +10,7 @@ use super::records::{
     GroupRecord, KEY_STRING_BYTES_MAX, NO_EXPIRY, OffsetCommitKey, OffsetCommitValue,
 };
 use super::requests::{
-    CommitOffsets, CommittedPartition, DeleteOffsets, DeleteTopicOffsets, Doubt, FetchOffsets,
+    CommitOffsets, CommittedPartition, DeleteOffsets, DeleteTopicOffsets, FetchOffsets,
     FetchedOffset, FetchedTopic, PerPartition, RaiseOffsets, RequestedTopic,
 };
 use super::state::classic::{ClassicGroup, ClassicGroupState};
@@ -36,10 +36,11 @@ impl GroupMachine {
     pub(super) fn commit(
         &mut self,
         ctx: &mut EventContext,
-        req: CommitOffsets,
+        mut req: CommitOffsets,
     ) -> Result<PerPartition<Result<(), ErrorCode>>, ErrorCode> {
         self.check_commit(&req)?;
         self.restart_committer_session(ctx, &req);
+        let lowered = self.lower_commits_of_lost_records(ctx, &mut req)?;
         let now_ms = ctx.now.wall_ms;
         let limit = usize::try_from(self.config().offset_metadata_max_bytes).unwrap_or(usize::MAX);
         // A record with its own retention time uses an older version, which limits the length of
@@ -60,7 +61,8 @@ impl GroupMachine {
                     offset: partition.offset,
                     leader_epoch: LeaderEpoch(partition.leader_epoch),
                     metadata: metadata.clone(),
-                    commit_timestamp: now_ms.max(partition.timestamp_min),
+                    commit_timestamp: now_ms,
+                    current_leader_epoch: partition.current_leader_epoch,
                     expire_timestamp,
                     topic_id: topic.id,
                 };
@@ -73,6 +75,9 @@ impl GroupMachine {
                 Ok(())
             };
             committed.push(topic.partitions.iter().map(commit).collect());
+        }
+        if !lowered.is_empty() {
+            self.once_appended(ctx, move |machine, _| machine.remember(&req.group, lowered));
         }
         Ok(committed)
     }
@@ -88,9 +93,12 @@ impl GroupMachine {
                     let Some(offset) = raised.filter(|it| (0..*it).contains(&stored.offset)) else {
                         continue;
                     };
+                    let partition = image.partition(topic, *index);
                     let value = OffsetCommitValue {
                         offset,
                         leader_epoch: LeaderEpoch(-1),
+                        current_leader_epoch: partition
+                            .map_or(LeaderEpoch(-1), |it| it.leader_epoch),
                         metadata: stored.metadata(),
                         commit_timestamp: ctx.now.wall_ms,
                         expire_timestamp: NO_EXPIRY,
@@ -253,15 +261,9 @@ impl GroupMachine {
                 offset: value.offset,
                 leader_epoch: value.leader_epoch.0,
                 metadata: value.metadata(),
-                doubt: (image.partition(&topic.name, partition))
-                    .and_then(|it| {
-                        (it.unclean_elections.iter())
-                            .find(|it| it.follows(value.leader_epoch, value.commit_timestamp))
-                    })
-                    .map(|election| Doubt {
-                        election: *election,
-                        has_members: self.groups.get(&req.group).is_some_and(|it| !it.is_empty()),
-                    }),
+                next_election: image
+                    .partition(&topic.name, partition)
+                    .and_then(|it| value.next_election(it)),
             },
         })
     }

@@ -13,7 +13,7 @@ use super::streams_schemas::{
     StreamsGroupCurrentMemberAssignmentValue, StreamsGroupMemberMetadataValue,
     StreamsGroupMetadataValue, StreamsGroupTargetAssignmentMetadataValue,
 };
-use crate::entry::{Header, StoredRecord};
+use crate::entry::{Header, OwnHeader, StoredRecord};
 use barnabas_base::{LeaderEpoch, TopicId, Uuid};
 use barnabas_protocol::codec::{self, Field, Malformed, Reader, Writer, message};
 use barnabas_protocol::inspect::{Content, Inspect};
@@ -33,9 +33,10 @@ const TYPICAL_BYTES: usize = 128;
 /// broker applies.
 pub(crate) const NO_EXPIRY: i64 = -1;
 
-/// The header with the topic id of a commit that has its own retention time. Only version 1 of the
-/// value has that time, and only version 4 has the id.
+/// The headers of a commit that has its own retention time. Only version 1 of the value has that time,
+/// and only version 4 has the tagged fields.
 const TOPIC_ID_HEADER: &[u8] = b"topicId";
+const CURRENT_LEADER_EPOCH_HEADER: &[u8] = b"currentLeaderEpoch";
 
 macro_rules! records {
     ($(
@@ -227,19 +228,40 @@ impl StoredRecord for GroupRecord {
         self.write_value(version, &mut out).then_some(out)
     }
 
-    fn header(&self) -> Option<Header<'_>> {
+    fn headers(&self) -> Vec<OwnHeader> {
         let Self::OffsetCommit(_, Some(value)) = self else {
-            return None;
+            return Vec::new();
         };
-        let id = &value.topic_id.0.0[..];
-        (value.expire_timestamp != NO_EXPIRY).then_some((TOPIC_ID_HEADER, Some(id)))
+        if value.expire_timestamp == NO_EXPIRY {
+            return Vec::new();
+        }
+        vec![
+            OwnHeader {
+                name: TOPIC_ID_HEADER,
+                value: value.topic_id.0.0.to_vec(),
+            },
+            OwnHeader {
+                name: CURRENT_LEADER_EPOCH_HEADER,
+                value: value.current_leader_epoch.0.to_be_bytes().to_vec(),
+            },
+        ]
     }
 
     fn read_header(&mut self, header: Header<'_>) {
-        if let (Self::OffsetCommit(_, Some(value)), (TOPIC_ID_HEADER, Some(id))) = (self, header)
-            && let Ok(id) = id.try_into()
+        let Self::OffsetCommit(_, Some(value)) = self else {
+            return;
+        };
+        let (name, Some(bytes)) = header else {
+            return;
+        };
+        if name == TOPIC_ID_HEADER
+            && let Ok(id) = bytes.try_into()
         {
             value.topic_id = TopicId(Uuid(id));
+        } else if name == CURRENT_LEADER_EPOCH_HEADER
+            && let Ok(epoch) = bytes.try_into()
+        {
+            value.current_leader_epoch = LeaderEpoch(i32::from_be_bytes(epoch));
         }
     }
 }
@@ -278,6 +300,9 @@ message! {
         [1..=1] expire_timestamp: i64 = NO_EXPIRY,
     } tagged {
         [4..] 0 topic_id: TopicId = TopicId::ZERO,
+        // Orders the commit among the unclean elections of its partition. Apache Kafka and earlier
+        // releases skip this field.
+        [4..] 1000 current_leader_epoch: LeaderEpoch = LeaderEpoch(-1),
     }
 
     /// The key of records that concern a whole group.

@@ -14,12 +14,12 @@ use super::requests::{
     Client, CommitOffsets, CommittedPartition, CommittedTopic, DeleteGroups, DeleteOffsets,
     DescribeGroups, DescribedGroup, FetchOffsets, FetchedOffset, FetchedTopic, Heartbeat,
     JoinGroup, JoinResult, LeaveGroup, LeavingMember, ListGroups, ListRebalances, ListedGroup,
-    ListedRebalance, RequestedTopic, SyncGroup, TopicFilter,
+    ListedRebalance, PeekOffsets, RequestedTopic, SyncGroup, TopicFilter,
 };
 use super::state::group::Group;
 use crate::entry::{Producer, StoredRecord as _};
 use crate::testkit::test_options;
-use barnabas_base::{ProducerId, TopicId, Uuid};
+use barnabas_base::{LeaderEpoch, ProducerId, TopicId, Uuid};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_state_machine::request::Request;
@@ -433,7 +433,8 @@ impl GroupScenario {
                     offset,
                     leader_epoch: 3,
                     metadata: arc("m"),
-                    timestamp_min: 0,
+                    current_leader_epoch: LeaderEpoch(0),
+                    loss: None,
                 }],
             }],
         }
@@ -457,6 +458,14 @@ impl GroupScenario {
         };
         let topics = self.fetches_offsets(Some(vec![topic]), require_stable);
         topics[0].partitions[0].1.clone()
+    }
+
+    /// Reads the offset of partition 0 of the topic `t` as the check of a commit does.
+    pub(super) fn peeks_offset(&mut self, id: TopicId) -> FetchedOffset {
+        let mut commit = self.commit_request("", -1, 0);
+        commit.topics[0].id = id;
+        let topics = self.requests(PeekOffsets(commit.to_fetch())).unwrap();
+        topics[0].partitions[0].1.clone().unwrap()
     }
 
     /// Fetches the offsets of these topics, or of all topics.
@@ -499,7 +508,7 @@ impl GroupScenario {
     }
 }
 
-fn test_producer(id: i64) -> Producer {
+pub(super) fn test_producer(id: i64) -> Producer {
     Producer {
         id: ProducerId(id),
         epoch: 0,

@@ -17,7 +17,7 @@ use crate::leaders::ImageSource;
 use crate::shards::{ShardOptions, Shards};
 use barnabas_base::histogram::Histogram;
 use barnabas_base::logging::debug;
-use barnabas_base::{NodeId, TopicId};
+use barnabas_base::{LeaderEpoch, NodeId, TopicId};
 use barnabas_config::BrokerConfig;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::changes::Changes;
@@ -74,7 +74,8 @@ impl ShareCoordinator {
         let snapshot_interval = time(config.share_coordinator_cold_partition_snapshot_interval_ms);
         let prune_interval = time(config.share_coordinator_state_topic_prune_interval_ms);
         let (for_shards, for_keys) = (image.clone(), image.clone());
-        let exists = Arc::new(move |key: &SharePartitionKey| key.exists_in(&for_keys()));
+        let leader_epoch =
+            Arc::new(move |key: &SharePartitionKey| key.leader_epoch_in(&for_keys()));
         let new_machine = move |partition: &Arc<Partition>| {
             let log = partition.clone();
             let settings = Settings {
@@ -82,7 +83,7 @@ impl ShareCoordinator {
                 snapshot_interval,
                 prune_interval,
                 records_per_round: RECORDS_PER_ROUND,
-                exists: exists.clone(),
+                leader_epoch: leader_epoch.clone(),
                 batch_bytes_max: Box::new(move || journal::batch_bytes_max(&log)),
             };
             StateMachine::new(partition.name.partition, settings)
@@ -173,10 +174,10 @@ impl ShareCoordinator {
 }
 
 impl SharePartitionKey {
-    pub(super) fn exists_in(&self, image: &MetadataImage) -> bool {
-        image
-            .partition_by_id(self.topic_id, self.partition)
-            .is_some()
+    /// The current epoch of the partition; `None` if the cluster lacks it.
+    pub(super) fn leader_epoch_in(&self, image: &MetadataImage) -> Option<LeaderEpoch> {
+        let partition = image.partition_by_id(self.topic_id, self.partition)?;
+        Some(partition.leader_epoch)
     }
 
     /// The partition of `__share_group_state` with this key, if the topic exists.

@@ -18,6 +18,7 @@ use super::requests::{
 };
 use crate::entry::JournalEntry;
 use barnabas_base::LeaderEpoch;
+use barnabas_metadata::image::topics::PositionAge;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_state_machine::{Machine, Now, Outcome, RequestId};
 
@@ -28,11 +29,13 @@ pub(super) struct Settings {
     pub(super) prune_interval: Duration,
     /// A round starts early after this many records, which bounds the time of a load.
     pub(super) records_per_round: i64,
-    /// Whether the cluster has the partition of a key.
-    pub(super) exists: Arc<dyn Fn(&SharePartitionKey) -> bool + Send + Sync>,
+    /// Returns the current epoch of the partition of a key; `None` if the cluster lacks it.
+    pub(super) leader_epoch: Arc<EpochLookup>,
     /// Returns the size limit of a batch in the log.
     pub(super) batch_bytes_max: Box<dyn Fn() -> usize + Send>,
 }
+
+type EpochLookup = dyn Fn(&SharePartitionKey) -> Option<LeaderEpoch> + Send + Sync;
 
 /// The share partitions of one partition of the topic.
 pub struct StateMachine {
@@ -156,7 +159,7 @@ impl StateMachine {
         if before.is_some_and(|it| it.state_epoch > request.state_epoch) {
             return Err(fenced_state_epoch());
         }
-        self.require_partition(&request.key)?;
+        let create_leader_epoch = self.require_partition(&request.key)?;
         // A late copy of a repeated request must not discard what consumers have done since.
         if request.start_offset == NO_START_OFFSET
             && before.is_some_and(|it| it.state_epoch == request.state_epoch)
@@ -172,6 +175,7 @@ impl StateMachine {
                 _ => 0,
             },
             create_timestamp: now.wall_ms,
+            create_leader_epoch,
             write_timestamp: now.wall_ms,
             ..ShareSnapshotValue::default()
         };
@@ -282,11 +286,10 @@ impl StateMachine {
         }
     }
 
-    fn require_partition(&self, key: &SharePartitionKey) -> Result<(), Refusal> {
-        match (self.settings.exists)(key) {
-            true => Ok(()),
-            false => Err(ErrorCode::UnknownTopicOrPartition.into()),
-        }
+    /// Returns the current epoch of the partition.
+    fn require_partition(&self, key: &SharePartitionKey) -> Result<LeaderEpoch, Refusal> {
+        let epoch = (self.settings.leader_epoch)(key);
+        Ok(epoch.ok_or(ErrorCode::UnknownTopicOrPartition)?)
     }
 
     fn update_or_snapshot(
@@ -366,7 +369,7 @@ impl StateMachine {
         let can_shrink = usize::try_from(needed_records).is_ok_and(|it| it > self.states.len());
         let mut records = Vec::new();
         for (key, state) in &self.states {
-            if !(self.settings.exists)(key) {
+            if (self.settings.leader_epoch)(key).is_none() {
                 records.push(tombstone(key));
             } else if can_shrink
                 && state.snapshot_offset < self.round_end_offset
@@ -411,8 +414,7 @@ fn apply(update: &ShareUpdateValue, value: &mut ShareSnapshotValue) {
     value.state_batches = ranges::merge(ranges, value.start_offset);
 }
 
-/// The state without the offsets of lost records, if it has any. A reset leaves no leader epoch, so
-/// only its time shows whether it came before the loss.
+/// The state without the offsets of lost records, if it has any.
 fn without_lost_tail(
     state: &State,
     tails: &[LostTail],
@@ -420,10 +422,14 @@ fn without_lost_tail(
     now: Now,
 ) -> Option<ShareSnapshotValue> {
     let old = &state.value;
-    let is_later = |it: &&LostTail| it.election.follows(old.leader_epoch, old.create_timestamp);
+    let age = PositionAge {
+        leader_epoch: old.leader_epoch,
+        current_leader_epoch: old.create_leader_epoch,
+        timestamp: old.create_timestamp,
+    };
     let end = tails
         .iter()
-        .filter(is_later)
+        .filter(|it| it.election.follows(age))
         .map(|it| it.offset)
         .find(|it| *it >= 0)?;
     if old.start_offset <= end && old.state_batches.iter().all(|it| it.last_offset < end) {

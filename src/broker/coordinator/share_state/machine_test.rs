@@ -64,7 +64,10 @@ fn new_machine(deleted_topics: &Arc<Mutex<BTreeSet<TopicId>>>) -> StateMachine {
         snapshot_interval: INTERVAL,
         prune_interval: INTERVAL,
         records_per_round: 100,
-        exists: Arc::new(move |key| !deleted.lock().contains(&key.topic_id)),
+        leader_epoch: Arc::new(move |key| {
+            let exists = !deleted.lock().contains(&key.topic_id);
+            exists.then_some(LeaderEpoch(0))
+        }),
         batch_bytes_max: Box::new(|| 1000),
     };
     StateMachine::new(0, settings)

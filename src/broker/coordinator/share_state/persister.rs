@@ -220,8 +220,8 @@ impl Persister {
             return true;
         };
         // The metadata of another broker may be older.
-        let is_unknown_there =
-            *code == ErrorCode::UnknownTopicOrPartition && key.exists_in(&(self.brokers.image)());
+        let is_unknown_there = *code == ErrorCode::UnknownTopicOrPartition
+            && key.leader_epoch_in(&(self.brokers.image)()).is_some();
         !is_unknown_there && !RETRIABLE.contains(code)
     }
 }

@@ -347,11 +347,28 @@ impl Partition {
     }
 }
 
+/// What shows when a group has stored its position in a partition.
+#[derive(Clone, Copy, Debug)]
+pub struct PositionAge {
+    /// The epoch that the client or the leader has named, if any. A lower epoch than that of an election
+    /// proves nothing, because some clients send none, and others the same one for ever.
+    pub leader_epoch: LeaderEpoch,
+    /// The partition's epoch in the metadata of the coordinator. It is -1 in the records of Apache Kafka
+    /// and of releases before 0.7.0.
+    pub current_leader_epoch: LeaderEpoch,
+    /// The time of the coordinator, which counts only without `current_leader_epoch`.
+    pub timestamp: i64,
+}
+
 impl UncleanElection {
-    /// Whether a group has stored a position before this election. The epoch alone cannot show that,
-    /// because some clients store none, and others the same one for ever.
-    pub fn follows(&self, leader_epoch: LeaderEpoch, stored_ms: i64) -> bool {
-        leader_epoch < self.leader_epoch && stored_ms < self.timestamp
+    /// Whether a group has stored a position before this election.
+    pub fn follows(&self, position: PositionAge) -> bool {
+        let is_stored_earlier = if position.current_leader_epoch >= LeaderEpoch(0) {
+            position.current_leader_epoch < self.leader_epoch
+        } else {
+            position.timestamp < self.timestamp
+        };
+        is_stored_earlier && position.leader_epoch < self.leader_epoch
     }
 
     /// The end of this epoch in the leader's log is the end of the records that have survived.

@@ -13,7 +13,7 @@ use kafka_protocol::messages::offset_fetch_response::{
 };
 use kafka_protocol::protocol::Encodable;
 
-use super::offsets::{TopicsBy, client_of};
+use super::offsets::TopicsBy;
 use crate::context::RequestContext;
 use crate::listing::{Listing, PIECE_BYTES};
 use crate::serve::{Refuse, Reply};
@@ -161,12 +161,10 @@ async fn fetch_group_offsets(
     if is_for_all {
         fetched.retain(|topic| ctx.visible(Resource::Topic(&topic.name)));
     }
-    // Consumers name their partitions, unlike most monitors.
-    let reader = (!is_for_all).then(|| client_of(ctx));
     ctx.broker
         .lost_tails
-        .lower(requested.group, reader, &mut fetched)
-        .await?;
+        .lower(requested.group, &mut fetched)
+        .await;
     // A response with ids cannot name a deleted topic whose offsets are not removed yet.
     let with_id = |topic: FetchedTopic| match topics_by {
         TopicsBy::Name => Some((TopicId::ZERO, topic)),

@@ -18,12 +18,11 @@ use kafka_protocol::messages::{OffsetCommitResponse, OffsetDeleteRequest, Offset
 use crate::context::RequestContext;
 use crate::serve::{Refuse, Reply};
 use crate::text::to_arc_str;
-use barnabas_base::TopicId;
+use barnabas_base::{LeaderEpoch, TopicId};
 use barnabas_coordinator::entry::Producer;
 use barnabas_coordinator::group::requests::{
     CommitOffsets, CommittedPartition, CommittedTopic, DeleteOffsets,
 };
-use barnabas_coordinator::informed_clients::Client;
 use barnabas_coordinator::lost_tails::LostTails;
 use barnabas_metadata::image::topics::Topic;
 use barnabas_os::{clock, memory};
@@ -171,15 +170,8 @@ fn select_known_topics(
         let partitions = topic.partitions.iter().enumerate();
         let (indexes, partitions): (Vec<_>, Vec<_>) = partitions
             .filter_map(|(nth, it)| {
-                let election = found
-                    .partitions
-                    .get(&it.partition_index)?
-                    .unclean_elections
-                    .last();
-                Some((
-                    nth,
-                    to_committed_partition(it, election.map_or(0, |it| it.timestamp)),
-                ))
+                let known = found.partitions.get(&it.partition_index)?;
+                Some((nth, to_committed_partition(it, known.leader_epoch)))
             })
             .unzip();
         if !indexes.is_empty() {
@@ -196,10 +188,11 @@ fn select_known_topics(
 
 fn to_committed_partition(
     partition: &OffsetCommitRequestPartition,
-    timestamp_min: i64,
+    current_leader_epoch: LeaderEpoch,
 ) -> CommittedPartition {
     CommittedPartition {
-        timestamp_min,
+        current_leader_epoch,
+        loss: None,
         partition: partition.partition_index,
         offset: partition.committed_offset,
         leader_epoch: partition.committed_leader_epoch,
@@ -213,7 +206,7 @@ async fn commit_to_group(
     topics: Vec<CommittedTopic>,
     producer: Option<Producer>,
 ) -> Result<Vec<Vec<Result<(), ErrorCode>>>, ErrorCode> {
-    let group_request = CommitOffsets {
+    let mut group_request = CommitOffsets {
         group: request.group_id.clone(),
         generation: request.generation_id_or_member_epoch,
         member: request.member_id.clone(),
@@ -236,11 +229,12 @@ async fn commit_to_group(
         .await;
         admitted.unwrap_or(Err(ErrorCode::CoordinatorNotAvailable))?;
     }
-    if LostTails::may_skip(&group_request, client_of(ctx)) {
+    if LostTails::is_doubtful(ctx.image(), &group_request) {
+        let broker = &ctx.broker;
         let checked =
-            ctx.broker
+            broker
                 .lost_tails
-                .check_commit(&ctx.broker.groups, &group_request, client_of(ctx));
+                .find_losses(&broker.groups, ctx.image(), &mut group_request);
         let checked = Box::pin(clock::timeout(timeout, checked)).await;
         checked.unwrap_or(Err(ErrorCode::CoordinatorNotAvailable))?;
     }
@@ -248,15 +242,6 @@ async fn commit_to_group(
     // The offsets may still be committed later, so the client has to retry.
     let too_late = Err(ErrorCode::CoordinatorNotAvailable);
     committed.await.unwrap_or(too_late)?
-}
-
-pub(super) fn client_of(ctx: &RequestContext) -> Client<'_> {
-    Client {
-        id: ctx.client_id.as_deref().unwrap_or_default(),
-        address: ctx.session.peer.ip(),
-        software: ctx.session.software.get().map(|it| &*it.name),
-        version: ctx.version,
-    }
 }
 
 /// A commit that only replaces offsets needs no more memory, so it is never refused.

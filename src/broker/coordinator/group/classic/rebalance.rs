@@ -13,9 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::group::machine::{Deadline, EventContext, GroupMachine};
-use crate::group::requests::{
-    Answer, EndGenerationBefore, Heartbeat, JoinResult, SyncGroup, SyncResult,
-};
+use crate::group::requests::{Answer, Heartbeat, JoinResult, SyncGroup, SyncResult};
 use crate::group::state::classic::{ClassicGroup, ClassicGroupState, InitialRebalance};
 use crate::group::state::rebalance::{Cause, Reason};
 use barnabas_protocol::error::ErrorCode;
@@ -47,30 +45,6 @@ impl GroupMachine {
             Some(_) => self.prepare_rebalance(ctx, id),
             None => {}
         }
-    }
-
-    pub(in crate::group) fn end_generation_before(
-        &mut self,
-        ctx: &mut EventContext,
-        req: &EndGenerationBefore,
-    ) -> bool {
-        let group = self.classic(&req.group).filter(|it| match req.generation {
-            Some(generation) => it.generation == generation,
-            None => it.state != ClassicGroupState::Empty,
-        });
-        // Before the assignment, no member has fetched its offsets.
-        let Some(group) = group.filter(|it| {
-            it.generation_since_ms < req.lost_ms
-                || it.state == ClassicGroupState::CompletingRebalance
-        }) else {
-            return false;
-        };
-        group.next_generation_min_ms = group.next_generation_min_ms.max(req.lost_ms);
-        if group.state == ClassicGroupState::Stable {
-            self.log_cause(ctx, &req.group, &Cause::new(Reason::RecordsLost));
-            self.prepare_rebalance(ctx, &req.group);
-        }
-        true
     }
 
     /// Starts a rebalance in which all members must rejoin.
@@ -215,6 +189,7 @@ impl GroupMachine {
             // Only absent static members are left, and they stay until their sessions expire.
             self.schedule(ctx, Deadline::Join(id.clone()), timeout_ms);
         } else if !is_empty {
+            self.mark_all_fetched(id);
             self.respond_to_joined_members(ctx, id);
             self.schedule(ctx, Deadline::Sync(id.clone()), timeout_ms);
         }

@@ -39,7 +39,7 @@ pub use self::offsets::{
     FetchedOffset, FetchedTopic, RaiseOffsets, RequestedTopic,
 };
 pub(crate) use self::offsets::{
-    DeleteTopicOffsets, Doubt, EndGenerationBefore, EndOffsetTransaction, PerPartition,
+    DeleteTopicOffsets, EndOffsetTransaction, Loss, PeekOffsets, PerPartition,
 };
 pub use self::share::{
     AlterShareOffsets, DeleteShareGroup, DeleteShareOffsets, DescribeShareGroups,
@@ -75,7 +75,7 @@ define_requests! {
     DeleteTopicOffsets -> ();
     ExpireOffsets -> ();
     RaiseOffsets -> ();
-    EndGenerationBefore -> bool;
+    PeekOffsets -> Result<Vec<FetchedTopic>, ErrorCode>;
     ConsumerHeartbeat -> Result<ConsumerHeartbeatResult, Refusal>;
     DescribeConsumerGroups -> Vec<Result<DescribedConsumerGroup, Refusal>>;
     StoreResolvedRegexes -> ();

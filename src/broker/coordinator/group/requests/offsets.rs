@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::entry::Producer;
-use barnabas_base::{FastMap, TopicId};
+use barnabas_base::{FastMap, LeaderEpoch, TopicId};
 use barnabas_metadata::record::UncleanElection;
 use barnabas_protocol::error::ErrorCode;
 
@@ -60,8 +60,20 @@ pub struct CommittedPartition {
     pub offset: i64,
     pub leader_epoch: i32,
     pub metadata: Arc<str>,
-    /// The time of the last unclean election. With an earlier timestamp, the commit would be doubted.
-    pub timestamp_min: i64,
+    /// The epoch of the partition in the metadata with which the request was checked.
+    pub current_leader_epoch: LeaderEpoch,
+    /// Set if the group has committed no new record since an unclean election of the partition.
+    pub loss: Option<Box<Loss>>,
+}
+
+/// What the leader of a partition reports about the records that an unclean election may have lost.
+#[derive(Clone, Copy, Debug)]
+pub struct Loss {
+    pub(crate) election: UncleanElection,
+    /// The end of the records that have survived, which is the offset of the first new record.
+    pub(crate) surviving_end: i64,
+    /// Known only if the commit lies beyond the surviving records.
+    pub(crate) log_end: Option<i64>,
 }
 
 /// Commits or discards the pending offsets of a transaction (WriteTxnMarkers).
@@ -107,24 +119,14 @@ pub struct FetchedOffset {
     pub offset: i64,
     pub leader_epoch: i32,
     pub metadata: Arc<str>,
-    pub(crate) doubt: Option<Doubt>,
+    /// The first unclean election since the commit, which may have lost the records below the offset.
+    pub(crate) next_election: Option<UncleanElection>,
 }
 
-/// An unclean election since a commit, which may have lost the records below the committed offset.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Doubt {
-    pub(crate) election: UncleanElection,
-    pub(crate) has_members: bool,
-}
-
-/// Lets a classic group rebalance if its generation began before a loss of records, and returns whether it did.
+/// Reads committed offsets for the check of a commit. Unlike [`FetchOffsets`], it does not wait until
+/// earlier records are replicated, and does not count as a fetch by the group.
 #[derive(Clone, Debug)]
-pub struct EndGenerationBefore {
-    pub(crate) group: Arc<str>,
-    /// `None` stands for the current one, if it has members.
-    pub(crate) generation: Option<i32>,
-    pub(crate) lost_ms: i64,
-}
+pub struct PeekOffsets(pub(crate) FetchOffsets);
 
 impl FetchedOffset {
     /// The result for a partition without a committed offset.
@@ -133,7 +135,7 @@ impl FetchedOffset {
             offset: -1,
             leader_epoch: -1,
             metadata: Arc::from(""),
-            doubt: None,
+            next_election: None,
         }
     }
 }

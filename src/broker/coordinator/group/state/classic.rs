@@ -98,10 +98,6 @@ pub(crate) struct ClassicGroup {
     /// When the group entered its state, in milliseconds since 1970. Old records have no timestamp.
     pub(crate) state_since_ms: Option<i64>,
     pub(crate) generation: i32,
-    /// When the generation began, after which its members have fetched their offsets.
-    pub(crate) generation_since_ms: i64,
-    /// The next generation begins no earlier, even if the clock of this node is behind.
-    pub(crate) next_generation_min_ms: i64,
     /// `None` until a member joins. Such a group only has committed offsets.
     pub(crate) protocol_type: Option<Arc<str>>,
     pub(crate) protocol: Option<Arc<str>>,
@@ -138,8 +134,6 @@ impl ClassicGroup {
             state: ClassicGroupState::Empty,
             state_since_ms: now_ms,
             generation: 0,
-            generation_since_ms: now_ms.unwrap_or(0),
-            next_generation_min_ms: 0,
             protocol_type: None,
             protocol: None,
             leader: None,
@@ -419,7 +413,6 @@ impl ClassicGroup {
     /// Starts the next generation with the current members.
     pub(crate) fn start_next_generation(&mut self, now_ms: i64) {
         self.generation = self.generation.wrapping_add(1);
-        self.generation_since_ms = now_ms.max(self.next_generation_min_ms);
         self.pending_sync_members.clear();
         self.initial_rebalance = None;
         if self.members.is_empty() {

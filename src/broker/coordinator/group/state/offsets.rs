@@ -6,6 +6,8 @@ use std::sync::Arc;
 use crate::group::records::{GroupRecord, NO_EXPIRY, OffsetCommitKey, OffsetCommitValue};
 use barnabas_base::{LeaderEpoch, ProducerId, TopicId};
 use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::image::topics::{Partition, PositionAge};
+use barnabas_metadata::record::UncleanElection;
 
 /// Stored offsets by group id, topic name and partition. They are boxed, since the nodes of a tree are
 /// half empty.
@@ -20,6 +22,7 @@ const TOPIC_BYTES: usize = 256;
 pub(crate) struct StoredOffset {
     pub(crate) offset: i64,
     pub(crate) leader_epoch: LeaderEpoch,
+    current_leader_epoch: LeaderEpoch,
     pub(crate) commit_timestamp: i64,
     pub(crate) topic_id: TopicId,
     /// The metadata and the time of expiry, which few clients set.
@@ -27,6 +30,17 @@ pub(crate) struct StoredOffset {
     /// The position of this commit among all replayed commits. The latest commit of a partition
     /// wins, even if the transaction of an earlier one ends after it.
     order: u64,
+    pub(crate) since_loss: SinceLoss,
+}
+
+/// What has happened to an offset since the unclean election that follows it. It is not stored, so after a
+/// change of the coordinator one more commit can be lowered.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct SinceLoss {
+    /// Whether the members have fetched the offset, or must do so before they read on.
+    pub(crate) is_fetched: bool,
+    /// Whether a commit was lowered or refused.
+    pub(crate) has_lowered_commit: bool,
 }
 
 impl StoredOffset {
@@ -35,11 +49,24 @@ impl StoredOffset {
         Self {
             offset: value.offset,
             leader_epoch: value.leader_epoch,
+            current_leader_epoch: value.current_leader_epoch,
             commit_timestamp: value.commit_timestamp,
             topic_id: value.topic_id,
             rare: (!is_usual).then(|| Box::new((value.metadata.clone(), value.expire_timestamp))),
             order,
+            since_loss: SinceLoss::default(),
         }
+    }
+
+    /// The first unclean election of a partition since this offset was committed.
+    pub(crate) fn next_election(&self, partition: &Partition) -> Option<UncleanElection> {
+        let age = PositionAge {
+            leader_epoch: self.leader_epoch,
+            current_leader_epoch: self.current_leader_epoch,
+            timestamp: self.commit_timestamp,
+        };
+        let elections = partition.unclean_elections.iter();
+        elections.copied().find(|it| it.follows(age))
     }
 
     pub(crate) fn metadata(&self) -> Arc<str> {
@@ -140,6 +167,20 @@ impl Offsets {
         Some(self.committed.get(group)?.get(topic)?.get(&partition)?)
     }
 
+    pub(crate) fn get_mut(
+        &mut self,
+        group: &str,
+        topic: &str,
+        partition: i32,
+    ) -> Option<&mut StoredOffset> {
+        Some(
+            self.committed
+                .get_mut(group)?
+                .get_mut(topic)?
+                .get_mut(&partition)?,
+        )
+    }
+
     /// The committed offsets of a group by topic, without the stale ones.
     pub(crate) fn current_offsets<'a>(
         &'a self,
@@ -201,6 +242,7 @@ impl Offsets {
                             "{group} {topic}-{partition} {producer:?} {:?}",
                             StoredOffset {
                                 order: 0,
+                                since_loss: SinceLoss::default(),
                                 rare: stored.rare.clone(),
                                 ..**stored
                             }

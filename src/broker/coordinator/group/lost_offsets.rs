@@ -1,0 +1,232 @@
+//! Decides which commits lie in records that an unclean election has lost.
+//!
+//! New records get the offsets of lost ones. A commit beyond the surviving records is therefore either a
+//! position in the new records, which is valid, or one in the lost records, from which the group would
+//! skip new ones. It counts as lost in these cases:
+//!
+//! | the commit | which commits are lowered |
+//! |---|---|
+//! | lies beyond the end of the log | all |
+//! | names a leader epoch from before the election | the first and its repetitions, since some clients never update the epoch |
+//! | names no epoch, and comes from a member that is known to be ahead | in a classic group, all until it has rebalanced; otherwise the first and its repetitions |
+//!
+//! A member is known to be ahead if its group has committed lost records, and it has not fetched its
+//! offset since. A client without a membership never is, because its commit looks like an operator's reset.
+//!
+//! Such a commit is stored as one from before the election, so `lost_tails` lowers it whenever it is
+//! fetched. If the judgment is wrong, the next commit replaces it, and at worst records are read twice.
+
+use std::sync::Arc;
+
+use super::machine::{EventContext, GroupMachine};
+use super::requests::{CommitOffsets, CommittedPartition, FetchOffsets, FetchedTopic, Loss};
+use super::state::classic::ClassicGroupState;
+use super::state::group::Group;
+use super::state::offsets::{SinceLoss, StoredOffset};
+use super::state::rebalance::{Cause, Reason};
+use barnabas_base::logging::warn;
+use barnabas_protocol::error::ErrorCode;
+
+const LOGGER: &str = "barnabas::coordinator::lost_tails";
+
+/// A partition whose commit counts as lost.
+pub(super) struct LoweredCommit {
+    topic: Arc<str>,
+    partition: i32,
+    since_loss: SinceLoss,
+}
+
+/// How the sender of a commit takes part in its group.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Committer {
+    /// A member that fetches its offsets in each generation.
+    ClassicMember,
+    /// A member of a consumer group or a streams group, which keeps its position in a rebalance.
+    OtherMember,
+    NoMember,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Verdict {
+    Valid,
+    /// The commit itself shows that it is a position in lost records.
+    Lost,
+    /// Only the group's earlier commit suggests that.
+    ProbablyLost,
+}
+
+impl GroupMachine {
+    /// Marks the offsets of a request that lie in lost records, and rebalances a classic group whose
+    /// member has not noticed the loss. The caller passes the result to [`Self::remember`].
+    pub(super) fn lower_commits_of_lost_records(
+        &mut self,
+        ctx: &mut EventContext,
+        req: &mut CommitOffsets,
+    ) -> Result<Vec<LoweredCommit>, ErrorCode> {
+        let mut lowered = Vec::new();
+        let mut partitions = req.topics.iter().flat_map(|it| &it.partitions);
+        if partitions.all(|it| it.loss.is_none()) {
+            return Ok(lowered);
+        }
+        let committer = self.committer(req);
+        let mut needs_rebalance = false;
+        let mut refusal = None;
+        for topic in &mut req.topics {
+            for commit in &mut topic.partitions {
+                let Some(loss) = commit.loss.take() else {
+                    continue;
+                };
+                if (0..=loss.surviving_end).contains(&commit.offset) {
+                    // Nothing is to be lowered, but the next commit may still be one of lost records.
+                    commit.current_leader_epoch = loss.election.previous_epoch();
+                    continue;
+                }
+                let stored = self.offsets.get(&req.group, &topic.name, commit.partition);
+                let stored = stored.filter(|it| !it.is_stale(topic.id));
+                let verdict = judge(commit, &loss, stored, committer);
+                if verdict == Verdict::Valid {
+                    continue;
+                }
+                let mut since_loss = stored.map(|it| it.since_loss).unwrap_or_default();
+                if !since_loss.has_lowered_commit {
+                    warn!(
+                        group = &*req.group,
+                        partition = %format_args!("{}-{}", topic.name, commit.partition),
+                        committed = commit.offset,
+                        end = loss.surviving_end,
+                        "a commit lies beyond a loss of records, and is lowered to the first new record"
+                    );
+                }
+                since_loss.has_lowered_commit = true;
+                // A client that tracks leader epochs finds the loss itself.
+                needs_rebalance |= committer == Committer::ClassicMember
+                    && !names_epoch(commit, committer)
+                    && !since_loss.is_fetched;
+                if verdict == Verdict::ProbablyLost && req.producer.is_some() {
+                    // If the position is valid after all, the transaction would commit its results
+                    // without it, and process the records twice. So it has to abort.
+                    refusal = Some(ErrorCode::IllegalGeneration);
+                } else if commit.offset < 0 {
+                    // This would erase the position of the group.
+                    refusal = Some(ErrorCode::RebalanceInProgress);
+                }
+                commit.current_leader_epoch = loss.election.previous_epoch();
+                lowered.push(LoweredCommit {
+                    topic: topic.name.clone(),
+                    partition: commit.partition,
+                    since_loss,
+                });
+            }
+        }
+        let state = self.classic(&req.group).map(|it| it.state);
+        if needs_rebalance && state == Some(ClassicGroupState::Stable) {
+            self.log_cause(ctx, &req.group, &Cause::new(Reason::RecordsLost));
+            self.prepare_rebalance(ctx, &req.group);
+        }
+        if let Some(code) = refusal {
+            self.remember(&req.group, lowered);
+            return Err(code);
+        }
+        Ok(lowered)
+    }
+
+    /// Notes at the stored offsets that these commits were lowered.
+    pub(super) fn remember(&mut self, group: &str, lowered: Vec<LoweredCommit>) {
+        for commit in lowered {
+            if let Some(stored) = self.offsets.get_mut(group, &commit.topic, commit.partition) {
+                stored.since_loss = commit.since_loss;
+            }
+        }
+    }
+
+    /// Notes that a member has fetched its offsets. In a classic group only a new generation shows that,
+    /// because a fetch does not name its sender.
+    pub(super) fn mark_fetched(&mut self, req: &FetchOffsets, fetched: &[FetchedTopic]) {
+        // Consumers name their partitions, unlike most monitors.
+        if req.topics.is_none() || matches!(self.groups.get(&req.group), Some(Group::Classic(_))) {
+            return;
+        }
+        for topic in fetched {
+            for (index, offset) in &topic.partitions {
+                if offset.as_ref().is_ok_and(|it| it.next_election.is_some())
+                    && let Some(stored) = self.offsets.get_mut(&req.group, &topic.name, *index)
+                {
+                    stored.since_loss.is_fetched = true;
+                }
+            }
+        }
+    }
+
+    /// Notes that a classic group begins a generation, whose members fetch their offsets.
+    pub(super) fn mark_all_fetched(&mut self, group: &str) {
+        let image = (self.settings.view)().image;
+        for (name, offsets) in self.offsets.committed.get_mut(group).into_iter().flatten() {
+            let Some(topic) = image.topics.topic_by_name(name) else {
+                continue;
+            };
+            for (index, stored) in offsets {
+                let partition = topic.partitions.get(index);
+                if partition.is_some_and(|it| stored.next_election(it).is_some()) {
+                    stored.since_loss.is_fetched = true;
+                }
+            }
+        }
+    }
+
+    fn committer(&self, req: &CommitOffsets) -> Committer {
+        let Some(group) = self.groups.get(&req.group).filter(|it| !it.is_empty()) else {
+            return Committer::NoMember;
+        };
+        // Before version 3, the commit of a transaction cannot name its member.
+        if req.generation < 0 && req.producer.is_none() {
+            Committer::NoMember
+        } else if matches!(group, Group::Classic(_)) {
+            Committer::ClassicMember
+        } else {
+            Committer::OtherMember
+        }
+    }
+}
+
+/// Judges a commit outside of the surviving records. `stored` is the offset that it replaces, which
+/// counts as one from before the election.
+fn judge(
+    commit: &CommittedPartition,
+    loss: &Loss,
+    stored: Option<&StoredOffset>,
+    committer: Committer,
+) -> Verdict {
+    if loss.log_end.is_some_and(|end| commit.offset > end) {
+        return Verdict::Lost;
+    }
+    let is_first_or_repeated =
+        stored.is_none_or(|it| !it.since_loss.has_lowered_commit || it.offset == commit.offset);
+    if commit.offset >= 0 && names_epoch(commit, committer) {
+        return if is_first_or_repeated {
+            Verdict::Lost
+        } else {
+            Verdict::Valid
+        };
+    }
+    let is_ahead = stored.is_some_and(|stored| {
+        // A lower offset shows that the member has gone back. KafkaJS commits a negative one when its
+        // position is out of range.
+        let has_gone_back = (0..stored.offset).contains(&commit.offset);
+        stored.offset > loss.surviving_end && !stored.since_loss.is_fetched && !has_gone_back
+    });
+    let is_lost = match committer {
+        Committer::ClassicMember => is_ahead,
+        Committer::OtherMember => is_ahead && is_first_or_repeated && commit.offset >= 0,
+        Committer::NoMember => false,
+    };
+    if is_lost {
+        Verdict::ProbablyLost
+    } else {
+        Verdict::Valid
+    }
+}
+
+/// Without a membership, kafka-go sends the epoch 0 for none.
+fn names_epoch(commit: &CommittedPartition, committer: Committer) -> bool {
+    commit.leader_epoch > 0 || (commit.leader_epoch == 0 && committer != Committer::NoMember)
+}
