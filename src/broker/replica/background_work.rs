@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::changed_partitions::{ChangedPartitions, PartitionKey};
+use super::leader_ends::LeaderEnds;
 use super::remote_tier::TierSlot;
 use barnabas_base::logging::{error, warn};
 use barnabas_base::timers::Timers;
@@ -68,6 +69,7 @@ pub(crate) struct BackgroundWork {
     /// Compressed batches that wait for their validation.
     pub(super) validations: TwoQueues,
     pub(super) tier: TierSlot,
+    pub(super) leader_ends: LeaderEnds,
 }
 
 /// Replicas whose log directory has to be reported to the controller.

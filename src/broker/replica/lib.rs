@@ -8,6 +8,7 @@
 //! - `replication`: fetches from leaders, and reports changes of the ISR.
 //! - `dirs`: loads logs, moves them between log directories, and handles failed directories.
 //! - `log_descriptions`: what the controller compares before an election.
+//! - `leader_ends`: proves after a crash that the log of a leader has lost nothing.
 //! - `background`: checkpoints, retention, compaction and the expiry of producers.
 //!
 //! What these share:
@@ -27,6 +28,7 @@ mod changed_partitions;
 pub mod cleaner_stats;
 pub mod dirs;
 pub mod fault;
+mod leader_ends;
 mod log_descriptions;
 mod lost_leader;
 pub mod manager;

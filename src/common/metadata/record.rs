@@ -295,7 +295,8 @@ message! {
         1000 unclean_elections: Vec<UncleanElection>,
     }
 
-    /// An election whose leader may have lacked committed records.
+    /// An election whose leader may have lacked committed records. An unclean one is not among them if
+    /// its leader has proved the opposite.
     #[derive(Copy, Eq)]
     pub struct UncleanElection {
         leader_epoch: LeaderEpoch = LeaderEpoch(-1),

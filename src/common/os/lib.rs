@@ -28,6 +28,7 @@ mod registered_socket;
 pub mod reserve;
 pub mod resolver;
 mod runtime_id;
+pub mod shared_memory;
 pub mod signals;
 #[cfg(any(test, feature = "sim"))]
 pub mod sim;

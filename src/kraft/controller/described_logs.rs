@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Instant;
 
 use super::requests::Heartbeat;
-use barnabas_base::{NodeId, TopicId};
+use barnabas_base::{LeaderEpoch, NodeId, TopicId};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::topics::Partition;
 use barnabas_protocol::newer::broker_heartbeat::LogDescription;
@@ -30,6 +30,8 @@ pub(super) struct BrokerLogs {
     pub(super) cannot_describe: bool,
     pub(super) has_crashed: bool,
     logs: BTreeMap<PartitionKey, LogDescription>,
+    /// The partitions of which it has all committed records, each with the epoch in which that holds.
+    complete_logs: BTreeMap<PartitionKey, LeaderEpoch>,
 }
 
 impl DescribedLogs {
@@ -46,6 +48,9 @@ impl DescribedLogs {
         let broker = self.brokers.entry(heartbeat.broker_id).or_default();
         broker.cannot_describe = heartbeat.logs.is_none();
         broker.has_crashed = heartbeat.has_crashed;
+        let complete = heartbeat.complete_logs.iter();
+        let complete = complete.map(|it| ((it.topic_id, it.index), it.leader_epoch));
+        broker.complete_logs = complete.collect();
         for log in heartbeat.logs.iter().flatten() {
             let key = (log.partition.topic_id, log.partition.index);
             broker.logs.insert(key, log.clone());
@@ -58,6 +63,17 @@ impl DescribedLogs {
 
     pub(super) fn has_crashed(&self, broker: NodeId) -> bool {
         self.brokers.get(&broker).is_some_and(|it| it.has_crashed)
+    }
+
+    /// Whether a broker has proved that its replica has all committed records of a partition.
+    pub(super) fn is_complete(
+        &self,
+        broker: NodeId,
+        key: PartitionKey,
+        partition: &Partition,
+    ) -> bool {
+        let broker = self.brokers.get(&broker);
+        broker.and_then(|it| it.complete_logs.get(&key)) == Some(&partition.leader_epoch)
     }
 
     /// The description of a log in the current epoch of its partition.

@@ -235,7 +235,14 @@ impl PartitionChangeBuilder<'_> {
         }
         // Without eligible leader replicas, a crash does not take the last member out of the ISR.
         let has_crashed = || self.compared.is_some() || self.returns_from_crash(leader);
-        if is_unclean || (!self.elr_enabled && has_crashed()) {
+        let may_lose_records = is_unclean || (!self.elr_enabled && has_crashed());
+        let key = (self.topic_id, self.index);
+        if may_lose_records
+            && !self
+                .state
+                .described_logs
+                .is_complete(leader, key, self.partition)
+        {
             record.unclean_election_timestamp = self.state.wall_ms;
         }
         if elr.contains(&leader) || self.compared.is_some() {

@@ -110,6 +110,8 @@ pub struct Heartbeat {
     pub has_crashed: bool,
     /// The logs that the last reply has wanted; `None` from Apache Kafka and from earlier releases.
     pub logs: Option<Vec<LogDescription>>,
+    /// The partitions of which the broker has all committed records, although it has crashed.
+    pub complete_logs: Vec<LeaderlessPartition>,
 }
 
 /// The proven end of a broker's process.

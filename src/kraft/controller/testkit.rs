@@ -232,6 +232,7 @@ impl TestCluster {
             offline_directories: Vec::new(),
             cordoned_directories: None,
             has_crashed: false,
+            complete_logs: Vec::new(),
             logs: None,
         }
     }

@@ -110,6 +110,8 @@ impl Broker {
             tiered::create(node, route, &services, &brokers, &listeners.advertised).await?;
         backup::check_new_cluster(node, tiered.as_deref(), &image).await?;
         load_logs(&replicas, node.quorum.clone(), applied, tiered.is_some()).await?;
+        let data_dirs = node.options.startup_config().data_dirs();
+        replicas.prove_complete_logs(&format!("{} {} {data_dirs:?}", node.cluster_id, node.id));
         backup::load_restored_replicas(node, tiered.as_deref(), &replicas, &image).await?;
         disks::watch_log_dirs(node, &replicas);
         replicas.start_background_tasks(&node.tasks);

@@ -94,6 +94,7 @@ impl CutOff {
             describes_logs: true,
             has_crashed: self.replicas.has_crashed(),
             logs: Vec::new(),
+            complete_logs: self.replicas.complete_logs(),
         };
         let (request, timeout) = (&request, self.quorum.timeouts().request);
         let ask = |address: HostAndPort| {

@@ -225,6 +225,7 @@ impl Heartbeats {
             logs: (self.responses.borrow().wanted_logs.iter())
                 .filter_map(|it| self.replicas.describe_log(it))
                 .collect(),
+            complete_logs: self.replicas.complete_logs(),
         }
     }
 

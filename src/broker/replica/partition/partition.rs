@@ -23,6 +23,7 @@ use super::wait_list::WaitList;
 use super::withdrawal::Withdrawal;
 use crate::background_work::BackgroundWork;
 use crate::fault::PartitionFault;
+use crate::leader_ends::{LeaderEnd, Slot};
 use crate::replication::held_leaders::Hold;
 use crate::traffic::TrafficCounters;
 use barnabas_base::invariant::Invariant;
@@ -114,6 +115,8 @@ pub struct Partition {
     leadership: Mutex<Leadership>,
     /// A copy of the high watermark in `leadership`, for readers.
     high_watermark: AtomicI64,
+    /// The end of the committed records for the next process. It exists once this node has led.
+    leader_end: OnceLock<Slot>,
     /// The high watermark in the last response that this replica fetched.
     pub(crate) leader_high_watermark: AtomicI64,
     /// The tail that was set aside last, which a repeated truncation need not copy again.
@@ -173,6 +176,7 @@ impl Partition {
             current_move: Mutex::default(),
             leadership: Mutex::new(Leadership::new(node, high_watermark)),
             high_watermark: AtomicI64::new(high_watermark),
+            leader_end: OnceLock::new(),
             leader_high_watermark: AtomicI64::new(0),
             saved_tail: Mutex::default(),
             waiters: Arc::default(),
@@ -388,6 +392,12 @@ impl Partition {
         if self.has_violation() {
             return;
         }
+        if effects.high_watermark_moved
+            && leadership.is_leading()
+            && let Some(slot) = self.leader_end.get()
+        {
+            slot.raise(high_watermark);
+        }
         let has_first_commit = effects.high_watermark_moved
             && self.high_watermark() == 0
             && leadership.state().replicas.len() > 1;
@@ -443,6 +453,11 @@ impl Partition {
                     log.record_takeover(clock::wall_ms());
                 }
                 log.accept_gap();
+                // An earlier leader may have committed all these records.
+                self.store_leader_end(LeaderEnd {
+                    epoch: new.leader_epoch,
+                    offset: end,
+                });
                 log.start_leader_epoch(new.leader_epoch, end)
             }
             false => Ok(()),
@@ -459,6 +474,17 @@ impl Partition {
         self.watch_open_transaction();
         self.wake_all();
         started
+    }
+
+    pub(crate) fn store_leader_end(&self, end: LeaderEnd) {
+        if self.leader_end.get().is_none()
+            && let Some(slot) = self.background.leader_ends.new_slot()
+        {
+            self.leader_end.get_or_init(|| slot);
+        }
+        if let Some(slot) = self.leader_end.get() {
+            slot.store(self.key(), end);
+        }
     }
 
     /// Marks the partition as removed from this node. All waiting and later requests are refused.

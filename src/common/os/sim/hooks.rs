@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use super::host::START_WALL_MS;
 use super::net::{Listener, Stream};
 use super::process::{self, Process};
+use crate::shared_memory::HeapStore;
 use crate::sim_disk::Failure;
 
 /// Adds to the bytes that the current host has read, if there is one.
@@ -25,6 +26,11 @@ pub(crate) fn wall_ms() -> Option<i64> {
 pub(crate) fn boot_id() -> Option<String> {
     let host = &Process::current()?.host;
     Some(format!("{}-{}", host.id, host.boots.get()))
+}
+
+/// The memory that the current host keeps until it loses power; `None` outside of simulated processes.
+pub(crate) fn shared_memory() -> Option<HeapStore> {
+    Some(Process::current()?.host.shared_memory.borrow().clone())
 }
 
 /// Fails if the current process cannot change its disk. A process that crashes here runs on until

@@ -3,7 +3,7 @@
 //! Files are real, but never synced. `sim_disk` records the changes and decides which of them
 //! survive a loss of power.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use crate::shared_memory::HeapStore;
 use crate::sim_disk::{Failure, Lack, OperationLog};
 
 /// The wall clock at the start of a simulation.
@@ -39,6 +40,7 @@ pub struct Host {
     pub bytes_read: Cell<u64>,
     dir: PathBuf,
     pub(super) boots: Cell<u32>,
+    pub(super) shared_memory: RefCell<HeapStore>,
     pub(super) operations: Arc<Mutex<OperationLog>>,
 }
 
@@ -59,6 +61,7 @@ impl Host {
             bytes_read: Cell::new(0),
             dir,
             boots: Cell::new(0),
+            shared_memory: RefCell::default(),
             operations: Arc::default(),
         })
     }
@@ -134,6 +137,7 @@ impl Host {
     pub(super) fn power_on(&self) {
         if super::net::power_on(self.ip()) {
             self.boots.set(self.boots.get() + 1);
+            self.shared_memory.take();
             let mut operations = self.operations.lock();
             let disk = operations.crash_before(operations.len(), &mut super::below);
             disk.restore(&self.dir, &self.dir).unwrap();

@@ -23,6 +23,8 @@ message! {
         1001 describes_logs: bool,
         1002 has_crashed: bool,
         1003 logs: Vec<LogDescription>,
+        // The broker has proof that its replicas of these partitions have all committed records.
+        1004 complete_logs: Vec<LeaderlessPartition>,
     }
 
     /// The state of the broker according to the controller.

@@ -154,6 +154,7 @@ pub(crate) async fn heartbeat(
         cordoned_directories: request.cordoned_log_dirs.clone(),
         has_crashed: request.has_crashed,
         logs: request.describes_logs.then(|| request.logs.clone()),
+        complete_logs: request.complete_logs.clone(),
     };
     let reply = ctx.controller.active.send(heartbeat).await?;
     Ok(Reply::from(BrokerHeartbeatResponse {

@@ -1,0 +1,205 @@
+//! Proves after a crash that the log of a leader has lost nothing.
+//!
+//! A killed process loses no records, and a machine without power can, but their logs look alike. So each
+//! leader keeps its epoch and the end of its committed records in shared memory. That memory survives
+//! exactly the crashes that the kernel survives, and does not depend on the file system of the logs, which
+//! can lose writes without a reboot. If the recovered log reaches that end, and no other leader has
+//! followed, then the log is complete, and its election records no possible loss.
+//!
+//! Without such memory nothing is proved, which is always safe.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+
+use crate::changed_partitions::PartitionKey;
+use crate::manager::ReplicaManager;
+use barnabas_base::logging::debug;
+use barnabas_base::{LeaderEpoch, TopicId, Uuid};
+use barnabas_metadata::record::NO_LEADER;
+use barnabas_os::shared_memory::{Page, SharedMemory};
+use barnabas_protocol::newer::broker_heartbeat::LeaderlessPartition;
+
+const LOGGER: &str = "barnabas::replica::leader_ends";
+
+/// A slot fills a cache line, so that the leaders of different partitions do not slow each other down.
+const SLOT_WORDS: usize = 8;
+/// The words of a slot. That of the state is 0 while the others are unused or being changed, and else
+/// [`LAYOUT`], which a release with other words must change.
+const STATE: usize = 0;
+const TOPIC_ID: [usize; 2] = [1, 2];
+const INDEX: usize = 3;
+const EPOCH: usize = 4;
+const END_OFFSET: usize = 5;
+const LAYOUT: u64 = 1;
+
+/// The slots of all partitions that this process has led.
+#[derive(Debug, Default)]
+pub(crate) struct LeaderEnds {
+    /// `None` if the node has no shared memory.
+    memory: Mutex<Option<SharedMemory>>,
+    free: Arc<Mutex<Vec<SlotAddress>>>,
+    /// The partitions whose logs have been found complete at the start, until they get a leader.
+    complete: Mutex<Vec<LeaderlessPartition>>,
+}
+
+/// The last epoch in which this node has led a partition, and the offset that its log must reach.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct LeaderEnd {
+    pub(crate) epoch: LeaderEpoch,
+    pub(crate) offset: i64,
+}
+
+#[derive(Clone, Debug)]
+struct SlotAddress {
+    page: Page,
+    first_word: usize,
+}
+
+/// The place of one partition's [`LeaderEnd`]. Its content outlives it, and stays true.
+#[derive(Debug)]
+pub(crate) struct Slot {
+    address: SlotAddress,
+    free: Arc<Mutex<Vec<SlotAddress>>>,
+}
+
+impl ReplicaManager {
+    /// Finds the logs that are complete, and keeps the ends of leaders from now on. It must follow the
+    /// loading of the logs, and precede the first election. `identity` is the same at each start.
+    pub fn prove_complete_logs(&self, identity: &str) {
+        let ends = &self.background.leader_ends;
+        let earlier = match SharedMemory::replace(identity) {
+            Ok((memory, words)) => {
+                *ends.memory.lock() = Some(memory);
+                decode(&words)
+            }
+            Err(error) => {
+                debug!(%error, "without shared memory, each crash will count as a possible loss of records");
+                return;
+            }
+        };
+        let mut complete = Vec::new();
+        for partition in self.partitions() {
+            let Some(&end) = earlier.get(&partition.key()) else {
+                continue;
+            };
+            let role = partition.leader_and_isr();
+            // The epoch without a leader directly follows that of the last leader.
+            let was_last_leader =
+                role.leader == NO_LEADER && role.leader_epoch.0.checked_sub(1) == Some(end.epoch.0);
+            if was_last_leader && partition.reader().log_end_offset() >= end.offset {
+                // This process may be killed before the election, too.
+                partition.store_leader_end(end);
+                complete.push(LeaderlessPartition {
+                    topic_id: partition.topic_id,
+                    index: partition.name.partition,
+                    leader_epoch: role.leader_epoch,
+                });
+            }
+        }
+        complete.sort_unstable_by_key(|it| (it.topic_id, it.index));
+        *ends.complete.lock() = complete;
+    }
+
+    /// The partitions that still have no leader, and whose log here has all their committed records.
+    pub fn complete_logs(&self) -> Vec<LeaderlessPartition> {
+        let mut complete = self.background.leader_ends.complete.lock();
+        complete.retain(|log| {
+            let partition = self.partition(log.topic_id, log.index);
+            partition.is_some_and(|it| {
+                !it.is_offline() && it.leader_and_isr().leader_epoch == log.leader_epoch
+            })
+        });
+        complete.shrink_to_fit();
+        complete.clone()
+    }
+
+    /// Removes the shared memory after an orderly stop, unless the next start may need it. With several
+    /// log directories it may, because the failure of one makes that stop count as a crash for all.
+    pub(crate) fn release_leader_ends(&self) {
+        let has_one_dir = self.dirs.dirs().len() == 1 && !self.dirs.has_offline();
+        if has_one_dir
+            && self.complete_logs().is_empty()
+            && let Some(memory) = self.background.leader_ends.memory.lock().take()
+        {
+            memory.remove();
+        }
+    }
+}
+
+impl LeaderEnds {
+    /// Returns `None` if there is no shared memory, or no room in it.
+    pub(crate) fn new_slot(&self) -> Option<Slot> {
+        let mut free = self.free.lock();
+        if free.is_empty() {
+            let page = self.memory.lock().as_mut()?.add_page().ok()?;
+            for first_word in (0..page.len()).step_by(SLOT_WORDS) {
+                let page = page.clone();
+                free.push(SlotAddress { page, first_word });
+            }
+        }
+        Some(Slot {
+            address: free.pop()?,
+            free: self.free.clone(),
+        })
+    }
+}
+
+impl Slot {
+    /// A kill between any two of these steps leaves either no end or a whole one.
+    pub(crate) fn store(&self, (topic, index): PartitionKey, end: LeaderEnd) {
+        let words = self.words();
+        let store = |word: usize, value: u64| words[word].store(value, Ordering::Release);
+        store(STATE, 0);
+        let (id_halves, _) = topic.0.0.as_chunks();
+        for (word, half) in TOPIC_ID.into_iter().zip(id_halves) {
+            store(word, u64::from_ne_bytes(*half));
+        }
+        store(INDEX, i64::from(index).cast_unsigned());
+        store(EPOCH, i64::from(end.epoch.0).cast_unsigned());
+        store(END_OFFSET, end.offset.cast_unsigned());
+        store(STATE, LAYOUT);
+    }
+
+    /// Must precede the step that shows the records below `offset` to any client.
+    pub(crate) fn raise(&self, offset: i64) {
+        self.words()[END_OFFSET].fetch_max(offset.cast_unsigned(), Ordering::Release);
+    }
+
+    fn words(&self) -> &[AtomicU64] {
+        &self.address.page[self.address.first_word..][..SLOT_WORDS]
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.free.lock().push(self.address.clone());
+    }
+}
+
+/// A replica that has left this node and returned can have two slots, of which the later one counts.
+fn decode(words: &[u64]) -> HashMap<PartitionKey, LeaderEnd> {
+    let mut ends = HashMap::new();
+    let (slots, _) = words.as_chunks();
+    for (key, end) in slots.iter().filter_map(decode_slot) {
+        let latest = ends.entry(key).or_insert(end);
+        *latest = end.max(*latest);
+    }
+    ends
+}
+
+fn decode_slot(words: &[u64; SLOT_WORDS]) -> Option<(PartitionKey, LeaderEnd)> {
+    if words[STATE] != LAYOUT {
+        return None;
+    }
+    let id_halves = TOPIC_ID.map(|word| words[word].to_ne_bytes());
+    let topic = TopicId(Uuid(id_halves.as_flattened().try_into().ok()?));
+    let index = words[INDEX].try_into().ok()?;
+    let end = LeaderEnd {
+        epoch: LeaderEpoch(words[EPOCH].try_into().ok()?),
+        offset: words[END_OFFSET].try_into().ok()?,
+    };
+    Some(((topic, index), end))
+}
