@@ -2,10 +2,13 @@
 //! recreate the directory as a crash after any of these operations may leave it.
 //!
 //! Synced changes survive a crash. Of all others, the names in each directory survive up to some
-//! operation. The writes to each file survive up to some write, the last one perhaps in part; or
-//! each sector keeps a different number of writes, because a disk writes in any order. An operation
-//! can be made to fail: a short write, a full disk, or a sync that fails once. After a failed sync
-//! the kernel considers the data clean: a later sync succeeds without writing it.
+//! operation. A move to another directory is atomic, and a sync of either makes it durable. The
+//! writes to each file survive up to some write, the last one perhaps in part; or each sector keeps a
+//! different number of writes, because a disk writes in any order. What one file loses is independent
+//! of all other files, so a new segment can outlast the end of the one before it.
+//!
+//! An operation can be made to fail: a short write, a full disk, or a sync that fails once. After a
+//! failed sync the kernel considers the data clean: a later sync succeeds without writing it.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -467,11 +470,12 @@ enum NameTarget {
     Dir(DirId),
 }
 
-/// A change of a name in the directory `within`; `made` is a new directory.
+/// A change of a name in the directory `within`.
 struct NameChange<'a> {
     op: &'a Op,
     within: DirId,
-    made: Option<DirId>,
+    /// The directory that the operation creates, or to which it moves the name.
+    other_dir: Option<DirId>,
 }
 
 fn surviving_names(ops: &[Op], random_below: RandomBelow<'_>) -> BTreeMap<PathBuf, Option<Inode>> {
@@ -479,11 +483,20 @@ fn surviving_names(ops: &[Op], random_below: RandomBelow<'_>) -> BTreeMap<PathBu
     let mut done: BTreeMap<usize, NameChange<'_>> = BTreeMap::new();
     let mut synced: HashMap<DirId, usize> = HashMap::new();
     let mut pending: BTreeMap<DirId, Vec<usize>> = BTreeMap::new();
+    // The unsynced moves into each directory: their source, and the index of their operation.
+    let mut arrivals: HashMap<DirId, Vec<(DirId, usize)>> = HashMap::new();
     for (at, op) in ops.iter().enumerate() {
         if let Op::SyncDir(path) = op {
             let dir = dirs.id_of(path);
             synced.insert(dir, at);
             pending.remove(&dir);
+            for (source, moved_at) in arrivals.remove(&dir).unwrap_or_default() {
+                if let Some(waiting) = pending.get_mut(&source) {
+                    waiting.retain(|it| *it > moved_at);
+                    let durable_until = synced.entry(source).or_default();
+                    *durable_until = (*durable_until).max(moved_at + 1);
+                }
+            }
             continue;
         }
         let Some(path) = changed_path(op) else {
@@ -491,13 +504,27 @@ fn surviving_names(ops: &[Op], random_below: RandomBelow<'_>) -> BTreeMap<PathBu
         };
         let within = dirs.id_of(path.parent().expect("a name is in a directory"));
         pending.entry(within).or_default().push(at);
-        let mut made = None;
+        let mut other_dir = None;
         match op {
-            Op::MakeDir(path) => made = Some(dirs.create(path)),
-            Op::Rename(from, to) => dirs.rename(from, to),
+            Op::MakeDir(path) => other_dir = Some(dirs.create(path)),
+            Op::Rename(from, to) => {
+                let target = dirs.id_of(to.parent().expect("a name is in a directory"));
+                if target != within {
+                    arrivals.entry(target).or_default().push((within, at));
+                    other_dir = Some(target);
+                }
+                dirs.rename(from, to);
+            }
             _ => {}
         }
-        done.insert(at, NameChange { op, within, made });
+        done.insert(
+            at,
+            NameChange {
+                op,
+                within,
+                other_dir,
+            },
+        );
     }
     // In each directory, the changes of names before this operation survive.
     let mut until: HashMap<DirId, usize> = HashMap::new();
@@ -523,12 +550,13 @@ fn surviving_names(ops: &[Op], random_below: RandomBelow<'_>) -> BTreeMap<PathBu
             Op::MakeDir(path) => {
                 here.insert(
                     name(path),
-                    NameTarget::Dir(change.made.expect("it was made")),
+                    NameTarget::Dir(change.other_dir.expect("it was made")),
                 );
             }
             Op::Rename(from, to) => {
                 if let Some(stands) = here.remove(&name(from)) {
-                    here.insert(name(to), stands);
+                    let target = change.other_dir.unwrap_or(change.within);
+                    left.entry(target).or_default().insert(name(to), stands);
                 }
             }
             Op::Remove(path) => {
