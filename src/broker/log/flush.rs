@@ -38,13 +38,17 @@ impl Log {
         self.flush.recovery_point() < self.log_end_offset()
     }
 
-    /// Syncs the records and the name of the active segment. That does not raise the recovery point,
-    /// because a running flush may have received the error of these records.
-    pub(super) fn sync_active_segment(&mut self) -> Result<(), Fault> {
-        let synced = self.begin_flush()?.without_closed_segments().sync();
-        synced.inspect_err(|it| {
-            self.flush.has_lost_writes |= !it.is_transient() && !it.is_not_found()
-        })
+    /// Syncs all records and the names of their segments, except for those that an earlier roll has
+    /// synced. That does not raise the recovery point, because a running flush may have received the
+    /// error of these records.
+    pub(super) fn sync_before_roll(&mut self) -> Result<(), Fault> {
+        let flush = self.begin_flush()?;
+        let flush = flush.for_segments_from(self.flush.synced_by_roll);
+        if let Err(fault) = flush.sync() {
+            self.flush.has_lost_writes |= !fault.is_transient() && !fault.is_not_found();
+            return Err(fault);
+        }
+        Ok(())
     }
 
     /// Finishes a successful flush: raises the recovery point.

@@ -49,7 +49,11 @@ pub(super) struct FlushState {
     closed_segments: Vec<(u64, Arc<Segment>)>,
     /// Producer snapshots written since the last flush, each with `change_count` at that time.
     snapshots: Vec<(u64, PathBuf)>,
-    /// Counts closed segments and written snapshots.
+    /// The value of `change_count` at the last deletion of an unsynced segment, until it is durable.
+    unsynced_deletion: Option<u64>,
+    /// The offset below which a roll has synced all records.
+    pub(super) synced_by_roll: i64,
+    /// Counts closed segments, written snapshots and deletions of unsynced segments.
     change_count: u64,
     /// A number of this log that changes with every truncation, unique in this process.
     pub(super) generation: u64,
@@ -67,6 +71,7 @@ pub struct Flush {
     pub(super) log_end: LogPosition,
     /// The producer snapshot to store after the flush, so that a recovery can start there.
     pub(super) producer_snapshot: Option<Vec<u8>>,
+    /// In the order of their offsets.
     closed_segments: Vec<Arc<Segment>>,
     snapshots: Vec<PathBuf>,
     pub(super) dir: Option<PathBuf>,
@@ -78,11 +83,11 @@ pub struct Flush {
 impl Flush {
     /// Blocks until all records written before the flush started are durable, including file names.
     /// An error is final: the records may be lost, and a second `fsync` would not report it.
+    ///
+    /// Segments are synced from the oldest to the active one. In any other order, a power loss during
+    /// the flush would keep newer records and lose older ones.
     pub fn sync(&self) -> Result<(), Fault> {
         let disk = self.cache.disk();
-        for (path, file) in &self.active_files {
-            file.sync_data().with_path(path)?;
-        }
         for segment in &self.closed_segments {
             let path = segment.log.path();
             match segment.files_to_sync() {
@@ -93,6 +98,9 @@ impl Flush {
                 Err(fault) if fault.is_not_found() => {}
                 Err(fault) => return Err(fault),
             }
+        }
+        for (path, file) in &self.active_files {
+            file.sync_data().with_path(path)?;
         }
         for path in &self.snapshots {
             match disk.open(path, OpenMode::Read) {
@@ -108,8 +116,9 @@ impl Flush {
         }
     }
 
-    pub(super) fn without_closed_segments(mut self) -> Self {
-        self.closed_segments.clear();
+    /// Leaves out the snapshots, and the closed segments that begin below `offset`.
+    pub(super) fn for_segments_from(mut self, offset: i64) -> Self {
+        self.closed_segments.retain(|it| it.base_offset >= offset);
         self.snapshots.clear();
         self
     }
@@ -168,9 +177,16 @@ impl FlushState {
         self.snapshots.push((self.change_count, snapshot));
     }
 
+    /// Lets the next flush sync the deletion of a segment instead of its records. Otherwise a power
+    /// loss could bring back a part of it, and the log would end there, before flushed records.
     pub(super) fn remove_segment(&mut self, segment: &Arc<Segment>) {
+        let count = self.closed_segments.len();
         self.closed_segments
             .retain(|(_, one)| !Arc::ptr_eq(one, segment));
+        if self.closed_segments.len() < count {
+            self.change_count += 1;
+            self.unsynced_deletion = Some(self.change_count);
+        }
     }
 
     /// Lowers all durable positions to `end_offset`. A running flush no longer counts, because it
@@ -180,6 +196,7 @@ impl FlushState {
         self.recovery_point = self.recovery_point.min(end_offset);
         self.checkpointed_point = 0;
         self.required_offset = self.required_offset.min(end_offset);
+        self.synced_by_roll = 0;
         self.durable_position = LogPosition::default();
         self.resume_points.truncate(end_offset);
     }
@@ -203,6 +220,10 @@ impl FlushState {
         // Closing a segment or writing a snapshot creates files. The files of the first segment
         // were synced when the log was created.
         let new_names = !self.closed_segments.is_empty() || !self.snapshots.is_empty();
+        let syncs_dir = new_names || self.unsynced_deletion.is_some();
+        let closed = self.closed_segments.iter().map(|(_, it)| Arc::clone(it));
+        let mut closed_segments: Vec<_> = closed.collect();
+        closed_segments.sort_by_key(|it| it.base_offset);
         Ok(Flush {
             active_files: match dirty {
                 true => vec![(active.log.path(), active.log.open_for_reading()?)],
@@ -214,17 +235,13 @@ impl FlushState {
                 position: active.size(),
             },
             producer_snapshot: None,
-            closed_segments: self
-                .closed_segments
-                .iter()
-                .map(|(_, one)| Arc::clone(one))
-                .collect(),
+            closed_segments,
             snapshots: self
                 .snapshots
                 .iter()
                 .map(|(_, path)| path.clone())
                 .collect(),
-            dir: new_names.then(|| dir.to_owned()),
+            dir: syncs_dir.then(|| dir.to_owned()),
             cache: Arc::clone(cache),
             change_count: self.change_count,
             generation: self.generation,
@@ -234,6 +251,7 @@ impl FlushState {
     /// Records that all files of the log are durable.
     pub(super) fn record_durable(&mut self, log_end: i64) {
         self.recovery_point = log_end;
+        self.unsynced_deletion = None;
         self.closed_segments.clear();
         self.snapshots.clear();
     }
@@ -252,6 +270,8 @@ impl FlushState {
             .retain(|(number, _)| *number > flush.change_count);
         self.snapshots
             .retain(|(number, _)| *number > flush.change_count);
+        self.unsynced_deletion
+            .take_if(|number| *number <= flush.change_count);
         true
     }
 }

@@ -151,11 +151,13 @@ impl Log {
         if self.active_state.unfinished_roll_offset != Some(base_offset) {
             self.undo_unfinished_roll()?;
         }
+        let mut has_synced = false;
         if fate == OldSegment::Stays {
             self.complete_epoch_file()?;
-            // A replica that stays eligible after a power loss must have no gap (see `gaps`).
+            // A log that syncs every record never has records behind lost ones.
             if config.syncs_every_record() && self.has_unsynced_records() {
-                self.sync_active_segment()?;
+                self.sync_before_roll()?;
+                has_synced = true;
             }
         }
         let new = Segment::open(
@@ -169,6 +171,9 @@ impl Log {
             // If removing the new segment fails, too, the next append completes the roll first.
             let _ = self.undo_unfinished_roll();
             return Err(fault);
+        }
+        if has_synced {
+            self.flush.synced_by_roll = base_offset;
         }
         self.flush.add_closed_segment(old);
         self.segments.push(Arc::new(new));

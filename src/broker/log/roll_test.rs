@@ -1,11 +1,13 @@
 //! What a new segment means for a power loss.
 
 use std::iter::repeat_n;
+use std::sync::Arc;
 
 use super::config::LogConfig;
 use super::log::Log;
 use super::testkit::*;
 use barnabas_base::LeaderEpoch;
+use barnabas_os::disk::Disk;
 use barnabas_os::random::TestRng;
 use barnabas_os::sim_disk::{self, Failure};
 use barnabas_os::testkit::TempDir;
@@ -44,6 +46,70 @@ fn no_power_loss_leaves_a_gap_in_a_log_that_syncs() {
         assert_eq!(log.unverified_gap(), None, "seed {seed}");
         assert!(log.log_end_offset() >= 6, "seed {seed}");
     }
+}
+
+/// A log with three closed segments and an active one, each with a record that is not synced.
+fn unsynced_log(dir: &TempDir) -> Log {
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    let mut log = open_crashed(dir.path(), small_segments());
+    for _ in 0..4 {
+        append(&mut log, &batch(1, 1500));
+    }
+    Disk.sync_dir(dir.path()).unwrap();
+    log
+}
+
+/// Stops the recording. Returns which segments have records if all that is not synced gets lost, for
+/// a power loss after each operation.
+fn synced_segments(dir: &TempDir) -> Vec<Vec<bool>> {
+    let operations = sim_disk::stop_recording();
+    let after = TempDir::new();
+    let mut states = Vec::new();
+    for at in operations.initial_len()..=operations.len() {
+        let crashed = operations.crash_before(at, &mut |_| 0);
+        crashed.restore(dir.path(), after.path()).unwrap();
+        let mut files = files_of(after.path());
+        files.retain(|(name, _)| name.ends_with(".log"));
+        states.push(files.iter().map(|(_, it)| !it.is_empty()).collect());
+    }
+    states
+}
+
+#[test]
+fn a_flush_syncs_the_oldest_segment_first() {
+    let dir = TempDir::new();
+    unsynced_log(&dir).flush_now().unwrap();
+    let states = synced_segments(&dir);
+    for state in &states {
+        assert!(state.iter().rev().is_sorted(), "{state:?}");
+    }
+    assert_eq!(states.last().unwrap(), &[true; 4]);
+}
+
+#[test]
+fn the_first_roll_that_syncs_includes_the_closed_segments() {
+    let dir = TempDir::new();
+    let mut log = unsynced_log(&dir);
+    log.set_config(Arc::new(LogConfig {
+        flush_messages: 1,
+        ..small_segments()
+    }));
+    log.roll(4, NOW).unwrap();
+    assert_eq!(synced_segments(&dir).last().unwrap()[..4], [true; 4]);
+}
+
+#[test]
+fn an_unsynced_segment_that_was_deleted_does_not_return_before_flushed_records() {
+    let dir = TempDir::new();
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    let mut log = open_crashed(dir.path(), small_segments());
+    append(&mut log, &batch(1, 10));
+    log.roll_before_deletion(NOW).unwrap();
+    log.advance_log_start_offset(1).unwrap();
+    append(&mut log, &batch(1, 10));
+    log.delete_segments_below(1).unwrap();
+    log.flush_now().unwrap();
+    assert_eq!(synced_segments(&dir).last().unwrap(), &[true]);
 }
 
 #[test]
