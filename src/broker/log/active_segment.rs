@@ -19,6 +19,8 @@ pub(super) struct ActiveSegmentState {
     /// exist, and a restart would end the active segment at this offset. So the roll must be
     /// completed or undone before the next append.
     pub(super) unfinished_roll_offset: Option<i64>,
+    /// The log end offset after a truncation, if no batch ends there because the log is compacted.
+    pub(super) end_in_gap: Option<i64>,
 }
 
 impl ActiveSegmentState {
@@ -36,6 +38,7 @@ impl ActiveSegmentState {
             had_appends: true,
             syncs_before_roll: config.syncs_every_record(),
             unfinished_roll_offset: None,
+            end_in_gap: None,
         }
     }
 }

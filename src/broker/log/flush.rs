@@ -194,14 +194,8 @@ impl Log {
         }
     }
 
-    /// Whether the next start will know that the records below `offset` are durable.
-    pub fn is_checkpointed_to(&self, offset: i64) -> bool {
-        self.flush.checkpointed_point >= offset
-    }
-
-    /// Records that `recovery_point` is checkpointed, and removes the resume points that this outdates.
+    /// Removes the resume points that are not needed after `recovery_point` was checkpointed.
     pub(crate) fn finish_checkpoint(&mut self, recovery_point: i64) -> Result<(), Fault> {
-        self.flush.checkpointed_point = recovery_point.min(self.recovery_point());
         let last = recovery_point.saturating_sub(1);
         let segment = &self.segments[floor_segment(&self.segments, last).unwrap_or(0)];
         let (points, base) = (&mut self.flush.resume_points, segment.base_offset);

@@ -40,8 +40,6 @@ pub(super) fn flush_deadline(
 #[derive(Debug, Default)]
 pub(super) struct FlushState {
     recovery_point: i64,
-    /// The last recovery point that this process has written to the checkpoint.
-    pub(super) checkpointed_point: i64,
     /// The end of the last batch that must be synced although `flush.messages` does not require it.
     pub(super) required_offset: i64,
     /// Segments closed since the last flush, each with the value of `change_count` at that time. A
@@ -194,7 +192,6 @@ impl FlushState {
     pub(super) fn truncate_to(&mut self, end_offset: i64) {
         self.generation = next_generation();
         self.recovery_point = self.recovery_point.min(end_offset);
-        self.checkpointed_point = 0;
         self.required_offset = self.required_offset.min(end_offset);
         self.synced_by_roll = 0;
         self.durable_position = LogPosition::default();

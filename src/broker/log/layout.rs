@@ -19,7 +19,9 @@ pub(crate) const CLEANED: &str = ".cleaned";
 /// The suffix of files of a finished compaction that replace the old segments.
 pub(crate) const SWAP: &str = ".swap";
 /// The suffix of unfinished new versions of a file. They are removed at the next start.
-const TMP: &str = ".tmp";
+pub(crate) const TMP: &str = ".tmp";
+/// The suffix of segments that a recovery has set aside, until they move to a `-stray` directory.
+pub(crate) const STRAY: &str = ".stray";
 
 /// The file with the topic id of a partition directory.
 pub const PARTITION_METADATA: &str = "partition.metadata";
@@ -77,6 +79,8 @@ pub(crate) enum FileName {
     Swap { offset: i64, kind: SegmentFile },
     /// A `.cleaned` file of an unfinished compaction.
     Cleaned { offset: i64 },
+    /// A `.stray` segment, which is no longer part of the log.
+    Stray { offset: i64 },
     /// A `.deleted` or `.tmp` file that can be removed.
     Leftover,
     /// Any other file.
@@ -93,6 +97,9 @@ impl FileName {
                 Some((offset, _)) => Self::Cleaned { offset },
                 None => Self::Leftover,
             };
+        }
+        if let Some((offset, SegmentFile::Log)) = name.strip_suffix(STRAY).and_then(parse_live) {
+            return Self::Stray { offset };
         }
         let (stem, is_swap) = match name.strip_suffix(SWAP) {
             Some(stem) => (stem, true),

@@ -36,7 +36,7 @@
 //! - [`segment`]: one file of batches with its indexes
 //! - [`index`]: the indexes of offsets, times and aborted transactions
 //! - [`recovery`]: opens a log, after an orderly stop or a crash
-//! - [`gaps`]: missing offsets that a power loss may have caused
+//! - [`contiguous`]: the segments between which a gap proves a power loss
 //! - [`rebuild_producers`]: restores the state of producers from snapshots and batches
 //! - [`clean`]: compaction, which keeps the newest record of each key
 //!
@@ -54,6 +54,7 @@ mod checkpoint;
 pub mod clean;
 pub mod closed_segment;
 pub mod config;
+mod contiguous;
 pub mod copied_batches;
 pub mod dirs;
 mod epoch_file;
@@ -62,7 +63,6 @@ pub mod fault;
 pub mod file_cache;
 mod flush;
 pub mod flush_state;
-mod gaps;
 pub mod index;
 mod large_batches;
 pub mod layout;

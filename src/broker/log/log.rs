@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use super::active_segment::ActiveSegmentState;
 use super::config::LogConfig;
+use super::contiguous::ContiguousRange;
 use super::fault::{Fault, WithPath};
 use super::file_cache::{FileCache, LazyFile};
 use super::flush_state;
@@ -69,6 +70,8 @@ pub struct Log {
     pub(super) takeover: Option<Box<Takeover>>,
     /// Set once the log start offset is independent of the first segment.
     pub(super) mark: Option<Mark>,
+    /// Set from the first roll on.
+    pub(super) contiguous: Option<ContiguousRange>,
 }
 
 /// Whether the directory of a log, its topic id and its leader epoch file are durable.
@@ -222,10 +225,9 @@ impl Log {
         self.epochs.latest()
     }
 
-    /// The offset below which all records are durable and none is missing.
+    /// The offset below which all records are durable.
     pub fn recovery_point(&self) -> i64 {
-        let gap = self.shared.unverified_gap.lock().unwrap_or(i64::MAX);
-        self.flush.recovery_point().min(gap)
+        self.flush.recovery_point()
     }
 
     /// The producers that have records in this log, for DescribeProducers.

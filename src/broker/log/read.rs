@@ -53,7 +53,6 @@ pub(super) struct SharedState {
     log_end: AtomicI64,
     /// The offset below which all records are durable.
     durable: AtomicI64,
-    pub(super) unverified_gap: Mutex<Option<i64>>,
     /// The first offset of the oldest open transaction; `i64::MAX` if there is none.
     first_open_txn_offset: AtomicI64,
     /// Completed transactions whose marker may not be replicated yet: first offset to the offset of
@@ -168,7 +167,6 @@ impl SharedState {
             log_start: AtomicI64::new(log_start),
             log_end: AtomicI64::new(log_end),
             durable: AtomicI64::new(0),
-            unverified_gap: Mutex::default(),
             first_open_txn_offset: AtomicI64::new(i64::MAX),
             unreplicated_txns: Mutex::default(),
             unreplicated_txn_count: AtomicUsize::new(0),
@@ -272,11 +270,6 @@ impl LogReader {
     /// The offset below which all records are durable.
     pub fn durable_offset(&self) -> i64 {
         self.shared.durable.load(Ordering::Acquire)
-    }
-
-    /// The first offset that a power loss may have removed from the middle of the log.
-    pub fn unverified_gap(&self) -> Option<i64> {
-        *self.shared.unverified_gap.lock()
     }
 
     pub fn config(&self) -> LogConfig {

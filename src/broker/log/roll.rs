@@ -122,7 +122,7 @@ impl Log {
     }
 
     /// Where a segment for this batch begins. Offsets that the leader has compacted away belong inside
-    /// it, since a gap between two segments looks like a power loss (see `gaps`).
+    /// it, so that a gap between two segments reveals a power loss (see `contiguous`).
     pub(super) fn base_offset_for(&self, header: &BatchHeader) -> i64 {
         let end = self.log_end_offset();
         if header.last_offset() - end > i64::from(i32::MAX) || self.active_segment().size() == 0 {
@@ -154,10 +154,18 @@ impl Log {
         let mut has_synced = false;
         if fate == OldSegment::Stays {
             self.complete_epoch_file()?;
-            // A log that syncs every record never has records behind lost ones.
-            if config.syncs_every_record() && self.has_unsynced_records() {
+            let leaves_gap = !self.continues_at(base_offset);
+            // A log that syncs every record never has records behind lost ones. And before a gap, no
+            // recovery could tell whether a power loss has widened it.
+            if (config.syncs_every_record() || leaves_gap) && self.has_unsynced_records() {
                 self.sync_before_roll()?;
                 has_synced = true;
+            }
+            if leaves_gap {
+                self.allow_gaps_below(base_offset)?;
+                self.cache.disk().sync_dir(&self.dir).with_path(&self.dir)?;
+            } else {
+                self.extend_contiguous_range(base_offset)?;
             }
         }
         let new = Segment::open(

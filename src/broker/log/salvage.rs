@@ -90,12 +90,9 @@ impl Tail {
             &self.segments,
             self.offset,
         );
-        // Each attempt would otherwise fill the disk for all other logs.
         let bytes =
             tail.iter().map(|it| it.size()).sum::<u64>() - tail[0].end_position_below(offset)?;
-        if Disk.space(&self.log_dir).with_path(&self.log_dir)?.usable < bytes + COPY_BYTES as u64 {
-            return Err(io::Error::from(io::ErrorKind::StorageFull)).with_path(&dir);
-        }
+        check_space(&self.log_dir, bytes)?;
         Disk.create_dir_all(&dir).with_path(&dir)?;
         let copied = tail.iter().try_for_each(|it| copy_from(it, offset, &dir));
         let copied = copied.and_then(|()| Disk.sync_dir(&dir).with_path(&dir));
@@ -112,15 +109,27 @@ fn copy_from(segment: &Segment, offset: i64, dir: &Path) -> Result<(), Fault> {
         return Ok(());
     };
     let path = layout::segment_file_path(dir, first.base_offset, SegmentFile::Log);
+    copy_to_file(segment, first.position, &path)
+}
+
+/// Fails if a copy of this size does not fit. Each attempt would otherwise fill the disk for all other logs.
+pub(super) fn check_space(dir: &Path, bytes: u64) -> Result<(), Fault> {
+    if Disk.space(dir).with_path(dir)?.usable < bytes + COPY_BYTES as u64 {
+        return Err(io::Error::from(io::ErrorKind::StorageFull)).with_path(dir);
+    }
+    Ok(())
+}
+
+/// Copies a segment from the position `start` on to a new file, and syncs that.
+pub(super) fn copy_to_file(segment: &Segment, start: u64, path: &Path) -> Result<(), Fault> {
     let from = segment.log.open_for_reading()?;
-    let to = Disk.open(&path, OpenMode::New).with_path(&path)?;
+    let to = Disk.open(path, OpenMode::New).with_path(path)?;
     let mut buffer = vec![0; COPY_BYTES];
-    for position in (first.position..segment.size()).step_by(COPY_BYTES) {
+    for position in (start..segment.size()).step_by(COPY_BYTES) {
         buffer.truncate(usize::try_from(segment.size() - position).unwrap_or(COPY_BYTES));
         from.read_exact_at(&mut buffer, position)
             .with_path(&segment.log.path())?;
-        to.write_all_at(&buffer, position - first.position)
-            .with_path(&path)?;
+        to.write_all_at(&buffer, position - start).with_path(path)?;
     }
-    to.sync_data().with_path(&path)
+    to.sync_data().with_path(path)
 }

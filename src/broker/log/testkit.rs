@@ -14,6 +14,7 @@ use super::clean::cleaner::{
     self, CleanerBuffers, CleaningError, CleaningJob, CleaningSignal, CompactionStats,
 };
 use super::config::LogConfig;
+use super::contiguous::ContiguousRange;
 use super::dirs::LogDirs;
 use super::dirs::log_dir::{NewLog, NodeIdentity};
 use super::file_cache::{FileCache, FileLimits};
@@ -78,6 +79,8 @@ pub(crate) fn opening(dir: &Path, config: LogConfig) -> LogOpenOptions {
     LogOpenOptions {
         partition: TopicPartition::new("t", 0),
         dir: dir.to_owned(),
+        // Most tests have no other directory.
+        log_dir: dir.to_owned(),
         cache: FileCache::new(Disk, FileLimits::with_slots(16)),
         config: Arc::new(config),
         had_clean_shutdown: false,
@@ -309,6 +312,15 @@ pub fn write_file(path: &Path, content: &[u8]) {
     file.write_all_at(content, 0).unwrap();
 }
 
+/// Makes a log look as if Apache Kafka or an earlier release had written it.
+pub(crate) fn remove_contiguous_range(dir: &Path) {
+    for entry in Disk.list(dir).unwrap() {
+        if ContiguousRange::parse(&entry.name).is_some() {
+            Disk.remove_file(&dir.join(entry.name)).unwrap();
+        }
+    }
+}
+
 /// The number of files in a directory whose names end with `suffix`.
 pub(crate) fn count_files(dir: &Path, suffix: &str) -> usize {
     let entries = Disk.list(dir).unwrap().into_iter();
@@ -328,7 +340,8 @@ pub(crate) fn files_of(dir: &Path) -> Vec<(String, Vec<u8>)> {
         let content = Disk.read(&dir.join(&entry.name)).unwrap();
         (entry.name, content)
     };
-    Disk.list(dir).unwrap().into_iter().map(read).collect()
+    let entries = Disk.list(dir).unwrap().into_iter();
+    entries.filter(|it| !it.is_dir).map(read).collect()
 }
 
 impl Log {

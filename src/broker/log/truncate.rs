@@ -80,7 +80,10 @@ impl Log {
             self.store_mark(mark.local_start)?;
         }
         self.active_state = ActiveSegmentState::new(&self.config(), now_ms);
-        self.forget_gap_from(offset);
+        // A batch that cannot be read counts as missing, which only costs a sync at the next roll.
+        if offset > active.base_offset && !matches!(active.find_batch(offset - 1), Ok(Some(_))) {
+            self.active_state.end_in_gap = Some(offset);
+        }
         self.update_after_truncation(offset, now_ms)?;
         Ok(deleted_files)
     }
@@ -117,7 +120,6 @@ impl Log {
         if was_durable {
             self.dir_durability = DirDurability::Durable;
         }
-        self.forget_gap_from(0);
         self.store_truncated_epochs(LeaderEpochs::default())?;
         self.remove_mark()?;
         self.update_after_truncation(offset, now_ms)?;

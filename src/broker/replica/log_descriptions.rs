@@ -35,17 +35,15 @@ impl ReplicaManager {
         if let Some(partition) = self.partition(topic, index).filter(|it| !it.is_offline()) {
             description.is_unconfirmed = self.is_unconfirmed(&partition);
             let log = partition.reader();
-            let (start, end) = (
-                log.log_start_offset(),
-                log.unverified_gap().unwrap_or_else(|| log.log_end_offset()),
-            );
+            let end = log.log_end_offset();
             let mut epochs = log.epochs().entries();
             epochs.retain(|(_, offset)| *offset < end);
             let last = epochs.drain(epochs.len().saturating_sub(EPOCHS_MAX)..);
             description.last_epochs = last
                 .map(|(epoch, offset)| EpochStart { epoch, offset })
                 .collect();
-            (description.start_offset, description.end_offset) = (start, end);
+            description.start_offset = log.log_start_offset();
+            description.end_offset = end;
         }
         Some(description)
     }

@@ -141,9 +141,6 @@ impl ReplicaManager {
         partition.end_tiering();
         let role = LeaderAndIsr::from_registration(registration, topic_config.isr_limits);
         debug!(partition = %partition.name, leader = role.leader.0, epoch = role.leader_epoch.0, "applying leader and ISR");
-        if registration.elr.contains(&self.node) && partition.reader().unverified_gap().is_some() {
-            partition.with_log(|log| log.accept_gap());
-        }
         if registration.has_leader() && registration.isr.contains(&self.node) {
             partition.was_in_sync.store(true, Ordering::Relaxed);
         }

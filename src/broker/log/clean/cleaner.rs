@@ -143,7 +143,7 @@ impl LogReader {
         };
         let offsets = LogOffsets {
             log_start: self.log_start_offset(),
-            last_stable: last_stable.min(self.unverified_gap().unwrap_or(i64::MAX)),
+            last_stable,
             active_base: active.base_offset,
             log_end: self.log_end_offset(),
             cleaner_offset: cleaned_to,
@@ -173,6 +173,7 @@ pub fn clean_log(mut job: CleaningJob<'_>) -> Result<CompactionStats, CleaningEr
     let below = closed.partition_point(|segment| segment.base_offset < stats.end_offset);
     let mut rest = &closed[..below];
     let beyond = segments[below].base_offset;
+    allow_gaps_below(job.log, beyond)?;
     let config = reader.config();
     let bounds = SegmentLimits {
         segment_bytes: config.segment_bytes.min(i32::MAX as u64),
@@ -216,6 +217,16 @@ pub fn clean_log(mut job: CleaningJob<'_>) -> Result<CompactionStats, CleaningEr
         rest = after;
     }
     Ok(round.stats)
+}
+
+/// Keeps a recovery from taking the gaps of this compaction for holes.
+fn allow_gaps_below(log: &Mutex<Log>, base_offset: i64) -> Result<(), Fault> {
+    let mut log = log.lock();
+    log.allow_gaps_below(base_offset)?;
+    let disk = log.cache.disk();
+    let dir = log.dir.clone();
+    drop(log);
+    disk.sync_dir(&dir).with_path(&dir)
 }
 
 fn segment_sizes(segment: &Segment) -> SegmentSizes {

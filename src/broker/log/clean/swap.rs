@@ -145,7 +145,7 @@ pub(crate) fn recover_swap_files(disk: Disk, dir: &Path) -> Result<bool, Fault> 
             FileName::Cleaned { offset } => cleaned.push((offset, dir.join(&entry.name))),
             FileName::Swap { offset, kind } => swaps.push((offset, kind)),
             FileName::Live { offset, kind } => live.push((offset, kind)),
-            FileName::Leftover | FileName::Other => {}
+            FileName::Stray { .. } | FileName::Leftover | FileName::Other => {}
         }
     }
     let unfinished = cleaned.iter().map(|(offset, _)| *offset).min();

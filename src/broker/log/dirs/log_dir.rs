@@ -432,6 +432,7 @@ impl LogDir {
         let open = LogOpenOptions {
             partition: partition_dir.partition.clone(),
             dir: partition_dir.path.clone(),
+            log_dir: self.path.clone(),
             cache: Arc::clone(&self.cache),
             config,
             had_clean_shutdown: is_clean,
@@ -443,7 +444,12 @@ impl LogDir {
             log_start_offset: offsets.map_or(0, |offsets| offsets.log_start),
             now_ms,
         };
-        recovery::open(open, progress)
+        let log = recovery::open(open, progress)?;
+        if !partition_dir.is_future && self.cleaned_to(name) > Some(log.log_end_offset()) {
+            // The records that get these offsets would count as compacted, and a hole in them too.
+            self.reset_cleaner_offset(name)?;
+        }
+        Ok(log)
     }
 
     /// Creates the directory of a new partition with an empty log.
@@ -466,6 +472,7 @@ impl LogDir {
         LogOpenOptions {
             partition: new.partition.clone(),
             dir,
+            log_dir: self.path.clone(),
             cache: Arc::clone(&self.cache),
             config: Arc::clone(new.config),
             had_clean_shutdown: true,

@@ -84,12 +84,9 @@ impl Log {
         Ok(deleted_files.remove()?)
     }
 
-    /// Prepares a copy from an earlier process. It continues at a gap that a power loss may have left.
-    /// It is emptied if it ends with records that `log` has lost, since others may get their offsets.
+    /// Prepares a copy from an earlier process. It is emptied if it ends with records that `log` has
+    /// lost, since others may get their offsets.
     pub fn resume_copy(&mut self, log: &LogReader, now_ms: i64) -> Result<(), Fault> {
-        if let Some(gap) = self.reader().unverified_gap() {
-            self.truncate_to(gap, now_ms)?.remove()?;
-        }
         let last = self.log_end_offset() - 1;
         if last < log.log_end_offset() && self.epochs.epoch_at(last) == log.epoch_at(last) {
             return Ok(());

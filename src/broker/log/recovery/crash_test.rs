@@ -17,7 +17,12 @@ use barnabas_protocol::records::batch::Batches;
 /// Restores the files of a directory.
 fn restore(dir: &Path, files: &[(String, Vec<u8>)]) {
     for entry in Disk.list(dir).unwrap() {
-        Disk.remove_file(&dir.join(entry.name)).unwrap();
+        let path = dir.join(entry.name);
+        if entry.is_dir {
+            Disk.remove_dir_all(&path).unwrap();
+        } else {
+            Disk.remove_file(&path).unwrap();
+        }
     }
     for (name, content) in files {
         write_file(&dir.join(name), content);
@@ -328,6 +333,7 @@ fn interrupted_compactions_and_deletions_are_finished_or_undone() {
     // A finished compaction replaces the old segments.
     let batches = Batches::new(content).map(|batch| batch.unwrap().bytes().len());
     let without_last: usize = batches.clone().sum::<usize>() - batches.last().unwrap();
+    remove_contiguous_range(dir.path());
     write_file(&path(&format!("{first}.swap")), &content[..without_last]);
     write_file(&path("00000000000000000000.index.swap"), b"");
     let log = open_crashed(dir.path(), small_segments());
@@ -406,7 +412,7 @@ fn truncated_records_do_not_return_after_a_roll() {
 }
 
 #[test]
-fn recovery_rewrites_the_snapshot_of_each_segment() {
+fn a_transaction_whose_marker_is_lost_stays_open_despite_a_later_snapshot() {
     // Found by the crash simulation with seed 3933: the end of a segment was lost, but not the next
     // segment and its snapshot.
     let dir = TempDir::new();
@@ -420,12 +426,7 @@ fn recovery_rewrites_the_snapshot_of_each_segment() {
     write_file(&first, &without_marker);
     for recovery_point in [0, 3] {
         let log = reopen(dir.path(), small_segments(), false, recovery_point);
-        let producer = log.active_producers()[0];
-        assert_eq!(
-            producer.txn_start_offset,
-            Some(0),
-            "the transaction goes on"
-        );
+        assert_eq!(log.active_producers()[0].txn_start_offset, Some(0));
     }
 }
 

@@ -1,7 +1,7 @@
 //! A randomized test of one log on a simulated disk that loses unsynced data in a crash. Random
 //! operations append, roll, flush, compact and truncate the log, and any disk operation may crash.
-//! Afterwards all durable records must exist, and no others than those written. One of the crashes
-//! starts another round, in which recovery may crash too.
+//! Afterwards all durable records must exist, no others than those written, and no hole. One of the
+//! crashes starts another round, in which recovery may crash too.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
@@ -558,7 +558,10 @@ fn check(simulation: &CrashSimulation, log: &Log, mark: usize) -> (LogContents, 
         .filter(|(offset, record)| !is_aborted(**offset, record));
     let newest = not_aborted.map(|(offset, record)| (record.key.as_str(), *offset));
     let newest: HashMap<&str, i64> = newest.collect();
-    for (offset, record) in before.records.range(start.min(durable)..durable) {
+    // Only a tail is lost: the records between the durable ones and the log end exist too, unless a
+    // truncation has given their offsets to others.
+    let complete_until = if simulation.truncates { durable } else { end };
+    for (offset, record) in before.records.range(start.min(durable)..complete_until) {
         match found.records.get(offset) {
             Some((stays, _)) => assert_eq!(stays, record, "{offset}"),
             None => {
@@ -583,11 +586,11 @@ fn check(simulation: &CrashSimulation, log: &Log, mark: usize) -> (LogContents, 
             known.contains(record),
             "{offset} was never written: {record:?}"
         );
-        // A transaction marker that was not synced may be lost even if later records are not.
         let txn = before
             .aborted
             .iter()
             .find(|txn| contains(*offset, record, txn));
+        // A transaction stays open if the crash has taken its marker.
         let txn = txn.filter(|(_, _, marker)| found.markers.contains(marker));
         if txn.is_some() && !simulation.truncates {
             let known = log.reader().aborted_transactions_between(0, i64::MAX);

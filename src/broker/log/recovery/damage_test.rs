@@ -62,21 +62,6 @@ fn write_byte(path: &Path, at: usize, byte: u8) {
     file.write_all_at(&[byte], at as u64).unwrap();
 }
 
-/// Recovers a log whose first segment has lost all batches from offset 2 on.
-fn log_with_gap(dir: &TempDir, recovery_point: i64) -> Log {
-    let (_, batches) = closed_log(dir);
-    write_file(&files(dir.path(), ".log")[0], &batches[&0]);
-    reopen(dir.path(), small_segments(), false, recovery_point)
-}
-
-#[test]
-fn only_gaps_above_the_recovery_point_are_unverified() {
-    for (recovery_point, gap) in [(0, Some(2)), (2, Some(2)), (4, None)] {
-        let log = log_with_gap(&TempDir::new(), recovery_point).reader();
-        assert_eq!((log.unverified_gap(), log.log_end_offset()), (gap, 80));
-    }
-}
-
 /// A leader with such a log stored the retry of a lost batch again, behind the follower's copy of it.
 #[test]
 fn a_gap_that_only_empty_segments_follow_ends_the_log() {
@@ -86,34 +71,9 @@ fn a_gap_that_only_empty_segments_follow_ends_the_log() {
     write_file(&segments[0], &batches[&0]);
     segments[1..].iter().for_each(|path| write_file(path, &[]));
     let log = reopen(dir.path(), small_segments(), false, 0).reader();
-    assert_eq!((log.unverified_gap(), log.log_end_offset()), (None, 2));
+    assert_eq!(log.log_end_offset(), 2);
     assert_eq!(files(dir.path(), ".log"), segments[..1]);
     assert!(files(dir.path(), ".snapshot").is_empty());
-}
-
-#[test]
-fn a_gap_stays_unverified_over_restarts_until_it_is_accepted_or_truncated() {
-    for (is_clean, end) in [(true, 80), (true, 2), (false, 80), (false, 2)] {
-        let dir = TempDir::new();
-        let restart = |mut log: Log| {
-            log.close().unwrap();
-            reopen(dir.path(), small_segments(), is_clean, log.recovery_point())
-        };
-        let mut log = restart(restart(log_with_gap(&dir, 0)));
-        assert_eq!(log.reader().unverified_gap(), Some(2));
-        let cleanable = log
-            .reader()
-            .cleanable_range(80, None, 0, &Default::default())
-            .unwrap();
-        assert_eq!(cleanable.dirty_bytes, 0);
-        match end {
-            80 => log.accept_gap(),
-            _ => log.truncate_to(end, 0).unwrap().remove().unwrap(),
-        }
-        assert_eq!(log.reader().unverified_gap(), None);
-        let log = restart(log).reader();
-        assert_eq!((log.unverified_gap(), log.log_end_offset()), (None, end));
-    }
 }
 
 #[test]
@@ -121,7 +81,9 @@ fn a_copy_in_another_directory_fills_its_gap() {
     let dirs = [TempDir::new(), TempDir::new()];
     let (end, batches) = closed_log(&dirs[0]);
     let original = open_clean(&dirs[0], end).reader();
-    let mut copy = log_with_gap(&dirs[1], 0);
+    closed_log(&dirs[1]);
+    write_file(&files(dirs[1].path(), ".log")[0], &batches[&0]);
+    let mut copy = open_crashed(dirs[1].path(), small_segments());
     copy.resume_copy(&original, 0).unwrap();
     while copy
         .copy_from(&original, 1000, 0, &DiskWatch::new())

@@ -1,18 +1,23 @@
 //! Opening a log, with recovery after a crash (org.apache.kafka.storage.internals.log.LogLoader).
 //!
 //! After an orderly stop, only the last batches are read. After a crash, all batches above the
-//! recovery point are read and checked. The log ends before the first invalid batch, and indexes,
-//! leader epochs and producer state are rebuilt. Indexes are not synced together with their
+//! recovery point are read and checked. The log ends before the first invalid batch or at the first
+//! hole between two segments, so that only a tail is lost. Indexes, leader epochs and producer state are
+//! rebuilt. Indexes are not synced together with their
 //! batches, so batch headers are also read from the last resume point below the recovery point, or
 //! from the start of that segment. File changes that the crash interrupted are first undone or
 //! completed.
 //!
 //! - [`options`]: what is known of a log before it is opened
 //! - [`epochs`]: fits the stored leader epochs to the records
+//! - [`holes`]: tells the gaps of a power loss from those of compaction
+//! - [`set_aside`]: keeps the records behind a hole
 //! - [`start_position`]: finds the position from which a recovery starts
 
 mod epochs;
+mod holes;
 mod options;
+mod set_aside;
 mod start_position;
 
 #[cfg(test)]
@@ -21,6 +26,8 @@ mod crash_test;
 mod crash_world_test;
 #[cfg(test)]
 mod damage_test;
+#[cfg(test)]
+mod holes_test;
 #[cfg(test)]
 mod kafka_dirs_test;
 #[cfg(test)]
@@ -34,8 +41,8 @@ use super::active_segment::ActiveSegmentState;
 use super::checkpoint::{self, LEADER_EPOCHS};
 use super::clean::swap;
 use super::config::LogConfig;
-use super::fault::{Fault, WithPath};
-use super::file_cache::LazyFile;
+use super::contiguous::ContiguousRange;
+use super::fault::{Fault, WithPath, ignore_missing};
 use super::flush_state;
 use super::layout::{self, FileName, SegmentFile};
 use super::leader_epochs::LeaderEpochs;
@@ -56,6 +63,7 @@ use super::segment::{AppendedBatch, Segment};
 use barnabas_base::logging::warn;
 use barnabas_base::{LeaderEpoch, TopicId};
 use barnabas_protocol::records::batch::BadBatch;
+use holes::HoleDetector;
 use start_position::RecoveryStart;
 
 pub(crate) use options::LogOpenOptions;
@@ -85,6 +93,8 @@ pub(crate) fn open(
         segments: bases,
         snapshots,
         mark,
+        contiguous,
+        has_stray_segments,
     } = finish_interrupted_changes(&options)?;
     if let Some(mark) = mark {
         options.log_start_offset = options.log_start_offset.max(mark.log_start);
@@ -95,7 +105,6 @@ pub(crate) fn open(
         true => i64::MAX,
         false => options.recovery_point,
     };
-    let point_of_stop = options.had_clean_shutdown.then_some(options.recovery_point);
     let (mut segments, mut reindexed) = open_segments(&options, &bases)?;
     for segment in &segments {
         if !segment.txn_index.is_plausible(segment.base_offset)? {
@@ -110,15 +119,21 @@ pub(crate) fn open(
     let recovered = if options.had_clean_shutdown {
         None
     } else {
+        let unflushed = &segments[first_unflushed_segment(&segments, options.recovery_point)..];
+        let holes = HoleDetector::new(&options, durable, contiguous, unflushed)?;
         let present = (&mut segments, &snapshots);
         Some(recover_segments(
             &options,
             present,
             durable,
+            &holes,
             &mut epochs,
             progress,
         )?)
     };
+    if has_stray_segments || recovered.as_ref().is_some_and(|it| it.has_set_aside) {
+        set_aside::move_to_stray_dir(&options)?;
+    }
     let log_end = match &recovered {
         Some(recovered) => recovered.log_end,
         None => find_log_end(&options, &segments, &mut reindexed)?,
@@ -129,6 +144,7 @@ pub(crate) fn open(
     };
     let mut log = build_log(&options, segments, (log_start, log_end), epochs);
     log.mark = mark;
+    log.contiguous = contiguous;
     let is_as_stopped = match &recovered {
         Some(recovered) => recovered.is_unchanged,
         None => true,
@@ -163,9 +179,6 @@ pub(crate) fn open(
     match recovered {
         Some(recovered) => recovered.apply_to(&mut log, &snapshots)?,
         None => load_producers_after_clean_shutdown(&options, &mut log, &snapshots)?,
-    }
-    if let Some(recovery_point) = point_of_stop {
-        log.restore_gap(recovery_point)?;
     }
     log.shared
         .set_first_open_txn_offset(log.producers.first_open_txn_offset());
@@ -272,6 +285,7 @@ fn build_log(
         pending_creation: None,
         takeover: None,
         mark: None,
+        contiguous: None,
     }
 }
 
@@ -281,6 +295,9 @@ struct StoredFiles {
     segments: BTreeSet<i64>,
     snapshots: BTreeSet<i64>,
     mark: Option<Mark>,
+    contiguous: Option<ContiguousRange>,
+    /// Whether an earlier recovery has left `.stray` files.
+    has_stray_segments: bool,
 }
 
 /// Completes or undoes file changes that a crash interrupted, and returns the remaining files.
@@ -302,9 +319,12 @@ fn finish_interrupted_changes(options: &LogOpenOptions) -> Result<StoredFiles, F
     }
     let others = files.iter().filter(|it| matches!(it.0, FileName::Other));
     let mark = others.filter_map(|it| Mark::parse(&it.1)).max();
+    let ranges = files.iter().filter_map(|it| ContiguousRange::parse(&it.1));
+    let ranges: Vec<_> = ranges.collect();
     // The segments below the mark were being deleted, so some of them may be missing.
     let first_kept = mark.map_or(0, |it| it.local_start.0);
     let mut live = Vec::new();
+    let mut has_stray_segments = false;
     for (name, text) in files {
         let path = dir.join(text);
         match name {
@@ -313,6 +333,7 @@ fn finish_interrupted_changes(options: &LogOpenOptions) -> Result<StoredFiles, F
                 disk.remove_file(&path).with_path(&path)?;
             }
             FileName::Live { offset, kind } => live.push((offset, kind)),
+            FileName::Stray { .. } => has_stray_segments = true,
             FileName::Cleaned { .. } | FileName::Swap { .. } | FileName::Other => {}
         }
     }
@@ -331,10 +352,30 @@ fn finish_interrupted_changes(options: &LogOpenOptions) -> Result<StoredFiles, F
         }
     }
     Ok(StoredFiles {
+        contiguous: valid_contiguous_range(options, &ranges, &bases)?,
         segments: bases,
         snapshots,
         mark,
+        has_stray_segments,
     })
+}
+
+/// Returns the stored range, or removes it if another program has added a segment or a second range.
+fn valid_contiguous_range(
+    options: &LogOpenOptions,
+    ranges: &[ContiguousRange],
+    segment_offsets: &BTreeSet<i64>,
+) -> Result<Option<ContiguousRange>, Fault> {
+    if let [range] = ranges
+        && segment_offsets.last().is_some_and(|it| *it <= range.last)
+    {
+        return Ok(Some(*range));
+    }
+    for range in ranges {
+        let path = range.path(&options.dir);
+        ignore_missing(options.cache.disk().remove_file(&path)).with_path(&path)?;
+    }
+    Ok(None)
 }
 
 /// The index of the first segment whose files may not be durable: the one with the last record
@@ -435,7 +476,8 @@ struct RecoveredState {
     resume_point: Option<LogPosition>,
     /// Whether there was nothing to recover, so that nothing was changed.
     is_unchanged: bool,
-    unverified_gap: Option<i64>,
+    /// Whether records behind the log end are now in `.stray` files.
+    has_set_aside: bool,
     log_end: i64,
 }
 
@@ -443,7 +485,6 @@ impl RecoveredState {
     /// Moves the result into the log.
     fn apply_to(self, log: &mut Log, snapshots: &BTreeSet<i64>) -> Result<(), Fault> {
         log.producers = self.producers;
-        *log.shared.unverified_gap.lock() = self.unverified_gap;
         if let Some(resume_point) = self.resume_point {
             log.flush.resume_points.add(resume_point);
         }
@@ -464,11 +505,12 @@ impl RecoveredState {
     }
 }
 
-/// Reads all batches above the recovery point, and truncates the log before the first invalid one.
+/// Reads all batches above the recovery point, and ends the log at the first invalid one or hole.
 fn recover_segments(
     options: &LogOpenOptions,
     (segments, snapshots): (&mut Segments, &BTreeSet<i64>),
     durable_offset: i64,
+    holes: &HoleDetector,
     epochs: &mut LeaderEpochs,
     progress: &mut dyn FnMut(RecoveryProgress),
 ) -> Result<RecoveredState, Fault> {
@@ -517,7 +559,8 @@ fn recover_segments(
         progress,
     };
     let mut keep = segments.len();
-    let (mut written, mut unverified_gap) = (Vec::new(), None);
+    let mut written = Vec::new();
+    let mut has_set_aside = false;
     for (at, segment) in segments.iter().enumerate().skip(first) {
         if at > first {
             // An existing snapshot may describe records that the crash removed from an earlier
@@ -531,30 +574,31 @@ fn recover_segments(
                 &recovery.producers.stored_producers(),
             )?);
         }
-        recovery.next_segment_offset = segments
-            .get(at + 1)
-            .map_or(i64::MAX, |next| next.base_offset);
-        if !recovery.recover_segment(segment, resumed.take())? {
+        let later = &segments[at + 1..];
+        recovery.next_segment_offset = later.first().map_or(i64::MAX, |next| next.base_offset);
+        let read = recovery.read_segment(segment, resumed.take())?;
+        let missing = recovery.next_offset..recovery.next_segment_offset;
+        let ends_log =
+            later.is_empty() || !read.is_whole || holes.is_hole(missing.clone(), later)?;
+        if ends_log && !later.is_empty() {
+            warn!(partition = %options.partition, from = missing.start, to = missing.end, data_at_risk = true, "the log ends at a hole, because a crash has taken these offsets");
+            has_set_aside |= set_aside::remove_segments(options, later)?;
+        }
+        // The rest of a preallocated segment is usually nothing but zeros, up to a gigabyte.
+        let is_preallocated = later.is_empty() && options.config.preallocate;
+        if !read.is_whole && !is_preallocated {
+            has_set_aside |=
+                set_aside::copy_rest_of_segment(options, segment, read.valid_bytes, missing.start)?;
+        }
+        recovery.trim_segment(segment, read, ends_log)?;
+        if ends_log {
             keep = at + 1;
             break;
-        }
-        let unsynced = durable_offset..recovery.next_segment_offset;
-        if at + 1 < segments.len() && unsynced.contains(&recovery.next_offset) {
-            // Compaction keeps the last batch of a log, so a power loss has cut this one. Empty
-            // segments would hide that from followers that have the lost batches.
-            if !has_any_batch(&segments[at + 1..])? {
-                keep = at + 1;
-                break;
-            }
-            if recovery.next_offset >= options.cleaned_offset {
-                unverified_gap.get_or_insert(recovery.next_offset);
-            }
         }
     }
     let (producers, completed, log_end) =
         (recovery.producers, recovery.completed, recovery.next_offset);
-    let removed: Segments = segments.drain(keep..).collect();
-    remove_segments(options, &removed)?;
+    segments.truncate(keep);
     let last = segments.last().expect("the first segment is kept");
     Ok(RecoveredState {
         producers,
@@ -562,36 +606,20 @@ fn recover_segments(
         completed,
         resume_point,
         is_unchanged,
-        unverified_gap,
+        has_set_aside,
         log_end: log_end.max(last.base_offset),
     })
 }
 
-/// Whether one of these segments begins with a batch.
-fn has_any_batch(segments: &[Arc<Segment>]) -> Result<bool, Fault> {
-    for segment in segments {
-        match segment.first_batch() {
-            Ok(Some(_)) => return Ok(true),
-            Err(fault) if !fault.is_corruption() => return Err(fault),
-            Ok(None) | Err(_) => {}
-        }
-    }
-    Ok(false)
-}
-
-/// Removes segments above the new log end, and syncs the directory. A restored segment would follow
-/// records that are appended later.
-fn remove_segments(options: &LogOpenOptions, segments: &[Arc<Segment>]) -> Result<(), Fault> {
-    let mut files = segments.iter().flat_map(|segment| segment.all_files());
-    files.try_for_each(LazyFile::close_and_delete)?;
-    match segments.is_empty() {
-        true => Ok(()),
-        false => options
-            .cache
-            .disk()
-            .sync_dir(&options.dir)
-            .with_path(&options.dir),
-    }
+/// What the recovery has found in one segment.
+#[derive(Clone, Copy)]
+struct SegmentRead {
+    /// The position after the last valid batch.
+    valid_bytes: u64,
+    /// Whether no invalid batch follows that position.
+    is_whole: bool,
+    /// Whether the segment ends at a resume point, so that its batches and their indexes are durable.
+    is_unchanged: bool,
 }
 
 struct Recovery<'a> {
@@ -615,16 +643,19 @@ struct Recovery<'a> {
 }
 
 impl Recovery<'_> {
-    /// Recovers a segment, completely or from a position inside. Returns whether all its batches
-    /// are valid.
-    fn recover_segment(
+    /// Reads the valid batches of a segment, all or those from a position inside.
+    fn read_segment(
         &mut self,
         segment: &Segment,
         resumed: Option<RecoveryStart>,
-    ) -> Result<bool, Fault> {
+    ) -> Result<SegmentRead, Fault> {
         let (from, mut last_indexed) = match resumed {
             Some(resumed) if !resumed.has_more_data => {
-                return segment.txn_index.trim_file().map(|()| true);
+                return Ok(SegmentRead {
+                    valid_bytes: segment.size(),
+                    is_whole: true,
+                    is_unchanged: true,
+                });
             }
             Some(resumed) => (resumed.position.position, resumed.last_indexed_position),
             None => {
@@ -660,6 +691,26 @@ impl Recovery<'_> {
                 self.report_progress(segment, valid - from);
             }
         };
+        self.report_progress(segment, valid - from);
+        self.bytes_done += valid - from;
+        Ok(SegmentRead {
+            valid_bytes: valid,
+            is_whole: whole,
+            is_unchanged: false,
+        })
+    }
+
+    /// Cuts the files of a segment behind its valid batches.
+    fn trim_segment(
+        &self,
+        segment: &Segment,
+        read: SegmentRead,
+        is_active: bool,
+    ) -> Result<(), Fault> {
+        if read.is_unchanged {
+            return segment.txn_index.trim_file();
+        }
+        let valid = read.valid_bytes;
         if valid < segment.size() {
             warn!(
                 file = %segment.log.path().display(),
@@ -672,18 +723,14 @@ impl Recovery<'_> {
         segment.txn_index.trim_file()?;
         match segment.trim_and_release() {
             // The active segment may have index entries in memory, as it had before the crash.
-            Err(fault)
-                if fault.is_disk_full() && (!whole || self.next_segment_offset == i64::MAX) =>
-            {
+            Err(fault) if fault.is_disk_full() && is_active => {
                 segment.offset_index.trim_to_written()?;
                 segment.time_index.trim_to_written()?;
                 segment.release_files();
             }
             trimmed => trimmed?,
         }
-        self.report_progress(segment, valid - from);
-        self.bytes_done += valid - from;
-        Ok(whole)
+        Ok(())
     }
 
     /// Reads the next batch and adds it to indexes, epochs and producer state. Returns its end

@@ -11,13 +11,15 @@ use barnabas_base::TopicPartition;
 pub(crate) struct LogOpenOptions {
     pub(crate) partition: TopicPartition,
     pub(crate) dir: PathBuf,
+    /// The directory in which records are set aside.
+    pub(crate) log_dir: PathBuf,
     pub(crate) cache: Arc<FileCache>,
     pub(crate) config: Arc<LogConfig>,
     /// Whether the log directory was closed in order.
     pub(crate) had_clean_shutdown: bool,
     /// The checkpointed recovery point. If it is unknown: 0 after a crash, otherwise `i64::MAX`.
     pub(crate) recovery_point: i64,
-    /// The offset below which compaction explains gaps. A full disk may have cost the recovery point.
+    /// The checkpointed offset up to which the log is compacted; 0 if it is unknown.
     pub(crate) cleaned_offset: i64,
     /// The checkpointed log start offset; 0 if it is unknown.
     pub(crate) log_start_offset: i64,

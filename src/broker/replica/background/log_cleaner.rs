@@ -320,13 +320,10 @@ impl ReplicaManager {
         }
         let started = clock::now();
         debug!(partition = %partition.name, ?part, "a log is being compacted");
-        // After a crash, a gap above the recovery point passes for a power loss, and consumers would
-        // find no value of a key below an older high watermark.
-        let is_durable = partition.with_log(|log| log.is_checkpointed_to(part.first_uncleanable));
+        // After a crash, consumers would find no value of a key below an older high watermark.
         let files = Checkpoints {
             high_watermarks: true,
-            recovery_points: !is_durable && partition.flush_now().is_ok(),
-            log_start_offsets: false,
+            ..Checkpoints::default()
         };
         self.write_checkpoints(&partition.dir(), files);
         let mut progress = CleaningProgress::new(started);

@@ -27,8 +27,7 @@ impl Partition {
                 return None;
             }
             let (now_ms, ages) = (clock::wall_ms(), RecordAges::of(&self.name, self.reader()));
-            // The log counts as ending at its gap, so its start must stay below that.
-            if self.reader().unverified_gap().is_some() || self.is_pinned() {
+            if self.is_pinned() {
                 return Some(now_ms);
             }
             let verified = match self.reader().verify_segment_ages(now_ms, &ages) {

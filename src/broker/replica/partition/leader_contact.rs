@@ -22,7 +22,7 @@ use barnabas_base::NodeId;
 #[derive(Debug)]
 pub(super) struct LeaderContact {
     /// Whether the leader has accepted the end of the log since the last truncation. Until then the
-    /// log may have a gap from a power loss, or records that an unclean election has discarded.
+    /// log may have records that an unclean election has discarded.
     pub(super) is_log_verified: bool,
     /// The start of the epoch, or the last response before `responses` changed.
     fetched_at: Instant,

@@ -452,7 +452,6 @@ impl Partition {
                 if is_elected && old.leader != new.leader {
                     log.record_takeover(clock::wall_ms());
                 }
-                log.accept_gap();
                 // An earlier leader may have committed all these records.
                 self.store_leader_end(LeaderEnd {
                     epoch: new.leader_epoch,

@@ -91,8 +91,6 @@ pub(super) fn has_become_lasting(backoff: &Backoff) -> bool {
 pub(super) enum Truncation {
     /// The records from this offset on are removed.
     To(i64),
-    /// The records after an unverified gap at this offset are removed, to be fetched again with it.
-    AtGap(i64),
     /// All records are removed, and the log continues at this offset.
     RestartAt(i64),
     /// All records are removed, because the leader may no longer have a marker that they need.
@@ -104,16 +102,9 @@ pub(super) enum Truncation {
 impl Truncation {
     /// Records from before Kafka 0.11 have no epoch by which the leader could find a divergence, so
     /// only the committed ones are kept.
-    pub(super) fn before_first_fetch(
-        own: &FollowerPosition,
-        high_watermark: i64,
-        unverified_gap: Option<i64>,
-    ) -> Option<Self> {
-        let end = unverified_gap.unwrap_or(own.log_end_offset);
-        match own.last_epoch.is_none() && high_watermark < end {
-            true => Some(Self::To(high_watermark)),
-            false => unverified_gap.map(Self::AtGap),
-        }
+    pub(super) fn before_first_fetch(own: &FollowerPosition, high_watermark: i64) -> Option<Self> {
+        let has_uncommitted = high_watermark < own.log_end_offset;
+        (own.last_epoch.is_none() && has_uncommitted).then_some(Self::To(high_watermark))
     }
 
     /// The truncation for a diverging epoch with these ends in both logs. If the follower lacks
@@ -219,16 +210,8 @@ mod tests {
 
     #[test]
     fn only_a_log_without_epochs_is_truncated_to_its_high_watermark() {
-        let first = |epoch| Truncation::before_first_fetch(&position(10, epoch), 7, None);
+        let first = |epoch| Truncation::before_first_fetch(&position(10, epoch), 7);
         assert_eq!(first(None), Some(Truncation::To(7)));
         assert_eq!(first(Some(LeaderEpoch(0))), None);
-    }
-
-    #[test]
-    fn a_log_with_an_unverified_gap_ends_there_at_the_latest() {
-        let first = |epoch, gap| Truncation::before_first_fetch(&position(10, epoch), 7, Some(gap));
-        assert_eq!(first(Some(LeaderEpoch(0)), 8), Some(Truncation::AtGap(8)));
-        assert_eq!(first(None, 8), Some(Truncation::To(7)));
-        assert_eq!(first(None, 3), Some(Truncation::AtGap(3)));
     }
 }

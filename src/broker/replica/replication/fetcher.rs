@@ -73,8 +73,6 @@ pub(super) struct Fetcher {
     partitions: BTreeMap<PartitionKey, Followed>,
     /// The partitions whose place in the next request has to be decided.
     unsettled: BTreeSet<PartitionKey>,
-    /// The partitions that are truncated at a gap as soon as the leader responds.
-    with_gap: BTreeMap<PartitionKey, AssignedPartition>,
     /// The acknowledged and the new log start offset, where that may not be durable yet.
     new_starts: BTreeMap<PartitionKey, (i64, i64)>,
     /// How often a partition of this node had gone offline when the fetcher last looked for such.
@@ -163,7 +161,6 @@ impl Fetcher {
             metadata_version: MetadataVersion::OLDEST,
             partitions: BTreeMap::new(),
             unsettled: BTreeSet::new(),
-            with_gap: BTreeMap::new(),
             new_starts: BTreeMap::new(),
             offline_count: 0,
             backoff: BACKOFF,
@@ -196,10 +193,6 @@ impl Fetcher {
         if self.dir.as_ref().is_some_and(|it| it.watch.is_stuck()) {
             // A fetch would bring idle replicas back into the ISR.
             self.pause(RETRY_DELAY).await;
-            return None;
-        }
-        if !self.with_gap.is_empty() {
-            Box::pin(self.add_partitions_with_gap()).await;
             return None;
         }
         if !self.new_starts.is_empty() {
@@ -356,21 +349,7 @@ impl Fetcher {
         for (key, assigned) in changes {
             consume_budget().await;
             self.remove_partition(key);
-            match assigned {
-                Some(it) if it.0.reader().unverified_gap().is_some() => {
-                    self.with_gap.insert(key, it);
-                }
-                Some(it) => self.add_partition(key, it).await,
-                None => {}
-            }
-        }
-    }
-
-    /// If the leader has crashed too, the records behind a gap may have no other copy.
-    async fn add_partitions_with_gap(&mut self) {
-        let probe = ListOffsetsRequest::default().with_replica_id(self.manager.node.0.into());
-        if self.list_offsets(probe).await.is_some() {
-            for (key, assigned) in std::mem::take(&mut self.with_gap) {
+            if let Some(assigned) = assigned {
                 self.add_partition(key, assigned).await;
             }
         }
@@ -378,7 +357,6 @@ impl Fetcher {
 
     fn remove_partition(&mut self, key: PartitionKey) {
         self.partitions.remove(&key);
-        self.with_gap.remove(&key);
         self.unsettled.remove(&key);
         self.link.remove(key);
     }
@@ -390,11 +368,7 @@ impl Fetcher {
         let Some(position) = partition.follower_position(epoch) else {
             return;
         };
-        let (committed, gap) = (
-            partition.high_watermark(),
-            partition.reader().unverified_gap(),
-        );
-        let truncation = Truncation::before_first_fetch(&position, committed, gap);
+        let truncation = Truncation::before_first_fetch(&position, partition.high_watermark());
         let followed = Followed {
             partition,
             position,

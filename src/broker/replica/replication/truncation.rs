@@ -126,8 +126,7 @@ impl Partition {
         position: &FollowerPosition,
         truncation: &Truncation,
     ) -> Result<(), FollowerFault> {
-        if let (&(Truncation::To(offset) | Truncation::AtGap(offset)), Some(last_epoch)) =
-            (truncation, position.last_epoch)
+        if let (&Truncation::To(offset), Some(last_epoch)) = (truncation, position.last_epoch)
             && self.may_be_committed(position, truncation)
             && let wanted = (offset..position.log_end_offset, last_epoch)
             && self.saved_tail.lock().as_deref() != Some(&wanted)
@@ -158,9 +157,7 @@ impl Partition {
         let (point, start) = (log.recovery_point(), log.log_start_offset());
         let now_ms = clock::wall_ms();
         let deleted_files = match *truncation {
-            Truncation::To(offset) | Truncation::AtGap(offset) => {
-                log.truncate_to(log.batch_start_at(offset)?, now_ms)?
-            }
+            Truncation::To(offset) => log.truncate_to(log.batch_start_at(offset)?, now_ms)?,
             Truncation::RestartAt(offset) => log.truncate_fully_and_start_at(offset, now_ms)?,
             // No snapshot of producers survives at offset 0.
             Truncation::AfterMissedMarker => log.truncate_fully_and_start_at(0, now_ms)?,
@@ -186,9 +183,7 @@ impl Partition {
         self.wake_all();
         self.queue_for_cleanup();
         let high_watermark = offsets.high_watermark;
-        if matches!(truncation, Truncation::AtGap(_)) {
-            info!(partition = %self.name, from, to, "truncated the log at a gap that a power loss may have left");
-        } else if *truncation == Truncation::AfterMissedMarker {
+        if *truncation == Truncation::AfterMissedMarker {
             warn!(partition = %self.name, from, "the leader may have compacted the marker of an open transaction away, the whole log is copied again");
         } else if matches!(truncation, Truncation::BehindRemotePart(_)) {
             info!(partition = %self.name, from, to, "the log continues behind the records that are in remote storage");
