@@ -9,7 +9,7 @@ use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 use super::admin::{self, NEW_TOPIC_PREFIX};
 use super::client::Client;
 use super::cluster::{Cluster, REPLICATION_FACTOR, rack_of};
-use super::stored::{StoredLog, segments, stored_log};
+use super::stored::{StoredLog, find_replica_dir, segments, stored_log};
 use super::topics::{METADATA_TOPIC, PARTITIONS, TOPIC, USED_PARTITIONS};
 use super::world::World;
 use super::{committed_reader, consumer, write_history, writer};
@@ -102,6 +102,42 @@ pub(super) async fn check_full_workload(mut client: Client) {
             }
         }
     }
+}
+
+/// Checks that no replica lacks an offset in the middle of its log, and that the replicas of a
+/// partition are equal. They may differ in length, because markers may still be under way.
+pub(super) async fn check_logs(client: &mut Client) {
+    let assignments = client.retry(settled_assignments).await;
+    let cluster = &client.world.cluster;
+    for (name, (_, replicas)) in &assignments {
+        let (topic, _) = name.rsplit_once('-').unwrap();
+        let has_dir = |id: &i32| find_replica_dir(cluster.node(*id), name).is_some();
+        // Compaction removes records from internal topics, and an empty log may have no directory.
+        if is_coordinator_topic(topic) || !replicas.iter().all(has_dir) {
+            continue;
+        }
+        let mut common = 0..i64::MAX;
+        for &replica in replicas {
+            let offsets = check_no_hole(cluster, name, replica);
+            common = common.start.max(offsets.start)..common.end.min(offsets.end);
+        }
+        check_replicas(cluster, name, replicas, common);
+    }
+}
+
+/// Checks that the files of a replica have consecutive offsets, and returns them.
+fn check_no_hole(cluster: &Cluster, name: &str, replica: i32) -> Range<i64> {
+    let node = cluster.node(replica);
+    let start = segments(node, name).into_keys().next().unwrap_or(0);
+    let mut end = start;
+    for offset in stored_log(node, name).into_keys() {
+        assert!(
+            offset == end,
+            "a log has a hole: {name} lacks {end}..{offset} on node {replica}"
+        );
+        end += 1;
+    }
+    start..end
 }
 
 /// Succeeds if all brokers report the same partitions, with leaders and with all replicas in sync.

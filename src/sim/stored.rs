@@ -14,10 +14,14 @@ pub(super) type StoredLog = BTreeMap<i64, Vec<u8>>;
 
 /// The directory of a replica.
 pub(super) fn replica_dir(node: &SimNode, name: &str) -> PathBuf {
+    let dir = find_replica_dir(node, name);
+    dir.unwrap_or_else(|| panic!("a replica is missing: node {} lacks {name}", node.id()))
+}
+
+pub(super) fn find_replica_dir(node: &SimNode, name: &str) -> Option<PathBuf> {
     let dirs = node.config.data_dirs();
     let mut dirs = dirs.iter().map(|dir| Path::new(dir).join(name));
-    let dir = dirs.find(|dir| dir.exists());
-    dir.unwrap_or_else(|| panic!("a replica is missing: node {} lacks {name}", node.id()))
+    dirs.find(|dir| dir.exists())
 }
 
 /// The files of a replica's segments by their base offsets.

@@ -12,7 +12,7 @@ use crate::placed_topic::PlacedTopic;
 use crate::stored::{intact_end, stray_offsets};
 use crate::topics::TOPIC;
 use crate::world::World;
-use crate::{admin, consumer, share_worker};
+use crate::{admin, checks, consumer, share_worker};
 use barnabas_metadata::image::configs::Resource;
 use barnabas_metadata::image::topics::Partition;
 use barnabas_os::sim;
@@ -53,6 +53,7 @@ pub(super) async fn run(client: Client) {
     }
     start_all(&world).await;
     world.settle().await;
+    checks::check_logs(&mut it.topic.client).await;
 }
 
 struct Story {

@@ -169,6 +169,10 @@ const TORN: Theme = Theme {
     workload: Workload::Own,
     ..light_theme!("torn", torn::run, [ONE_CONTROLLER])
 };
+const ROLLS: Theme = Theme {
+    workload: Workload::Own,
+    ..light_theme!("rolls", torn::run_with_rolls, [ONE_CONTROLLER])
+};
 
 const OF_VOTERS: [Layout; 4] = [
     THREE,
@@ -199,7 +203,7 @@ const GROWING: [Layout; 4] = [
 const VOTERS: Theme = light_theme!("voters", voters::run, GROWING);
 
 /// The theme of each seed modulo the length of this list.
-const THEMES: [&Theme; 24] = [
+const THEMES: [&Theme; 25] = [
     &MIXED,
     &LINKS,
     &ADDRESSES,
@@ -224,6 +228,7 @@ const THEMES: [&Theme; 24] = [
     &VOTERS,
     &SHARES,
     &POWER_SHARES,
+    &ROLLS,
 ];
 
 /// From this seed on, every seventh has the theme `tiered`, and the next one `backup`. Seven shares no

@@ -1,6 +1,7 @@
 //! Brokers that do not sync lose power during transactions, so each log ends at another point. No record
 //! is committed by another transaction, none stays open, and a new producer gets in at once. If the
-//! topic of the records syncs, every transaction stays whole.
+//! topic of the records syncs, every transaction stays whole. Every log loses at most its tail, also if
+//! the power fails just after a roll.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -12,15 +13,32 @@ use crate::client::Client;
 use crate::topics::{PARTITIONS, TOPIC, TRANSACTIONAL_TOPIC};
 use crate::transactional_producer::{Losses, Producer};
 use crate::world::{PROGRESS_TIMEOUT, World, complete_within};
-use crate::{admin, committed_reader};
+use crate::{admin, checks, committed_reader};
 use barnabas_metadata::image::configs::Resource;
 use barnabas_metadata::names::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
 use barnabas_os::{clock, sim};
 
-pub(super) async fn run(mut client: Client) {
-    let (world, is_synced) = (client.world.clone(), sim::one_in(5));
+/// The size of segments that take all records. A closed segment would be synced.
+const LARGE_SEGMENT_BYTES: &str = "1000000";
+
+pub(super) async fn run(client: Client) {
+    interrupt_transactions(client, LARGE_SEGMENT_BYTES).await;
+}
+
+/// The records have segments of a few batches, and some brokers are late in syncing the closed ones.
+pub(super) async fn run_with_rolls(client: Client) {
+    for node in &client.world.cluster.nodes {
+        node.host.disk_delay_ms.set(sim::pick(&[0, 2, 10]));
+        node.host.does_maintenance_hang.set(!sim::one_in(3));
+    }
+    interrupt_transactions(client, sim::pick(&["200", "400", "800"])).await;
+}
+
+async fn interrupt_transactions(mut client: Client, segment_bytes: &str) {
+    let world = client.world.clone();
+    let is_synced = sim::one_in(5);
     world.tolerate_everything();
-    create_topics(&mut client, is_synced).await;
+    create_topics(&mut client, is_synced, segment_bytes).await;
     let mut producers = ["a", "b", "c"].map(|id| Producer::new(&world, id, Losses::Possible));
     for _ in 0..=sim::below(2) {
         join_all(producers.iter_mut().map(start)).await;
@@ -38,6 +56,10 @@ pub(super) async fn run(mut client: Client) {
             join_all(producers.iter_mut().map(|it| work(it, until_cut)))
         );
     }
+    for node in &world.cluster.nodes {
+        node.host.does_maintenance_hang.set(false);
+    }
+    checks::check_logs(&mut client).await;
     join_all(producers.iter_mut().filter(|_| sim::one_in(2)).map(start)).await;
     complete_within(
         PROGRESS_TIMEOUT,
@@ -45,9 +67,10 @@ pub(super) async fn run(mut client: Client) {
         check(&world, is_synced),
     )
     .await;
+    checks::check_logs(&mut client).await;
 }
 
-async fn create_topics(client: &mut Client, is_synced: bool) {
+async fn create_topics(client: &mut Client, is_synced: bool, segment_bytes: &str) {
     let replicas = sim::pick(&[1, 1, 3]);
     let topics = [
         (TOPIC, 1),
@@ -59,8 +82,12 @@ async fn create_topics(client: &mut Client, is_synced: bool) {
         let create = async |client: &mut Client| {
             let (topic, voter) = (Resource::topic(name), client.world.controller());
             admin::create_topic(client, name, partitions, replicas).await;
-            // A closed segment would be synced.
-            admin::set_option(client, voter, &topic, ("internal.segment.bytes", "1000000")).await?;
+            let bytes = if name == TRANSACTIONAL_TOPIC {
+                segment_bytes
+            } else {
+                LARGE_SEGMENT_BYTES
+            };
+            admin::set_option(client, voter, &topic, ("internal.segment.bytes", bytes)).await?;
             if is_synced && name == TRANSACTIONAL_TOPIC {
                 admin::set_option(client, voter, &topic, ("flush.messages", "1")).await?;
             }
