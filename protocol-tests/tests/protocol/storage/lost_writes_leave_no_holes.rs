@@ -1,12 +1,17 @@
-//! Writes that never reach the disk, although later ones do. Apache Kafka does not look for such holes.
+//! Writes that never reach the disk, although later ones do. A log ends at such a hole, and the records
+//! behind it are set aside. Apache Kafka does not look for holes.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use kafka_protocol::records::Record;
+use bytes::Bytes;
+use kafka_protocol::records::{Record, RecordBatchDecoder};
 use protocol_tests::cluster::{Cluster, QUICK_FAILOVER};
-use protocol_tests::log_dirs::{FailingDisk, utf8};
-use protocol_tests::topics::create_topic;
+use protocol_tests::log_dirs::{
+    FailingDisk, compacted_up_to, files_below, paths_in, utf8, with_suffix,
+};
+use protocol_tests::topics::{create_topic, set_option};
+use protocol_tests::transactions::{TransactionVersion, TransactionalProducer, read_committed};
 use protocol_tests::wire::{Connection, encode_batch, produce, record};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
@@ -27,6 +32,97 @@ fn readable_offsets(mut client: Connection) -> Vec<i64> {
     }
 }
 
+/// The offsets of the records that a broker has set aside.
+fn stray_offsets(broker: &Broker) -> Vec<i64> {
+    let mut offsets = Vec::new();
+    for dir in with_suffix(paths_in(&broker.log_dir()), "-stray") {
+        for segment in files_below(&dir) {
+            let mut bytes = Bytes::from(fs::read(segment).unwrap());
+            for batch in RecordBatchDecoder::decode_all(&mut bytes).unwrap() {
+                offsets.extend(batch.records.iter().map(|it| it.offset));
+            }
+        }
+    }
+    offsets
+}
+
+/// Removes the files with these endings, as if they had never been synced.
+fn remove_files(dir: &Path, endings: &[&str]) {
+    for ending in endings {
+        for path in with_suffix(paths_in(dir), ending) {
+            fs::remove_file(path).unwrap();
+        }
+    }
+}
+
+fn keyed_batch(key: &str) -> Bytes {
+    encode_batch(&[Record {
+        key: Some(key.to_owned().into()),
+        ..record(0, &VALUE)
+    }])
+}
+
+#[test]
+fn a_commit_behind_a_lost_abort_marker_shows_no_aborted_record() {
+    skip_unless_barnabas!();
+    let mut broker = Broker::start();
+    let mut client = Connection::open(&broker);
+    create_topic(&mut client, "t", &[("segment.bytes", "1048576")]);
+    let dir = broker.log_dir().join("t-0");
+    let first_segment = dir.join("00000000000000000000.log");
+    let mut producer = TransactionalProducer::init(&mut client, "app", TransactionVersion::V1);
+    client.produce("t", -1, &[&VALUE, &VALUE]);
+    producer.send(&mut client, "t", 0, "aborted");
+    let without_marker = fs::read(&first_segment).unwrap();
+    producer.abort(&mut client);
+    broker.wait_until("the abort marker", || client.end_offset("t", 0) == 4);
+    client.produce("t", -1, &[&VALUE]);
+    producer.send(&mut client, "t", 0, "committed");
+    producer.commit(&mut client);
+    broker.wait_until("the commit marker", || client.end_offset("t", 0) == 7);
+
+    broker.kill();
+    fs::write(&first_segment, without_marker).unwrap();
+    remove_files(&dir, &["index", ".snapshot"]);
+    remove_files(&broker.log_dir(), &[RECOVERY_POINTS]);
+    broker.restart();
+
+    let mut client = Connection::open(&broker);
+    let values = read_committed(&mut client, "t", 0).values;
+    assert!(!values.iter().any(|it| it == "aborted"));
+    assert_eq!(values.len(), 2);
+    assert_eq!(stray_offsets(&broker), [4, 5, 6]);
+    let output = broker.output();
+    let line = output.lines().find(|it| it.contains("set records aside"));
+    let line = line.expect("the log names the records");
+    for part in ["WARN", "t-0", "from=4", "to=7", "-stray"] {
+        assert!(line.contains(part), "{line}");
+    }
+}
+
+#[test]
+fn a_formerly_compacted_log_stays_whole_after_a_kill_without_checkpoints() {
+    skip_unless_barnabas!();
+    let mut broker = Broker::start_with(&[("log.cleaner.backoff.ms", "50")]);
+    let mut client = Connection::open(&broker);
+    let options = [
+        ("cleanup.policy", "compact"),
+        ("min.cleanable.dirty.ratio", "0"),
+        ("segment.bytes", "1048576"),
+    ];
+    create_topic(&mut client, "t", &options);
+    for key in ["a", "b", "b", "c", "d"] {
+        assert_eq!(client.try_produce_batch("t", keyed_batch(key)).0, 0);
+    }
+    broker.wait_until("a compaction", || compacted_up_to(&broker, "t") == 4);
+    set_option(&mut client, "t", "cleanup.policy", "delete");
+
+    broker.kill();
+    remove_files(&broker.log_dir(), &[RECOVERY_POINTS, CLEANER_OFFSETS]);
+    broker.restart();
+    assert_eq!(readable_offsets(Connection::open(&broker)), [0, 2, 3, 4]);
+}
+
 /// Broker 1 was the last leader of a compacted partition, and has lost the second of four records.
 /// It runs again and waits for broker 2, which is eligible and stopped.
 fn cluster_after_a_power_loss() -> Cluster {
@@ -40,10 +136,7 @@ fn cluster_after_a_power_loss() -> Cluster {
     ];
     cluster.create_topic_on("t", &[&[1, 2]], &options);
     for offset in 0..4_i64 {
-        let batch = encode_batch(&[Record {
-            key: Some(offset.to_string().into()),
-            ..record(0, &VALUE)
-        }]);
+        let batch = keyed_batch(&offset.to_string());
         assert_eq!(
             cluster.connect(1).try_produce_batch("t", batch),
             (0, offset)
@@ -58,13 +151,14 @@ fn cluster_after_a_power_loss() -> Cluster {
         .join("t-0/00000000000000000000.log");
     let bytes = fs::read(&path).unwrap();
     fs::write(&path, &bytes[..bytes.len() / 2]).unwrap();
+    remove_files(&cluster.node(1).log_dir(), &[RECOVERY_POINTS]);
     cluster.restart(1);
     cluster.wait_for_partitions("t", |states| states[0].leader == -1);
     cluster
 }
 
 #[test]
-fn a_former_leader_fetches_what_is_missing_between_its_segments() {
+fn a_former_leader_fetches_everything_from_its_hole_on() {
     skip_unless_barnabas!();
     let mut cluster = cluster_after_a_power_loss();
     cluster.stop(1);
@@ -77,7 +171,7 @@ fn a_former_leader_fetches_what_is_missing_between_its_segments() {
 }
 
 #[test]
-fn the_only_remaining_replica_keeps_its_segments_behind_a_gap() {
+fn the_only_remaining_replica_ends_at_its_hole_and_sets_the_rest_aside() {
     skip_unless_barnabas!();
     let mut cluster = cluster_after_a_power_loss();
     fs::remove_dir_all(cluster.node(2).log_dir()).unwrap();
@@ -86,9 +180,11 @@ fn the_only_remaining_replica_keeps_its_segments_behind_a_gap() {
     cluster.wait_until("all is committed", || {
         cluster
             .replica(1, "t")
-            .is_some_and(|it| it.high_watermark == 4)
+            .is_some_and(|it| it.high_watermark == 1)
     });
-    assert_eq!(readable_offsets(cluster.connect(1)), [0, 2, 3]);
+    assert_eq!(readable_offsets(cluster.connect(1)), [0]);
+    assert_eq!(stray_offsets(cluster.node(1)), [2, 3]);
+    cluster.equal_replicas("t");
 }
 
 /// Broker 1 leads a compacted partition with records of these keys.
@@ -109,10 +205,7 @@ fn cluster_with_keys(keys: [&'static str; 5], lag_ms: &str) -> Cluster {
     ];
     cluster.create_topic_on("t", &[&[1, 2]], &options);
     for key in keys {
-        let batch = encode_batch(&[Record {
-            key: Some(key.into()),
-            ..record(0, &VALUE)
-        }]);
+        let batch = keyed_batch(key);
         assert_eq!(cluster.connect(1).try_produce_batch("t", batch).0, 0);
     }
     cluster
@@ -141,10 +234,20 @@ fn offsets_after_loss(mut cluster: Cluster, id: i32, base: i64) -> Vec<i64> {
     cluster.freeze(1);
     cluster.kill(2);
     cluster.kill(1);
-    let bytes = fs::read(segment(&cluster, id, base)).unwrap();
-    fs::write(segment(&cluster, id, base), &bytes[..bytes.len() / 2]).unwrap();
+    cut_in_half(&cluster, id, base);
+    offsets_after_restart(&mut cluster)
+}
+
+/// Takes the second of two records from a segment of a killed broker.
+fn cut_in_half(cluster: &Cluster, id: i32, base: i64) {
+    let bytes = fs::read(segment(cluster, id, base)).unwrap();
+    fs::write(segment(cluster, id, base), &bytes[..bytes.len() / 2]).unwrap();
     let checkpoint = cluster.node(id).log_dir().join(RECOVERY_POINTS);
     fs::write(checkpoint, format!("0\n1\nt 0 {base}\n")).unwrap();
+}
+
+/// Starts both replicas, and returns what the next leader serves.
+fn offsets_after_restart(cluster: &mut Cluster) -> Vec<i64> {
     cluster.wait_for_partitions("t", |states| states[0].leader == -1);
     // The election waits only 3 s for a broker that has not registered.
     cluster.start_nodes(&[1, 2]);
@@ -168,11 +271,26 @@ fn a_compacted_log_with_a_hole_loses_the_election() {
 }
 
 #[test]
+fn replicas_with_different_holes_become_equal() {
+    skip_unless_barnabas!();
+    let mut cluster = cluster_with_keys(["a", "b", "c", "d", "e"], "600000");
+    cluster.freeze(1);
+    cluster.kill(2);
+    cluster.kill(1);
+    cut_in_half(&cluster, 1, 0);
+    cut_in_half(&cluster, 2, 2);
+    assert_eq!(offsets_after_restart(&mut cluster), [0, 1, 2]);
+    cluster.equal_replicas("t");
+    assert_eq!(stray_offsets(cluster.node(1)), [2, 3, 4]);
+    assert_eq!(stray_offsets(cluster.node(2)), [4]);
+}
+
+#[test]
 fn a_gap_of_compaction_does_not_count_in_an_election() {
     skip_unless_barnabas!();
     for lost in [RECOVERY_POINTS, CLEANER_OFFSETS] {
         let cluster = cluster_after_a_compaction();
-        fs::remove_file(cluster.node(1).log_dir().join(lost)).unwrap();
+        remove_files(&cluster.node(1).log_dir(), &[lost]);
         assert_eq!(offsets_after_loss(cluster, 2, 4), [0, 2, 3, 4], "{lost}");
     }
 }
