@@ -28,6 +28,8 @@ mod events;
 mod history_test;
 #[cfg(test)]
 mod kafka_load_test;
+#[cfg(test)]
+mod levels_test;
 mod lost_offsets;
 #[cfg(test)]
 mod lost_offsets_test;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
+pub(super) use super::levels_test::group_shard;
 use super::machine::{GroupMachine, JournalEntry, MetadataView, Settings};
 use super::records::GroupRecord;
 use super::requests::{
@@ -21,6 +22,7 @@ use crate::entry::{Producer, StoredRecord as _};
 use crate::testkit::test_options;
 use barnabas_base::{LeaderEpoch, ProducerId, TopicId, Uuid};
 use barnabas_metadata::image::MetadataImage;
+use barnabas_metadata::version::MetadataVersion;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_state_machine::request::Request;
 use barnabas_state_machine::testkit::{ReplayableMachine, Scenario};
@@ -115,6 +117,8 @@ pub(super) struct GroupScenario {
     pub(super) group: Arc<str>,
     /// The data of the next join requests.
     pub(super) join_options: JoinOptions,
+    /// Whether this is the second run of a test that names no level; see `levels_test`.
+    pub(super) imitates_dev: bool,
 }
 
 impl Drop for GroupScenario {
@@ -180,8 +184,8 @@ pub(super) fn stable_group(count: usize) -> (GroupScenario, Vec<Arc<str>>) {
     (group, members)
 }
 
-/// Starts a group state machine with these options.
-pub(super) fn group_shard(options: &[(&str, &str)]) -> GroupScenario {
+/// Starts a group state machine with these options, at this level in every run.
+pub(super) fn group_shard_at(level: MetadataVersion, options: &[(&str, &str)]) -> GroupScenario {
     let cluster = empty_metadata();
     let settings = test_settings(options, cluster.clone());
     let test = Scenario::new(|now| {
@@ -189,12 +193,15 @@ pub(super) fn group_shard(options: &[(&str, &str)]) -> GroupScenario {
         machine.start_timers(now);
         machine
     });
-    GroupScenario {
+    let group = GroupScenario {
         scenario: test,
         metadata: cluster,
         group: arc("g"),
         join_options: JoinOptions::default(),
-    }
+        imitates_dev: false,
+    };
+    group.set_level(level);
+    group
 }
 
 /// A join request to the group `g`.
@@ -228,7 +235,7 @@ pub(super) fn test_client() -> Client {
 // Methods that send requests.
 impl GroupScenario {
     pub(super) fn sends<A: Request<GroupMachine>>(&mut self, request: A) -> RequestId {
-        self.scenario.sends(request.into_event())
+        self.sends_event(request.into_event())
     }
 
     /// Sends a request that must get its response immediately.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::testkit::{
-    format_assignment, group_with_topic, heartbeat_request, join_request, parse_assignment,
-    topic_id,
+    format_assignment, group_with_topic, group_with_topic_at, heartbeat_request, join_request,
+    parse_assignment, topic_id,
 };
 use crate::group::requests::{JoinGroup, SyncGroup};
 use crate::group::scenario::{
@@ -563,8 +563,7 @@ fn a_classic_group_can_be_converted_during_its_initial_rebalance() {
 
 #[test]
 fn a_classic_member_rejoins_only_once_a_delayed_assignment_is_due() {
-    let mut group = new_group();
-    group.set_metadata_version(33);
+    let mut group = group_with_topic_at(33, &[NO_INITIAL_DELAY]);
     group.joins_consumer("new", &["t"]);
     let (old, _) = group.joins_as_new_classic_member();
     assert_eq!(group.classic_assignment(&old, 2), Ok(String::new()));
@@ -589,8 +588,8 @@ fn a_classic_member_commits_its_partitions_with_an_older_generation() {
 #[test]
 fn a_disabled_migration_keeps_classic_members_out_from_the_level_of_kafka_4_4() {
     for (level, error) in [(30, MemberIdRequired), (33, InconsistentGroupProtocol)] {
-        let mut group = group_with_topic(&[("group.consumer.migration.policy", "disabled")]);
-        group.set_metadata_version(level);
+        let policy = ("group.consumer.migration.policy", "disabled");
+        let mut group = group_with_topic_at(level, &[policy]);
         group.joins_consumer("new", &["t"]);
         assert_eq!(group.requests(classic_join("", "")).error, error);
     }

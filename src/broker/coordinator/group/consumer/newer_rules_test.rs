@@ -1,6 +1,8 @@
 //! Tests of the rules that consumer groups have gained in Kafka 4.2 to 4.4.
 
-use super::testkit::{group_with_topic, heartbeat_request, join_request, topic_id};
+use super::testkit::{
+    group_with_topic, group_with_topic_at, heartbeat_request, join_request, topic_id,
+};
 use crate::group::modern::draft::Replay;
 use crate::group::records::GroupRecord;
 use crate::group::requests::ConsumerHeartbeat;
@@ -10,9 +12,14 @@ use barnabas_config::BrokerConfig;
 use barnabas_config::options::EffectiveOptions;
 use barnabas_protocol::error::ErrorCode::StaleMemberEpoch;
 
-fn group_at_level(level: i16) -> GroupScenario {
+fn new_group() -> GroupScenario {
     let group = group_with_topic(&[]);
-    group.set_metadata_version(level);
+    group.grow_topic("u", 2);
+    group
+}
+
+fn group_at_level(level: i16) -> GroupScenario {
+    let group = group_with_topic_at(level, &[]);
     group.grow_topic("u", 2);
     group
 }
@@ -27,7 +34,7 @@ fn subscription(member: &str, epoch: i32, topics: &[&str], regex: &str) -> Consu
 
 #[test]
 fn an_older_epoch_commits_only_what_the_member_has_had_since_then() {
-    let mut group = group_at_level(27);
+    let mut group = new_group();
     group.joins_consumer("ann", &["t"]);
     let more = subscription("ann", 1, &["t", "u"], "");
     assert_eq!(group.sends_heartbeat(more), "2 = t:0,1,2,3 u:0,1");
@@ -58,7 +65,7 @@ fn an_older_epoch_commits_only_what_the_member_has_had_since_then() {
 
 #[test]
 fn an_older_epoch_commits_a_partition_until_it_is_revoked() {
-    let mut group = group_at_level(27);
+    let mut group = new_group();
     group.joins_consumer("ann", &["t"]);
     group.sends_heartbeat(subscription("ann", 1, &["t", "u"], ""));
     let fewer = subscription("ann", 2, &["u"], "");
@@ -73,7 +80,7 @@ fn an_older_epoch_commits_a_partition_until_it_is_revoked() {
 
 #[test]
 fn the_successor_of_a_static_member_has_its_partitions_from_epoch_0() {
-    let mut group = group_at_level(27);
+    let mut group = new_group();
     let instance = || Some(arc("i"));
     group.sends_heartbeat(ConsumerHeartbeat {
         instance: instance(),
@@ -145,8 +152,7 @@ fn an_interval_that_is_set_holds_at_every_level() {
         (27, &[], Some("5000"), "1 = "),
         (33, &broker, Some("0"), "3 = u:0,1"),
     ] {
-        let mut group = group_with_topic(options);
-        group.set_metadata_version(level);
+        let mut group = group_with_topic_at(level, options);
         group.grow_topic("u", 2);
         if let Some(ms) = own {
             group.set_group_config("consumer.assignment.interval.ms", ms);
@@ -158,8 +164,7 @@ fn an_interval_that_is_set_holds_at_every_level() {
 
 #[test]
 fn the_interval_of_the_broker_changes_at_run_time() {
-    let mut group = group_with_topic(&[]);
-    group.set_metadata_version(27);
+    let mut group = group_with_topic_at(27, &[]);
     group.grow_topic("u", 2);
     let changed = (
         "group.consumer.assignment.interval.ms".to_owned(),

@@ -7,8 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::testkit::{heartbeat_request, join_request, topic_id};
 use crate::group::modern::assignment::Assignment;
 use crate::group::requests::ConsumerHeartbeat;
-use crate::group::scenario::{GroupScenario, arc, group_shard, secs};
+use crate::group::scenario::{GroupScenario, arc, group_shard_at, secs};
 use barnabas_base::TopicId;
+use barnabas_metadata::version::MetadataVersion;
 use barnabas_os::random::TestRng;
 use barnabas_protocol::error::ErrorCode;
 
@@ -47,10 +48,9 @@ struct Simulation {
 }
 
 impl Simulation {
-    fn new(seed: u64, level: i16) -> Self {
-        println!("seed {seed:#x}, level {level}");
-        let group = group_shard(&[]);
-        group.set_metadata_version(level);
+    fn new(seed: u64, level: MetadataVersion) -> Self {
+        println!("seed {seed:#x}, {level:?}");
+        let group = group_shard_at(level, &[]);
         group.grow_topic("t", 5);
         group.grow_topic("u", 3);
         Self {
@@ -292,7 +292,8 @@ impl Simulation {
 
 #[test]
 fn random_events_never_give_a_partition_two_owners() {
-    for (seed, level) in (1..=12).flat_map(|seed| [(seed, 27), (seed, 33)]) {
+    let levels = [MetadataVersion::DEFAULT, MetadataVersion::NEWEST];
+    for (seed, level) in (1..=12).flat_map(|seed| levels.map(|level| (seed, level))) {
         let mut simulation = Simulation::new(0x5eed_0848_0000 + seed, level);
         for _ in 0..6 {
             for _ in 0..60 {

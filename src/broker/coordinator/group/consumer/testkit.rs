@@ -11,16 +11,23 @@ use crate::group::requests::{
     CommittedPartition, CommittedTopic, ConsumerHeartbeat, DescribeConsumerGroups,
     DescribedConsumerGroup, StoreResolvedRegexes, TopicFilter,
 };
-use crate::group::scenario::{GroupScenario, arc, group_shard, test_client};
+use crate::group::scenario::{GroupScenario, arc, group_shard, group_shard_at, test_client};
 use crate::testkit::{new_topic_records, remove_topic_record};
 use barnabas_base::{TopicId, Uuid};
-use barnabas_metadata::record::{ConfigRecord, FeatureLevelRecord, Record};
-use barnabas_metadata::version::METADATA_VERSION;
+use barnabas_metadata::record::{ConfigRecord, Record};
+use barnabas_metadata::version::MetadataVersion;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// Starts a group state machine in a cluster with the topic `t` of four partitions.
 pub(in crate::group) fn group_with_topic(options: &[(&str, &str)]) -> GroupScenario {
     let group = group_shard(options);
+    group.grow_topic("t", 4);
+    group
+}
+
+/// Like [`group_with_topic`], for a rule that depends on the level of `metadata.version`.
+pub(super) fn group_with_topic_at(level: i16, options: &[(&str, &str)]) -> GroupScenario {
+    let group = group_shard_at(MetadataVersion(level), options);
     group.grow_topic("t", 4);
     group
 }
@@ -111,17 +118,6 @@ impl GroupScenario {
 
     pub(in crate::group) fn delete_topic(&self, name: &str) {
         self.change_metadata(vec![remove_topic_record(topic_id(name))]);
-    }
-
-    pub(super) fn set_metadata_version(&self, feature_level: i16) {
-        let name = METADATA_VERSION.into();
-        self.change_metadata(vec![
-            FeatureLevelRecord {
-                name,
-                feature_level,
-            }
-            .into(),
-        ]);
     }
 
     /// Commits offsets of partitions such as `t:0,1 u:2`, which the request names without their ids.
