@@ -11,6 +11,7 @@ use tempfile::TempDir;
 use crate::bench::measure;
 use crate::effect::{Endpoint, RunningNodes, wait_for_kafka_broker};
 use crate::failure::{set_up, set_up_unless};
+use crate::features::raise_to_selected_levels;
 use crate::log_dirs::paths_in;
 use crate::log_dirs::utf8;
 pub use crate::ports::free_port;
@@ -118,6 +119,7 @@ impl Broker {
     pub fn start_with(settings: &[(&str, &str)]) -> Self {
         let mut broker = Self::prepare(settings);
         broker.restart();
+        raise_to_selected_levels(&broker);
         broker
     }
 

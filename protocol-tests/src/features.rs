@@ -1,14 +1,57 @@
-//! Changes the levels of features with raw requests.
+//! Changes the levels of features with raw requests, and repeats tests at other levels.
+
+use std::process::Command;
 
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{ApiVersionsResponse, UpdateFeaturesRequest};
 
+use crate::Broker;
 use crate::failure::set_up;
 use crate::wait::wait_until;
 use crate::wire::{Connection, api_versions, str_bytes};
 
 const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;
+
+/// With the value `dev`, `Broker::start` and `Broker::start_with` raise the levels of their node.
+const LEVELS_VARIABLE: &str = "PROTOCOL_TESTS_LEVELS";
+
+/// The features that `barnabas dev` has at higher levels than a new cluster.
+const DEV_LEVELS: [(&str, i16); 3] = [
+    ("metadata.version", 33),
+    ("share.version", 2),
+    ("streams.version", 1),
+];
+
+/// Runs the tests of this program whose names contain one of these words, at the levels of
+/// `barnabas dev`.
+#[track_caller]
+pub fn repeat_at_dev_levels(words: &[&str]) {
+    let program = std::env::current_exe().expect("the path of the tests");
+    for word in words {
+        let output = Command::new(&program)
+            .args([word, "--nocapture", "--test-threads", "1"])
+            .env(LEVELS_VARIABLE, "dev")
+            .output()
+            .expect("the tests start");
+        let printed = String::from_utf8_lossy(&output.stdout);
+        // The runner looks for panics of nodes and for the kind of a failure in this output.
+        println!("{printed}{}", String::from_utf8_lossy(&output.stderr));
+        assert!(output.status.success(), "{word} with {LEVELS_VARIABLE}=dev");
+        assert!(!printed.contains("running 0 tests"), "no test is {word}");
+    }
+}
+
+/// Gives a new node the levels that `PROTOCOL_TESTS_LEVELS` selects.
+#[track_caller]
+pub(crate) fn raise_to_selected_levels(broker: &Broker) {
+    if std::env::var_os(LEVELS_VARIABLE).is_some_and(|it| it == "dev") {
+        let mut client = Connection::open(broker);
+        for (feature, level) in DEV_LEVELS {
+            set_feature(&mut client, feature, level);
+        }
+    }
+}
 
 /// Raises or lowers the level of a feature, and waits until all running brokers have it.
 #[track_caller]

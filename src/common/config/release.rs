@@ -1,7 +1,7 @@
 //! The release of Kafka whose behaviour a cluster has, and the options that differ between releases.
 //!
-//! A rule that only accepts more holds in every cluster. A rule that changes what a working client
-//! sees follows `metadata.version`, so that a new binary alone changes nothing.
+//! A bug fix, and a rule that only accepts more, holds in every cluster. Only a deliberate change of
+//! what a working client sees follows `metadata.version`, so that a new binary alone breaks nothing.
 //!
 //! Every option has its effect at every level. These are the changes that clients see:
 //!

@@ -403,6 +403,7 @@ impl ControllerState {
         let current_count = topic.partitions.len();
         let current_count = i32::try_from(current_count).expect("partitions are counted by int32");
         let additional = additional_partition_count(request, current_count)?;
+        // Lower levels refuse such a request too, with the text of their release.
         if additional > MAX_RECORDS && self.image.features.release() >= Release::V4_4 {
             let message = "Excessively large number of additional partitions per request.";
             return Err(Refusal::new(ErrorCode::PolicyViolation, message));

@@ -270,7 +270,8 @@ fn new_topic(
             )
         }
         _ => {
-            // With -1 the default of the controller applies (KIP-1211).
+            // With -1 the default of the controller applies (KIP-1211). It can differ from the
+            // broker's, so a cluster keeps the broker's until its level is raised.
             let own_or_default = |option: &str, value: i32| match release < Release::V4_3
                 || config.given.contains_key(option)
             {

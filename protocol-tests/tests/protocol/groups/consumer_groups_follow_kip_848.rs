@@ -17,7 +17,6 @@ use kafka_protocol::messages::{
     OffsetCommitRequest, SyncGroupRequest,
 };
 use kafka_protocol::protocol::StrBytes;
-use protocol_tests::features::set_feature;
 use protocol_tests::log_dirs::prepare_with_kafka_data;
 use protocol_tests::timeouts::keep_default_timeouts;
 use protocol_tests::topics::{GROUP, alter_option};
@@ -30,6 +29,8 @@ const SETTINGS: &[(&str, &str)] = &[
     ("offsets.topic.replication.factor", "1"),
     ("offsets.topic.num.partitions", "2"),
     ("group.initial.rebalance.delay.ms", "0"),
+    // As in `barnabas dev`, at whose levels these tests run too.
+    ("group.consumer.assignment.interval.ms", "0"),
 ];
 
 const UNKNOWN_SERVER_ERROR: i16 = -1;
@@ -181,37 +182,47 @@ fn group_members_of_apache_kafka_continue_with_barnabas() {
 fn a_fenced_member_can_rejoin_with_its_member_id() {
     let broker = Broker::start_with(SETTINGS);
     let (mut connection, topic) = set_up_group(&broker, "g", 2);
-    assert_eq!(connection.call(1, &join("g", "ann", "t")).member_epoch, 1);
+    // The first epoch of a group depends on `metadata.version`.
+    let first = connection.call(1, &join("g", "ann", "t")).member_epoch;
+    let second = first + 1;
     connection.call(1, &join("g", "bob", "t"));
-    let both = heartbeat("g", "ann", 1).with_topic_partitions(owned(topic, &[0, 1]));
+    let both = heartbeat("g", "ann", first).with_topic_partitions(owned(topic, &[0, 1]));
     let kept = assigned(&connection.call(1, &both));
-    let actual = heartbeat("g", "ann", 1).with_topic_partitions(owned(topic, &kept));
-    assert_eq!(connection.call(1, &actual).member_epoch, 2);
+    let actual = heartbeat("g", "ann", first).with_topic_partitions(owned(topic, &kept));
+    assert_eq!(connection.call(1, &actual).member_epoch, second);
 
     // An old epoch is fenced, but not the previous one of a member that may have missed the
     // last response.
-    let old = connection.call(1, &heartbeat("g", "ann", 1));
+    let old = connection.call(1, &heartbeat("g", "ann", first));
     assert_eq!(old.error_code, FENCED_MEMBER_EPOCH, "B137");
     let missed = connection.call(1, &actual);
-    assert_eq!((missed.error_code, missed.member_epoch), (0, 2), "B137");
+    assert_eq!(
+        (missed.error_code, missed.member_epoch),
+        (0, second),
+        "B137"
+    );
     let ahead = connection.call(1, &heartbeat("g", "ann", 7));
     assert_eq!(ahead.error_code, FENCED_MEMBER_EPOCH, "B137");
     // Apache Kafka 4.1.2 also fences a member that rejoins two epochs later (KAFKA-19233).
     if is_barnabas_under_test() {
         let again = connection.call(1, &join("g", "ann", "t"));
-        assert_eq!((again.error_code, again.member_epoch), (0, 2), "B137");
+        assert_eq!((again.error_code, again.member_epoch), (0, second), "B137");
         assert_eq!(assigned(&again), kept, "B137");
     }
 
     // A member that leaves is removed at once, even if it still owns partitions.
     let left = connection.call(1, &heartbeat("g", "bob", -1));
     assert_eq!((left.error_code, left.member_epoch), (0, -1), "B139");
-    let stale = connection.call(1, &heartbeat("g", "bob", 2));
+    let stale = connection.call(1, &heartbeat("g", "bob", second));
     assert_eq!(stale.error_code, UNKNOWN_MEMBER_ID, "B139");
-    let unknown = connection.call(1, &heartbeat("h", "bob", 2));
+    let unknown = connection.call(1, &heartbeat("h", "bob", second));
     assert_eq!(unknown.error_code, GROUP_ID_NOT_FOUND, "B139");
     let back = connection.call(1, &join("g", "bob", "t"));
-    assert_eq!((back.error_code, back.member_epoch), (0, 4), "B139");
+    assert_eq!(
+        (back.error_code, back.member_epoch),
+        (0, second + 2),
+        "B139"
+    );
 }
 
 fn static_join(group: &str, instance: &str, member: &str) -> JoinGroupRequest {
@@ -332,39 +343,25 @@ fn group_options_override_session_and_heartbeat_intervals_within_limits() {
         let found = alter_option(&mut connection, (GROUP, "g"), option, Some(value));
         assert_eq!(found, error_code, "B141 {option}={value}");
     }
-    connection.call(1, &join("g", "ann", "t"));
+    let epoch = connection.call(1, &join("g", "ann", "t")).member_epoch;
     // The coordinator applies options a moment after they are set.
     broker.wait_until("B141: the interval changes", || {
         connection
-            .call(1, &heartbeat("g", "ann", 1))
+            .call(1, &heartbeat("g", "ann", epoch))
             .heartbeat_interval_ms
             == 6000
     });
 }
 
 #[test]
-fn a_partition_that_awaits_revocation_keeps_its_owner_at_the_level_of_kafka_4_4() {
+fn a_partition_that_awaits_revocation_keeps_its_owner() {
     skip_unless_barnabas!();
     let broker = Broker::start_with(SETTINGS);
-    set_feature(&mut Connection::open(&broker), "metadata.version", 33);
-    let (mut connection, topic) = set_up_group(&broker, "g", 4);
-    let mut epoch = 0;
-    for (joining, share) in [("ann", 4), ("bob", 2)] {
-        let joined = connection.call(1, &join("g", joining, "t"));
-        if joining == "ann" {
-            epoch = joined.member_epoch;
-        }
-        wait_until("the first member has its share", || {
-            // The response to a request with all fields has the assignment.
-            let request = join("g", "ann", "t").with_member_epoch(epoch);
-            let response = connection.call(
-                1,
-                &request.with_topic_partitions(owned(topic, &[0, 1, 2, 3])),
-            );
-            epoch = response.member_epoch;
-            assigned(&response).len() == share
-        });
-    }
+    let (mut connection, _) = set_up_group(&broker, "g", 4);
+    let epoch = connection.call(1, &join("g", "ann", "t")).member_epoch;
+    connection.call(1, &join("g", "bob", "t"));
+    let revoking = connection.call(1, &heartbeat("g", "ann", epoch));
+    assert_eq!(assigned(&revoking).len(), 2);
     let members = describe_group(&mut connection, "g").members;
     let ann = members.iter().find(|it| &*it.member_id == "ann").unwrap();
     assert_eq!(assigned_topic_partitions(ann).len(), 4);

@@ -49,7 +49,8 @@ pub(crate) struct TxnSettings {
     pub(crate) expiration_ms: i64,
     /// The longest time that [`AwaitCompletion`] waits.
     pub(crate) completion_wait: Duration,
-    /// Returns the finalized transaction.version.
+    /// Returns the finalized transaction.version. Level 1 allows flexible records, and level 2 the
+    /// markers with a raised epoch that all leaders must understand (KIP-890).
     pub(crate) version: Box<dyn Fn() -> i16 + Send + Sync>,
 }
 

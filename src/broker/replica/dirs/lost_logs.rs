@@ -9,6 +9,7 @@
 //!
 //! The broker stays fenced until the metadata names [`EMPTY`] as the directory of such a replica.
 //! Until then its checkpoints keep the offsets of the log, so that a crash does not hide the loss.
+//! Below [`MetadataVersion::DIRECTORIES`], partition records have no directories, so none of this applies.
 //!
 //! Controllers of Apache Kafka and of earlier releases leave such a replica among the eligible leader
 //! replicas (ELR). It then copies the log as an *eligible copy*, which stays [`EMPTY`] in the metadata

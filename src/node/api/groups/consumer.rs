@@ -36,7 +36,8 @@ use barnabas_metadata::image::features::GROUP_VERSION;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::{Operation, Resource};
 
-/// Refuses a request while the consumer group protocol is disabled.
+/// Refuses a request while the consumer group protocol is disabled. At `group.version` 0, a broker
+/// that cannot load the records of consumer groups may run in the cluster.
 fn check_protocol_enabled(ctx: &RequestContext) -> Result<(), Refusal> {
     let config = ctx.node.options.startup_config();
     if config.serves_group_protocol("consumer")

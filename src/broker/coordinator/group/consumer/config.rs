@@ -1,15 +1,13 @@
 //! The options of one consumer group, and the rules that depend on the level of the cluster.
 //!
-//! | rule | from the level of |
-//! |---|---|
-//! | A member may commit with an older epoch if it has had the partitions since (KIP-1251). | any |
-//! | A member loses unsubscribed topics at once. | 4.2 |
-//! | An offset that is committed by name is stored with the id of its topic. | 4.2 |
-//! | The first member of a group gets epoch 2. | 4.3 |
-//! | A group gets at most one target assignment in an interval (KIP-1263). | 4.3, or if it is set |
-//! | A change of the preferred assignor starts a rebalance. | 4.4 |
-//! | The migration policy `disabled` keeps classic members out of consumer groups. | 4.4 |
-//! | A description lists partitions that a member must still revoke as assigned. | 4.4 |
+//! Every level has all bug fixes. Only these deliberate changes of Kafka follow `metadata.version`,
+//! because a working application could notice them:
+//!
+//! | rule | from the level of | why not at every level |
+//! |---|---|---|
+//! | A group gets at most one target assignment in an interval (KIP-1263). | 4.3, or if it is set | Members wait longer for partitions. |
+//! | The first member of a group gets epoch 2. | 4.3 | Tools show the epoch, and nothing is wrong with 1. |
+//! | The migration policy `disabled` keeps classic members out of consumer groups. | 4.4 | It refuses members that could join before. |
 
 use std::sync::Arc;
 
@@ -60,14 +58,9 @@ impl GroupConfig {
     }
 
     /// Whether the group follows KIP-1263, with which a target assignment may lag behind the group
-    /// epoch. An interval that is set brings the rules that it needs to every level.
+    /// epoch. Only such a group stores the time of its last assignment.
     pub(super) fn may_delay_assignments(&self) -> bool {
         self.release >= Release::V4_3 || self.assignment_interval_ms > 0
-    }
-
-    /// Whether a member loses unsubscribed topics without waiting for a new target assignment.
-    pub(super) fn revokes_at_once(&self) -> bool {
-        self.release >= Release::V4_2 || self.may_delay_assignments()
     }
 
     /// Whether the group needs a new target assignment and may get it now. The interval counts as

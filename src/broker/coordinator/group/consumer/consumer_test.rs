@@ -281,7 +281,11 @@ fn a_member_with_two_expired_deadlines_is_removed_once() {
     group.sleeps(secs(45));
     assert_eq!(group.state_and_epoch(), "Empty 4");
     let kinds: Vec<_> = group.new_records().iter().map(GroupRecord::kind).collect();
-    assert_eq!(kinds, [8, 7, 5, 3]);
+    // At the levels that delay assignments, an empty target assignment follows.
+    assert!(
+        matches!(kinds[..], [8, 7, 5, 3] | [8, 7, 5, 3, 6]),
+        "{kinds:?}"
+    );
 }
 
 #[test]
@@ -565,11 +569,12 @@ fn an_unused_regex_is_removed() {
     };
     group.sleeps(secs(1));
     group.new_records();
-    assert_eq!(group.sends_heartbeat(other), "2");
+    // An expression matches no topic until it is resolved.
+    assert_eq!(group.sends_heartbeat(other), "2 = ");
     let is_removal = |record: &GroupRecord| record.kind() == 16 && record.is_tombstone();
     assert!(group.new_records().iter().any(is_removal));
     assert!(group.resolves_regexes());
-    assert_eq!(group.consumer_heartbeats("ann", 2), "2 = ");
+    assert_eq!(group.consumer_heartbeats("ann", 2), "2");
     assert_eq!(group.reports_owned("ann", 2, ""), "3 = u:0");
     let none = ConsumerHeartbeat {
         regex: Some(arc("")),

@@ -360,13 +360,13 @@ pub(super) fn update_subscription(
             }
             bumps |= draft.group.regexes.contains_key(pattern);
         } else {
-            bumps |= inputs.config.revokes_at_once();
+            // No resolution follows that could raise the epoch later.
+            bumps = true;
         }
     }
     if updated != member {
         let group = draft.group.id.clone();
-        let may_switch =
-            updated.assignor != member.assignor && inputs.config.release >= Release::V4_4;
+        let may_switch = updated.assignor != member.assignor;
         let assignor = may_switch.then(|| inputs.config.assignor_of(&draft.group));
         draft.write(updated.metadata_record(&group));
         bumps |= updated.topics != member.topics
@@ -441,9 +441,8 @@ pub(super) fn assign_and_reconcile(
     if inputs.config.is_assignment_due(&draft.group, inputs.now) {
         assign(draft, inputs);
     }
-    let has_new_subscription = inputs.config.revokes_at_once()
-        && (before.topics != member.topics
-            || before.subscribed_regex() != member.subscribed_regex());
+    let has_new_subscription =
+        before.topics != member.topics || before.subscribed_regex() != member.subscribed_regex();
     if member.is_reconciled_to(draft.group.target_epoch) && !has_new_subscription {
         return Ok(member.clone());
     }
@@ -453,7 +452,7 @@ pub(super) fn assign_and_reconcile(
         epoch: group.target_epoch,
         assignment: &group.target(&member.id),
         is_owned: |topic, partition| group.owner(topic, partition).is_some(),
-        is_subscribed: inputs.config.revokes_at_once().then_some(&is_subscribed),
+        is_subscribed: &is_subscribed,
         has_new_subscription,
         reported: owned,
     };

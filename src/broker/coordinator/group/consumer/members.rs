@@ -27,7 +27,6 @@ use crate::group::state::group::Group;
 use crate::group::state::rebalance::{Cause, Reason};
 use crate::group::state::share::NEVER_ASSIGNED;
 use barnabas_base::logging::{info, warn};
-use barnabas_config::release::Release;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
@@ -413,9 +412,7 @@ impl GroupMachine {
                 epoch: group.epoch,
                 assignment_epoch: group.target_epoch,
                 assignor: config.assignor_of(group),
-                members: members
-                    .map(|it| describe_member(group, it, config.release))
-                    .collect(),
+                members: members.map(|it| describe_member(group, it)).collect(),
             })
         };
         req.groups.iter().map(describe).collect()
@@ -427,12 +424,11 @@ fn must_revoke_partitions(member: &Member) -> bool {
     member.state == MemberState::UnrevokedPartitions && member.epoch != LEAVE_GROUP_STATIC_EPOCH
 }
 
-fn describe_member(group: &ConsumerGroup, member: &Member, release: Release) -> DescribedConsumer {
+fn describe_member(group: &ConsumerGroup, member: &Member) -> DescribedConsumer {
+    // The member reads and commits a partition until it has revoked it.
     let mut assigned = member.assigned.clone();
-    if release >= Release::V4_4 {
-        for (topic, partitions) in &member.pending_revocation {
-            assigned.entry(*topic).or_default().extend(partitions);
-        }
+    for (topic, partitions) in &member.pending_revocation {
+        assigned.entry(*topic).or_default().extend(partitions);
     }
     DescribedConsumer {
         member: member.id.clone(),

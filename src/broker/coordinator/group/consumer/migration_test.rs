@@ -5,10 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::testkit::{
-    format_assignment, group_with_topic, group_with_topic_at, heartbeat_request, join_request,
-    parse_assignment, topic_id,
+    group_with_topic, group_with_topic_at, heartbeat_request, join_request, parse_assignment,
+    topic_id,
 };
-use crate::group::requests::{JoinGroup, SyncGroup};
+use crate::group::requests::{ConsumerHeartbeat, JoinGroup, SyncGroup};
 use crate::group::scenario::{
     GroupScenario, JoinOptions, KAFKA_INITIAL_DELAY, arc, join_group_request, secs,
 };
@@ -349,12 +349,9 @@ fn a_classic_member_joins_a_consumer_group() {
     assert_eq!((joined.error, joined.generation), (NoError, 2));
     assert_eq!(group.classic_assignment(&old, 2), Ok(String::new()));
     let revoking = group.reports_owned("new", 1, "t:0,1,2,3");
-    assert!(revoking.starts_with("1 = "), "{revoking}");
+    let kept = revoking.strip_prefix("1 = ").expect(&revoking);
     assert_eq!(group.heartbeats(&old, 2), Ok(()));
-    let kept = group.consumer_group_description().unwrap();
-    let kept = kept.members.iter().find(|m| *m.member == *"new").unwrap();
-    let kept = format_assignment(&kept.assigned);
-    assert_eq!(group.reports_owned("new", 1, &kept), "2");
+    assert_eq!(group.reports_owned("new", 1, kept), "2");
     // The partitions that the member waits for are free now.
     assert_eq!(group.heartbeats(&old, 2), Err(RebalanceInProgress));
     let joined = group.requests(classic_join(&old, ""));
@@ -547,6 +544,58 @@ fn a_static_member_keeps_its_partitions_when_it_switches_protocols() {
         ..group.sync_request(&joined.member, joined.generation)
     });
     assert_eq!(group.sync_assignment(sync), Some(Ok("t:0,1,2,3".into())));
+}
+
+/// The first heartbeat of the member `new` with the instance id `i`.
+fn static_consumer_join(topics: &[&str]) -> ConsumerHeartbeat {
+    ConsumerHeartbeat {
+        instance: Some(arc("i")),
+        ..join_request("new", topics)
+    }
+}
+
+/// The join request with which the instance `i` returns to the classic protocol.
+fn static_classic_join() -> JoinGroup {
+    JoinGroup {
+        instance: Some(arc("i")),
+        ..classic_join("", "")
+    }
+}
+
+#[test]
+fn a_classic_member_does_not_inherit_the_expression_of_its_instance() {
+    let mut group = new_group();
+    group.grow_topic("u", 2);
+    group.sends_heartbeat(ConsumerHeartbeat {
+        regex: Some(arc("u")),
+        ..static_consumer_join(&[])
+    });
+    group.resolves_regexes();
+    group.joins_consumer("other", &[]);
+    let joined = group.requests(static_classic_join());
+    let assigned = group.classic_assignment(&joined.member, joined.generation);
+    assert_eq!(assigned, Ok("t:0,1,2,3".into()));
+}
+
+#[test]
+fn a_group_that_turns_classic_rebalances_if_a_member_has_just_left() {
+    let mut group = new_group();
+    group.sends_heartbeat(static_consumer_join(&["t"]));
+    group.joins_consumer("other", &["t"]);
+    group.consumer_heartbeats("other", -1);
+    // No heartbeat has yet given the partitions of `other` to the remaining member.
+    assert_eq!(group.requests(static_classic_join()).error, NoError);
+    assert_eq!(group.state(), "PreparingRebalance");
+}
+
+#[test]
+fn a_group_that_turns_classic_rebalances_if_a_member_still_waits_for_partitions() {
+    let mut group = new_group();
+    group.sends_heartbeat(static_consumer_join(&["t"]));
+    let (old, _) = group.joins_as_new_classic_member();
+    assert_eq!(group.classic_assignment(&old, 2), Ok(String::new()));
+    assert_eq!(group.requests(static_classic_join()).error, NoError);
+    assert_eq!(group.heartbeats(&old, 2), Err(RebalanceInProgress));
 }
 
 #[test]

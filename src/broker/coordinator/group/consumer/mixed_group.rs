@@ -87,10 +87,8 @@ impl GroupMachine {
             updated.rebalance_timeout_ms = req.rebalance_timeout_ms;
         }
         updated.topics = subscription.topics.into_iter().collect();
-        if config.revokes_at_once() {
-            // A classic member that replaces a static one does not inherit its regular expression.
-            updated.regex = Some(Arc::default());
-        }
+        // A classic member that replaces a static one does not inherit its regular expression.
+        updated.regex = Some(Arc::default());
         updated.client = req.client.clone();
         updated.classic = Some(classic_metadata(req.session_timeout_ms, &req.protocols));
         let owned = to_assignment_by_id(&subscription.owned_partitions, &view.image).into_iter();
@@ -102,9 +100,7 @@ impl GroupMachine {
             !old.is_classic() && can_downgrade(group, leaving, Some(&updated), self.config())
         });
         if let (true, Some(old)) = (becomes_classic, replaced) {
-            // A classic group has no target assignment that it could catch up with later.
-            let is_delayed = config.may_delay_assignments() && group.epoch > group.target_epoch;
-            let rebalances = is_delayed
+            let rebalances = has_unfinished_rebalance(group, &old.id)
                 || updated.topics != old.topics
                 || updated.subscribed_regex() != old.subscribed_regex();
             let target = group.target(&old.id);
@@ -329,6 +325,13 @@ fn supports(group: &ConsumerGroup, req: &JoinGroup) -> bool {
     let classic = group.members.values().filter_map(|it| it.classic.as_ref());
     let members = classic.map(|it| it.supported_protocols.iter().map(|own| &*own.name));
     share_a_protocol(req.protocols.iter().map(|(name, _)| &**name), members)
+}
+
+/// Whether the target assignment is outdated, or a member other than `replaced` has not reached it.
+/// A classic group takes the target for what its members own, and would never catch up.
+fn has_unfinished_rebalance(group: &ConsumerGroup, replaced: &str) -> bool {
+    let mut others = group.members.values().filter(|it| *it.id != *replaced);
+    group.epoch > group.target_epoch || others.any(|it| !it.is_reconciled_to(group.target_epoch))
 }
 
 /// Whether partitions of the target assignment of a member still belong to other members.

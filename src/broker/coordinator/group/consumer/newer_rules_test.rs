@@ -1,7 +1,8 @@
 //! Tests of the rules that consumer groups have gained in Kafka 4.2 to 4.4.
 
 use super::testkit::{
-    group_with_topic, group_with_topic_at, heartbeat_request, join_request, topic_id,
+    format_assignment, group_with_topic, group_with_topic_at, heartbeat_request, join_request,
+    topic_id,
 };
 use crate::group::modern::draft::Replay;
 use crate::group::records::GroupRecord;
@@ -203,7 +204,7 @@ fn a_member_loses_an_unsubscribed_topic_before_the_next_assignment() {
 
 #[test]
 fn the_partitions_of_a_member_whose_new_expression_matches_nothing_go_to_others() {
-    let mut group = group_at_level(29);
+    let mut group = new_group();
     let join = ConsumerHeartbeat {
         regex: Some(arc("u")),
         ..join_request("ann", &[])
@@ -223,35 +224,60 @@ fn the_partitions_of_a_member_whose_new_expression_matches_nothing_go_to_others(
 }
 
 #[test]
-fn another_preferred_assignor_starts_a_rebalance_from_the_level_of_kafka_4_4() {
-    for (level, assignor, state) in [
-        (30, "range", "Stable 2"),
-        (33, "uniform", "Stable 2"),
-        (33, "range", "Assigning 3"),
-    ] {
-        let mut group = group_at_level(level);
+fn a_member_that_drops_its_expression_loses_the_matching_topics() {
+    let mut group = new_group();
+    group.sends_heartbeat(ConsumerHeartbeat {
+        regex: Some(arc("u")),
+        ..join_request("ann", &["t"])
+    });
+    group.resolves_regexes();
+    assert_eq!(group.consumer_heartbeats("ann", 1), "2 = t:0,1,2,3 u:0,1");
+    let by_name = subscription("ann", 2, &["t"], "");
+    assert_eq!(group.sends_heartbeat(by_name), "2 = t:0,1,2,3");
+    assert_eq!(group.reports_owned("ann", 2, "t:0,1,2,3"), "3");
+}
+
+#[test]
+fn a_member_does_not_wait_for_partitions_that_it_has_revoked_itself() {
+    let mut group = new_group();
+    group.joins_consumer("ann", &["t"]);
+    group.joins_consumer("bob", &["t"]);
+    assert_eq!(group.consumer_heartbeats("ann", 1), "1 = t:0,1");
+    group.consumer_heartbeats("bob", -1);
+    assert_eq!(group.reports_owned("ann", 1, "t:0,1"), "3 = t:0,1,2,3");
+}
+
+#[test]
+fn a_member_that_must_revoke_a_second_time_stays_in_its_epoch() {
+    let mut group = new_group();
+    group.joins_consumer("ann", &["t"]);
+    group.joins_consumer("bob", &["t"]);
+    assert_eq!(group.consumer_heartbeats("ann", 1), "1 = t:0,1");
+    group.joins_consumer("cat", &["t"]);
+    group.joins_consumer("dan", &["t"]);
+    assert_eq!(group.reports_owned("ann", 1, "t:0,1"), "1 = t:0");
+    assert_eq!(group.reports_owned("ann", 1, "t:0"), "4");
+}
+
+#[test]
+fn another_preferred_assignor_starts_a_rebalance() {
+    for (assignor, state) in [("uniform", "Stable 1"), ("range", "Stable 2")] {
+        let mut group = new_group();
         group.joins_consumer("ann", &["t"]);
         group.sends_heartbeat(ConsumerHeartbeat {
             assignor: Some(arc(assignor)),
-            ..heartbeat_request("ann", 2)
+            ..heartbeat_request("ann", 1)
         });
         assert_eq!(group.state_and_epoch(), state);
     }
 }
 
 #[test]
-fn a_description_has_the_partitions_that_await_revocation_from_kafka_4_4_on() {
-    for (level, expected) in [(27, 2), (33, 4)] {
-        let mut group = group_at_level(level);
-        let joined = group.joins_consumer("ann", &["t"]);
-        group.sleeps(secs(2));
-        group.joins_consumer("bob", &["t"]);
-        group.consumer_heartbeats("ann", joined[..1].parse().unwrap());
-        let ann = group
-            .consumer_group_description()
-            .unwrap()
-            .members
-            .remove(0);
-        assert_eq!(ann.assigned.values().flatten().count(), expected);
-    }
+fn a_description_has_the_partitions_that_await_revocation() {
+    let mut group = new_group();
+    group.joins_consumer("ann", &["t"]);
+    group.joins_consumer("bob", &["t"]);
+    assert_eq!(group.consumer_heartbeats("ann", 1), "1 = t:0,1");
+    let members = group.consumer_group_description().unwrap().members;
+    assert_eq!(format_assignment(&members[0].assigned), "t:0,1,2,3");
 }

@@ -29,9 +29,9 @@ pub(super) struct ReconciliationTarget<'a, F> {
     pub(super) assignment: &'a Assignment,
     /// Returns whether a partition currently has an owner.
     pub(super) is_owned: F,
-    /// Returns whether the member is subscribed to a topic. With `None`, the rules of Kafka 4.1 apply,
-    /// in which only the target assignment counts.
-    pub(super) is_subscribed: Option<&'a dyn Fn(TopicId) -> bool>,
+    /// Returns whether the member is subscribed to a topic. The target assignment can be older than
+    /// the subscription, and the member gets only topics that are in both.
+    pub(super) is_subscribed: &'a dyn Fn(TopicId) -> bool,
     /// Whether the member has just changed its subscription, and must lose other topics now.
     pub(super) has_new_subscription: bool,
     /// The partitions that the member reports as owned; `None` if it reports nothing.
@@ -40,8 +40,7 @@ pub(super) struct ReconciliationTarget<'a, F> {
 
 impl<F> ReconciliationTarget<'_, F> {
     fn allows(&self, topic: TopicId) -> bool {
-        self.is_subscribed
-            .is_none_or(|is_subscribed| is_subscribed(topic))
+        (self.is_subscribed)(topic)
     }
 }
 
@@ -57,22 +56,17 @@ where
         MemberState::Stable if member.epoch == target.epoch => {
             Ok(drop_unsubscribed(member, target))
         }
-        MemberState::Stable | MemberState::UnreleasedPartitions => {
-            Ok(assign_free_partitions(member, member.epoch, target))
-        }
         MemberState::UnrevokedPartitions
             if still_owns_any(target.reported, &member.pending_revocation) =>
         {
             Ok(drop_unsubscribed(member, target))
         }
-        MemberState::UnrevokedPartitions => {
-            // In Kafka 4.1, a member that must revoke once more does so in the next epoch.
-            let advances = target.is_subscribed.is_none() && member.epoch < target.epoch;
-            Ok(assign_free_partitions(
-                member,
-                member.epoch + i32::from(advances),
-                target,
-            ))
+        // A member that must revoke a second time stays in its epoch as well. Otherwise a partition
+        // could have two successive owners in one epoch, which Kafka may refuse to load.
+        MemberState::Stable
+        | MemberState::UnreleasedPartitions
+        | MemberState::UnrevokedPartitions => {
+            Ok(assign_free_partitions(member, member.epoch, target))
         }
         // A member in an unknown state must report that it owns no partitions.
         MemberState::Unknown if target.reported.is_none_or(|owned| !owned.is_empty()) => {
@@ -156,7 +150,6 @@ where
     {
         // The member has revoked these, so it does not wait for itself.
         let revoked = member.pending_revocation.get(topic);
-        let revoked = revoked.filter(|_| target.is_subscribed.is_some());
         let is_revoked = |partition| revoked.is_some_and(|it| it.contains(partition));
         let owned = member.assigned.get(topic);
         let new = partitions
