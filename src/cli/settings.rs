@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use barnabas_authentication::sasl::java::read_system_properties;
-use barnabas_base::logging::{info, warn};
+use barnabas_base::logging::{error, info, warn};
 use barnabas_config::listeners::HttpAddress;
 use barnabas_config::origin::{self, DirectoryState, Origin, Setting};
 use barnabas_config::properties::{self, DEFAULT_DATA_DIR};
 use barnabas_config::value::parse_list;
 use barnabas_config::{
-    BrokerConfig, ConfigError, OptionValues, bitnami_users, broker, encoding, foreign,
+    BrokerConfig, ConfigError, OptionValues, bitnami_users, broker, encoding, foreign, spelling,
     system_properties,
 };
 use barnabas_os::disk::Disk;
@@ -78,7 +78,7 @@ pub(super) fn load_completed_config(
     ignore_urls_of_clients(&mut settings);
     complete(&mut settings)?;
     let (config, warnings) = parse_settings(start, &mut settings).map_err(|it| it.message)?;
-    warn_of_unknown_options(&warnings.unknown, &settings);
+    log_unknown_options(&warnings.unknown, &settings);
     for name in &warnings.with_repetitions {
         warn!("{name} has a repeated item, which counts once");
     }
@@ -122,6 +122,17 @@ pub(super) fn parse_settings(
              KAFKA_TLS_CLIENT_AUTH to required, requested or none"
         );
         pairs.push(("ssl.client.auth".to_owned(), "required".to_owned()));
+        (config, _) = BrokerConfig::from_properties(&pairs).map_err(explain)?;
+        config.bitnami_variables = foreign::bitnami_variables(settings);
+    }
+    // A refusal would stop the many public files for test brokers that have such an option, which
+    // Kafka ignores. Keeping the records is harmless for those, and saves them on all other nodes.
+    if let Some(asked) = config.retention_asked_by_topic_option() {
+        let cause = &asked.cause.written;
+        for (name, value) in asked.options {
+            warn!("{name}={value} applies, so that no record is deleted that {cause} asks to keep");
+            pairs.push((name.to_owned(), value));
+        }
         (config, _) = BrokerConfig::from_properties(&pairs).map_err(explain)?;
         config.bitnami_variables = foreign::bitnami_variables(settings);
     }
@@ -198,12 +209,17 @@ fn keep_default_directory(pairs: &mut Vec<(String, String)>) {
     }
 }
 
-/// Logs one line for all unknown options, and one for each consequence of those of other set-ups.
-fn warn_of_unknown_options(unknown: &[String], settings: &[Setting]) {
+/// Logs an error for each misspelled option. The other unknown options share one warning, or one for
+/// each consequence if they belong to other set-ups.
+fn log_unknown_options(unknown: &[String], settings: &[Setting]) {
     let mut by_consequence: BTreeMap<Option<&str>, Vec<String>> = BTreeMap::new();
     for name in unknown {
-        let names = by_consequence.entry(foreign::consequence_of_ignoring(name));
         let described = origin::describe_unknown_option(name, settings);
+        if spelling::meant_option(name).is_some() {
+            error!("a node has no option {described}: correct the name, or remove the option");
+            continue;
+        }
+        let names = by_consequence.entry(foreign::consequence_of_ignoring(name));
         names.or_default().push(described);
     }
     for (consequence, names) in by_consequence {

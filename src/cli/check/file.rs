@@ -64,6 +64,7 @@ fn check_settings(start: &StartArgs, file: &str, mut settings: Vec<Setting>, rep
             .iter()
             .map(|it| (it.name.clone(), it.origin.to_string())))
         .collect(),
+        is_file: true,
         ..NodeOptions::default()
     };
     let are_resolved = resolve_placeholders(&mut options, &mut settings, report);

@@ -16,7 +16,7 @@ use barnabas_config::key::Flag;
 use barnabas_config::sasl::{JavaEnvironment, SaslMechanism, SaslOptions};
 use barnabas_config::value::{ConfigType, parse_list};
 use barnabas_config::{
-    BrokerConfig, ConfigError, Mistake, OptionValues, SecurityProtocol, foreign, origin,
+    BrokerConfig, ConfigError, Mistake, OptionValues, SecurityProtocol, foreign, origin, spelling,
 };
 use barnabas_log::layout::META_PROPERTIES;
 use barnabas_os::disk::Disk;
@@ -39,6 +39,8 @@ pub(super) struct NodeOptions {
     pub(super) hidden: BTreeSet<String>,
     /// The line or the variable of each option, where that is known.
     pub(super) places: BTreeMap<String, String>,
+    /// Whether these are the options of a start, and not those that a cluster stores or describes.
+    pub(super) is_file: bool,
 }
 
 impl NodeOptions {
@@ -160,6 +162,12 @@ impl NodeOptions {
     fn report_ignored(&self, report: &mut Report) {
         for name in self.unknown() {
             let described = origin::describe_unknown_option(&name, &[]);
+            if self.is_file && spelling::meant_option(&name).is_some() {
+                let problem = format!("a node has no option {described}");
+                let remedy = "Correct the name, or remove the option.";
+                report.add(Severity::Blocker, self.place(&name), problem, remedy);
+                continue;
+            }
             let why = foreign::consequence_of_ignoring(&name).unwrap_or("the option is unknown");
             report.add(
                 Severity::Warning,

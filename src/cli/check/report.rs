@@ -13,7 +13,7 @@ use barnabas_base::version::RELEASE;
 /// The kinds of findings, in the order of the report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Severity {
-    /// A node would not start, or records or access control would be lost.
+    /// A node would not start, its file has a mistake, or records or access control would be lost.
     Blocker,
     /// Something could not be read, and may hide a blocker.
     Unchecked,

@@ -3,7 +3,9 @@
 use super::broker::{self, is_known_outside_table, strip_listener_prefix};
 use super::broker_keys::{BROKER_KEYS, BrokerConfig};
 use super::listeners::{Endpoint, SecurityProtocol, parse_endpoints};
+use super::topic::TOPIC_KEYS;
 use super::value::parse_list;
+use super::{foreign, key};
 
 /// The options for the retention time in the order of their precedence, each with its unit in ms.
 const RETENTION_TIMES: [(&str, i64); 3] = [
@@ -16,8 +18,15 @@ const RETENTION_TIMES: [(&str, i64); 3] = [
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the unknown option {} resembles {meant}", .written.escape_debug())]
 pub struct Misspelling {
-    pub(crate) written: String,
+    pub written: String,
     pub(crate) meant: &'static str,
+}
+
+/// The retention that the option of a topic asks for in the file of a broker.
+pub struct AskedRetention {
+    pub cause: Misspelling,
+    /// The options of the broker, with their values.
+    pub options: Vec<(&'static str, String)>,
 }
 
 /// What a value would change, if its option were spelled right.
@@ -35,9 +44,25 @@ impl BrokerConfig {
         self.find_ignored(options, resembled_option)
     }
 
-    /// The same for the option of a topic, which lacks the prefix `log.` of the broker's option.
-    pub fn find_option_of_topic(&self, options: &[&str]) -> Option<Misspelling> {
-        self.find_ignored(options, default_of_topic_option)
+    /// Finds the option of a topic, such as `retention.ms`, without which this node would delete
+    /// records that the operator wants to keep. Returns the options of a broker that keep them.
+    pub fn retention_asked_by_topic_option(&self) -> Option<AskedRetention> {
+        let unlimited = |name| (name, "-1".to_owned());
+        // Compaction itself is not applied, because it would reject records without a key.
+        if let Some(cause) = self.find_ignored(&["log.cleanup.policy"], default_of_topic_option) {
+            let options = vec![
+                unlimited("log.retention.ms"),
+                unlimited("log.retention.bytes"),
+            ];
+            return Some(AskedRetention { cause, options });
+        }
+        RETENTION_TIMES.iter().find_map(|&(name, unit)| {
+            let cause = self.find_ignored(&[name], default_of_topic_option)?;
+            let count: i64 = self.given.get(&cause.written)?.trim().parse().ok()?;
+            let ms = count.saturating_mul(unit).max(-1);
+            let options = vec![("log.retention.ms", ms.to_string())];
+            Some(AskedRetention { cause, options })
+        })
     }
 
     fn find_ignored(
@@ -75,20 +100,16 @@ impl BrokerConfig {
         let counts = [".replication.factor", ".min.isr", ".insync.replicas"];
         let number = value.parse::<i64>().ok();
         let is = |wanted: &str| value.eq_ignore_ascii_case(wanted);
+        let has_open_tls_listener = self.tls_listeners_without_client_auth().next().is_some();
         let protects = match option {
             _ if self.value_text(option).is_some_and(|it| is(&it)) => false,
             "listener.security.protocol.map" if self.has_protection_of(value) => false,
             "listeners" if self.listens_only_at(&parse_endpoints(value).unwrap_or_default()) => {
                 false
             }
-            "ssl.client.auth" if is("required") => true,
+            "ssl.client.auth" if is("required") && has_open_tls_listener => true,
             "console.read.only" => self.console.is_some() && is("true"),
-            "remote.log.storage.read.only" | "backup.enable" => {
-                self.remote_store().is_some() && is("true")
-            }
-            "delete.topic.enable" => is("false"),
-            "log.flush.interval.messages" => number == Some(1),
-            "offsets.retention.minutes" => number > self.integer_value(option),
+            "remote.log.storage.read.only" => self.remote_store().is_some() && is("true"),
             _ if number.is_some() && counts.iter().any(|it| option.ends_with(it)) => {
                 number > self.integer_value(option)
             }
@@ -193,8 +214,20 @@ pub(super) fn resembled_option(name: &str) -> Option<&'static str> {
     candidates.min().map(|(_, known)| known)
 }
 
-/// The option of the broker that has the name of a topic's option after the prefix `log.`.
+/// The option of a broker that an unknown name was probably meant to be. An option that belongs to
+/// another set-up, such as ZooKeeper, is no misspelling.
+pub fn meant_option(name: &str) -> Option<&'static str> {
+    let meant = default_of_topic_option(name).or_else(|| resembled_option(name));
+    meant.filter(|_| foreign::consequence_of_ignoring(name).is_none())
+}
+
+/// The option of a broker from which the option of a topic inherits, such as `log.roll.ms` for
+/// `segment.ms` or `log.segment.ms`. Otherwise the one that has this name after the prefix `log.`.
 pub(super) fn default_of_topic_option(name: &str) -> Option<&'static str> {
+    let of_topic = key::find(TOPIC_KEYS, name.strip_prefix("log.").unwrap_or(name));
+    if let Some(synonym) = of_topic.and_then(|key| key.synonyms.first()) {
+        return Some(synonym.name);
+    }
     let mut known = BROKER_KEYS.iter().map(|key| key.name);
     known.find(|it| it.strip_prefix("log.") == Some(name))
 }
@@ -283,9 +316,6 @@ mod tests {
             ),
             ("offset.topic.replication.factor", "1 3", "4 all"),
             ("log.retention.hour", "1 168 1y", "169 -1"),
-            ("offset.retention.minutes", "1 10080", "10081"),
-            ("delete.topics.enable", "true", "false FALSE"),
-            ("log.flush.interval.message", "10000", "1"),
         ] {
             let options = [resembled_option(name).unwrap()];
             for (values, matters) in [(harmless, false), (protecting, true)] {
@@ -298,17 +328,34 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelled_retention_matters_only_if_its_option_would_apply() {
-        let options = [
-            "log.retention.ms",
-            "log.retention.hours",
-            "log.cleanup.policy",
-        ];
-        let matters = |lines| config(lines).find_option_of_topic(&options).is_some();
-        assert!(matters("retention.ms=-1 log.retention.hours=1000"));
-        assert!(matters("cleanup.policy=compact"));
-        assert!(!matters("retention.hours=1000 log.retention.ms=1000"));
-        assert!(!matters("cleanup.policy=compact log.retention.ms=-1"));
+    fn the_options_of_topics_suggest_those_of_the_broker() {
+        for (written, meant) in [
+            ("flush.messages", Some("log.flush.interval.messages")),
+            ("log.flush.messages", Some("log.flush.interval.messages")),
+            ("flush.interval.ms", Some("log.flush.interval.ms")),
+            ("max.message.bytes", Some("message.max.bytes")),
+            ("segment.ms", Some("log.roll.ms")),
+            ("remote.storage.enable", None),
+        ] {
+            assert_eq!(meant_option(written), meant, "{written}");
+        }
+    }
+
+    #[test]
+    fn the_option_of_a_topic_only_extends_the_retention() {
+        for (lines, expected_ms) in [
+            ("retention.ms=-1 log.retention.hours=1000", Some("-1")),
+            ("retention.hours=1000", Some("3600000000")),
+            ("cleanup.policy=compact", Some("-1")),
+            ("retention.ms=1000", None),
+            ("retention.ms=forever", None),
+            ("retention.hours=1000 log.retention.ms=1000", None),
+            ("cleanup.policy=compact log.retention.ms=-1", None),
+        ] {
+            let asked = config(lines).retention_asked_by_topic_option();
+            let ms = asked.as_ref().map(|it| it.options[0].1.as_str());
+            assert_eq!(ms, expected_ms, "{lines}");
+        }
     }
 
     #[test]

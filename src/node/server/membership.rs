@@ -201,6 +201,22 @@ pub(super) fn decide(
     })
 }
 
+/// The membership that the options suggest. Only the directories can prove it.
+pub(super) fn presume(config: &BrokerConfig) -> Membership {
+    let controllers = config
+        .voters
+        .len()
+        .max(config.bootstrap_controllers().count());
+    match (
+        config.roles.controller && controllers <= 1,
+        config.roles.broker,
+    ) {
+        (true, true) => Membership::Alone,
+        (true, false) => Membership::OnlyController,
+        (false, _) => Membership::Member,
+    }
+}
+
 /// Whether a controller is no voter, and has what it needs to follow a quorum and to be added to it.
 fn is_observer(config: &BrokerConfig, stored: &StoredVoters, marks: DirectoryMarks) -> bool {
     let node = NodeId(config.node_id);

@@ -23,31 +23,23 @@ const LOGGER: &str = "barnabas::server::preflight";
 /// The directory of the metadata log, which exists in only one data directory.
 const METADATA_LOG_DIR: &str = "__cluster_metadata-0";
 
-/// Options without which a node is open to more clients. No node starts if one is misspelled.
+/// Options without which more clients may connect, or make changes. No node starts if one is misspelled.
 const ACCESS_OPTIONS: &[&str] = &[
     "listeners",
     "listener.security.protocol.map",
     "controller.listener.names",
     "ssl.client.auth",
     "authorizer.class.name",
-];
-
-/// Options that keep clients, or the node itself, from deleting. No node starts if one is misspelled.
-const DELETION_OPTIONS: &[&str] = &[
     "console.read.only",
-    "delete.topic.enable",
-    "remote.log.storage.read.only",
 ];
 
-/// Options that keep records or offsets. No node starts if one is misspelled.
+/// Options without which the node itself deletes records. No node starts if one is misspelled.
 const RETENTION_OPTIONS: &[&str] = &[
-    "backup.enable",
     "log.cleanup.policy",
     "log.retention.hours",
     "log.retention.minutes",
     "log.retention.ms",
-    "log.flush.interval.messages",
-    "offsets.retention.minutes",
+    "remote.log.storage.read.only",
 ];
 
 /// Options that decide what is formatted. No node formats a directory if one is misspelled.
@@ -59,7 +51,7 @@ const DIRECTORY_OPTIONS: &[&str] = &[
 ];
 
 /// Options without which records have fewer copies. A member of a cluster does not start if one is
-/// misspelled.
+/// set only under a misspelled name.
 const REPLICATION_OPTIONS: &[&str] = &[
     "default.replication.factor",
     "min.insync.replicas",
@@ -406,32 +398,37 @@ pub(super) fn check_names(config: &BrokerConfig, membership: Membership) -> Resu
     check_client_auth(config)
 }
 
+/// Refuses the misspellings that would admit clients or lose records. All others are only logged.
+///
+/// What a node has stored since its first start must not count against its options. Otherwise a
+/// mistake would go unnoticed at the installation, and end an unattended restart months later.
 fn check_spelling(
     config: &BrokerConfig,
     membership: Membership,
     found: &FoundDirectories,
 ) -> Result<(), Fault> {
-    let refuse = |options, stake| match config.find_misspelling(options) {
+    let refuse = |options: &[&str], stake| match config.find_misspelling(options) {
         Some(misspelling) => Err(Fault::Misspelled(misspelling, stake)),
         None => Ok(()),
     };
-    let is_member = membership != Membership::Alone;
-    refuse(ACCESS_OPTIONS, "without it more clients could connect")?;
-    if is_member || !found.unformatted.is_empty() {
+    let is_formatting = !found.unformatted.is_empty();
+    // A single node can gain voters while it runs, with the options that it has started with.
+    let has_started_alone = !is_formatting && membership::presume(config) == Membership::Alone;
+    let is_member = membership != Membership::Alone && !has_started_alone;
+    refuse(
+        ACCESS_OPTIONS,
+        "without it more clients could connect or make changes",
+    )?;
+    if is_member || is_formatting {
         let stake = "without it the node could start on the wrong directory";
         refuse(DIRECTORY_OPTIONS, stake)?;
     }
     if is_member {
-        refuse(REPLICATION_OPTIONS, "without it records could be lost")?;
+        let mut unset = REPLICATION_OPTIONS.to_vec();
+        unset.retain(|option| !config.is_set(option));
+        refuse(&unset, "without it records could be lost")?;
     }
-    refuse(DELETION_OPTIONS, "without it data could be deleted")?;
-    let stake = "without it stored records would be lost";
-    refuse(RETENTION_OPTIONS, stake)?;
-    // Many public files for brokers of tests have such an option, which Kafka ignores too.
-    match config.find_option_of_topic(RETENTION_OPTIONS) {
-        Some(misspelling) if found.has_partitions() => Err(Fault::Misspelled(misspelling, stake)),
-        Some(_) | None => Ok(()),
-    }
+    refuse(RETENTION_OPTIONS, "without it records would be deleted")
 }
 
 /// An option for a listener of other nodes is harmless while no listener here is open without it.

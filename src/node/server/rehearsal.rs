@@ -48,7 +48,7 @@ impl Rehearsal {
         let declared = Declarations::read(config, has_authorizer, &[]);
         rehearsal.note(Step::DeclaredResources, declared);
         let membership = rehearsal.read_directories(config);
-        let membership = membership.unwrap_or_else(|| presumed_membership(config));
+        let membership = membership.unwrap_or_else(|| membership::presume(config));
         let tls = TlsListeners::load(config);
         let tls = tls.and_then(|tls| tls.check_between_nodes(config, membership));
         let tls = tls.map_err(|(listener, source)| Fault::Tls { listener, source });
@@ -110,23 +110,7 @@ impl Rehearsal {
 
 /// The refusal for misspelled options, which needs neither the files nor the directories of a node.
 pub fn check_option_names(config: &BrokerConfig) -> Result<(), String> {
-    preflight::check_names(config, presumed_membership(config)).map_err(|fault| fault.to_string())
-}
-
-/// The membership that the options suggest. Only the directories can prove it.
-fn presumed_membership(config: &BrokerConfig) -> Membership {
-    let controllers = config
-        .voters
-        .len()
-        .max(config.bootstrap_controllers().count());
-    match (
-        config.roles.controller && controllers <= 1,
-        config.roles.broker,
-    ) {
-        (true, true) => Membership::Alone,
-        (true, false) => Membership::OnlyController,
-        (false, _) => Membership::Member,
-    }
+    preflight::check_names(config, membership::presume(config)).map_err(|fault| fault.to_string())
 }
 
 /// Whether a start is refused only because it would have to format its directories.

@@ -2,6 +2,7 @@
 //! cluster, and never give an empty or open node in silence.
 
 mod harmless_options_only_warn;
+mod ignored_lines_are_errors;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -83,17 +83,39 @@ fn removed_segments_of_an_only_replica_are_reported() {
 fn a_misspelled_retention_prevents_the_start_only_if_it_is_longer() {
     skip_unless_barnabas!();
     let mut broker = with_records(&[], &[]);
-    for (name, longer, shorter, meant) in [
-        ("log.retention.hour", "9999", "1", "log.retention.hours"),
-        ("retention.ms", "-1", "1", "log.retention.ms"),
-        ("cleanup.policy", "compact", "delete", "log.cleanup.policy"),
-    ] {
-        broker.set_option(name, longer);
-        assert_refused(&mut broker, &format!("{name} resembles {meant}"));
-        broker.set_option(name, shorter);
-    }
+    broker.set_option("log.retention.hour", "9999");
+    assert_refused(
+        &mut broker,
+        "log.retention.hour resembles log.retention.hours",
+    );
+    broker.set_option("log.retention.hour", "1");
     broker.restart();
     assert_eq!(Connection::open(&broker).start_offset("t"), 0);
+}
+
+#[test]
+fn the_retention_option_of_a_topic_keeps_the_records_of_a_broker() {
+    skip_unless_barnabas!();
+    for (name, value) in [("retention.ms", "-1"), ("cleanup.policy", "compact")] {
+        let options = [
+            ("log.retention.ms", "1"),
+            ("log.retention.check.interval.ms", "10"),
+            ("log.initial.task.delay.ms", "0"),
+            (name, value),
+        ];
+        let mut broker = with_records(&options, &[]);
+        broker.restart();
+        let mut client = Connection::open(&broker);
+        // Each expiry in this topic shows that retention has run, so one whole run lies between two.
+        create_topic(&mut client, "brief", &[("retention.ms", "1")]);
+        for end in 1..=2 {
+            client.produce("brief", -1, &[b"expires"]);
+            broker.wait_until("the record has expired", || {
+                client.start_offset("brief") == end
+            });
+        }
+        assert_eq!(client.start_offset("t"), 0, "{name}");
+    }
 }
 
 #[test]

@@ -398,16 +398,3 @@ fn incomplete_cuts_expire_and_leave_the_last_complete_one_whole() {
     cluster.node_mut(1).kill();
     assert_eq!(site.prepare(&[]).restore("").fetch("saved", 0).len(), 1);
 }
-
-#[test]
-fn a_misspelled_switch_prevents_the_start() {
-    skip_unless_barnabas!();
-    let site = Site::new();
-    let mut node = Broker::prepare(&site.store.options(&[("backup.enabled", "true")]));
-    node.launch();
-    let (status, output) = node.wait_for_exit();
-    assert!(
-        !status.success() && output.contains("backup.enabled"),
-        "{output}"
-    );
-}
