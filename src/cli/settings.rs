@@ -14,8 +14,8 @@ use barnabas_config::origin::{self, DirectoryState, Origin, Setting};
 use barnabas_config::properties::{self, DEFAULT_DATA_DIR};
 use barnabas_config::value::parse_list;
 use barnabas_config::{
-    BrokerConfig, ConfigError, OptionValues, bitnami_users, broker, encoding, foreign, spelling,
-    system_properties,
+    BrokerConfig, ConfigError, OptionValues, bitnami_users, broker, encoding, foreign,
+    invalid_values, spelling, system_properties,
 };
 use barnabas_os::disk::Disk;
 use barnabas_security::config_providers::Providers;
@@ -76,6 +76,7 @@ pub(super) fn load_completed_config(
     replace_placeholders(&mut settings)
         .map_err(|error| origin::explain_error(&error, &settings))?;
     ignore_urls_of_clients(&mut settings);
+    ignore_invalid_values(&mut settings);
     complete(&mut settings)?;
     let (config, warnings) = parse_settings(start, &mut settings).map_err(|it| it.message)?;
     log_unknown_options(&warnings.unknown, &settings);
@@ -160,6 +161,13 @@ fn ignore_urls_of_clients(settings: &mut Vec<Setting>) {
     }
 }
 
+/// `barnabas check` skips this step, and so reports these values like all invalid ones.
+fn ignore_invalid_values(settings: &mut Vec<Setting>) {
+    for mistake in invalid_values::remove_ignorable(settings) {
+        error!("an option is ignored: {mistake}");
+    }
+}
+
 /// Earlier releases ignored Bitnami's variables. The directories that these replace stay in use if
 /// only they have data.
 fn keep_replaced_directories(settings: &mut Vec<Setting>, has_file: bool) {
@@ -236,6 +244,7 @@ pub(super) fn load_file(path: &Path) -> Result<BrokerConfig, String> {
     let mut settings = read_file(path)?;
     replace_placeholders(&mut settings).map_err(|error| error.to_string())?;
     ignore_urls_of_clients(&mut settings);
+    ignore_invalid_values(&mut settings);
     read_files_with_users(&mut settings)?;
     let pairs = settings.into_iter().map(|one| (one.name, one.value));
     let config = BrokerConfig::from_properties(&pairs.collect::<Vec<_>>());

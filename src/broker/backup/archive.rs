@@ -41,15 +41,23 @@ impl Archive {
         Ok(self.list(CUTS).await?.cuts.pop())
     }
 
-    /// This has no deadline, since a large bucket takes
-    /// many requests, each with its own.
+    /// Whether a store contains a backup, under whichever key.
+    pub async fn has_cuts(objects: &Objects) -> Result<bool, Fault> {
+        Ok(!Self::list_in(objects, CUTS).await?.cuts.is_empty())
+    }
+
     pub(crate) async fn list(&self, folder: &str) -> Result<Catalog, Fault> {
+        Self::list_in(&self.objects, folder).await
+    }
+
+    /// This has no deadline, since a large bucket takes many requests, each with its own.
+    async fn list_in(objects: &Objects, folder: &str) -> Result<Catalog, Fault> {
         let failed = |source| StoreFault::Store {
             key: format!("{folder}/"),
             source,
         };
-        let objects = self.objects.0.list(folder).await.map_err(failed)?;
-        Ok(Catalog::new(clock::wall_ms(), objects))
+        let listed = objects.0.list(folder).await.map_err(failed)?;
+        Ok(Catalog::new(clock::wall_ms(), listed))
     }
 
     pub async fn read_cut(&self, name: CutName) -> Result<Cut, Fault> {

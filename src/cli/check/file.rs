@@ -85,6 +85,11 @@ fn check_settings(start: &StartArgs, file: &str, mut settings: Vec<Setting>, rep
     options.check_store(&config, report);
     let has_sasl_passed = options.check_listeners(&config, report);
     let rehearsal = Rehearsal::run(&config);
+    for mistake in &rehearsal.unusable_options {
+        let remedy = "Correct the options or files that the message names. The check needs the user \
+                      and the mounts of the node.";
+        report.add(Severity::Blocker, file, mistake, remedy);
+    }
     for (step, why) in &rehearsal.refusals {
         let remedy = match step {
             // These refusals are in the report already, with better advice.

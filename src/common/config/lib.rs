@@ -10,6 +10,7 @@
 //! - [`raw_options`]: the texts of the options that are set
 //! - [`origin`]: records the line or variable that sets an option, for warnings and errors
 //! - [`spelling`]: finds the option that an unknown name was meant to be
+//! - [`invalid_values`]: the invalid values with which a node starts all the same
 //! - [`foreign`]: the options of brokers with ZooKeeper, and the variables of Bitnami's image
 //! - [`zookeeper`]: the signs of several brokers with ZooKeeper, and the options for their quorum
 //! - [`broker_keys`]: the table of the options of a broker
@@ -65,6 +66,7 @@ mod error;
 pub mod foreign;
 pub mod group;
 pub mod group_limits;
+pub mod invalid_values;
 pub mod jaas;
 pub mod key;
 pub mod listener_changes;

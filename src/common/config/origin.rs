@@ -83,7 +83,7 @@ pub fn option_of_lower_case_variable(variable: &str) -> Option<&'static str> {
 }
 
 /// The last setting of an option, which is the effective one.
-fn last_setting<'a>(settings: &'a [Setting], name: &str) -> Option<&'a Setting> {
+pub(crate) fn last_setting<'a>(settings: &'a [Setting], name: &str) -> Option<&'a Setting> {
     settings.iter().rev().find(|setting| setting.name == name)
 }
 

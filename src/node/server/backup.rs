@@ -23,7 +23,7 @@ const LOGGER: &str = "barnabas::server::backup";
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Refuses options with which a broker would seem to have a backup, and have none.
+/// Fails if the options ask for a backup, but lack its store or its key.
 pub(super) fn check_options(config: &BrokerConfig) -> Result<(), String> {
     if !config.backup_enable || !config.roles.broker {
         return Ok(());
@@ -76,14 +76,15 @@ pub(super) async fn check_new_cluster(
     let Some(tiered) = tiered.filter(|it| is_new && !it.is_read_only()) else {
         return Ok(());
     };
-    let archive = archive(node, tiered).map_err(Fault::Option)?;
-    let Ok(Ok(last_cut)) = clock::timeout(LIST_TIMEOUT, archive.last_cut()).await else {
+    // This needs no key, which may have been lost together with the disks.
+    let has_cuts = Archive::has_cuts(&tiered.objects);
+    let Ok(Ok(has_cuts)) = clock::timeout(LIST_TIMEOUT, has_cuts).await else {
         warn!(
             "this cluster starts empty, and cannot check whether its store has a backup to restore"
         );
         return Ok(());
     };
-    if last_cut.is_none() {
+    if !has_cuts {
         return Ok(());
     }
     // Another broker of this cluster may have been quicker, and written the first cut.
@@ -141,15 +142,16 @@ pub(super) fn start(
     node: &NodeParts,
     tiered: &Arc<TieredStorage>,
     services: &BrokerServices,
-) -> Result<Option<Arc<Backup>>, Fault> {
+) -> Option<Arc<Backup>> {
     if !node.options.startup_config().backup_enable || tiered.is_read_only() {
-        return Ok(None);
+        return None;
     }
-    let archive = archive(node, tiered).map_err(Fault::Option)?;
-    Ok(Some(Backup::start(
+    // `unusable_options` has reported a key that cannot be read.
+    let archive = archive(node, tiered).ok()?;
+    Some(Backup::start(
         tiered.clone(),
         archive,
         services.transactions.clone(),
         &node.tasks,
-    )))
+    ))
 }

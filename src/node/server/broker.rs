@@ -117,7 +117,7 @@ impl Broker {
         replicas.start_background_tasks(&node.tasks);
         if let Some(tiered) = &tiered {
             tiered.start(&node.tasks);
-            services.backup = backup::start(node, tiered, &services)?;
+            services.backup = backup::start(node, tiered, &services);
         }
         replicas.start_replication(epoch, brokers, route.channel(), &node.tasks, &node.workers);
         share_states.start(&image);

@@ -33,6 +33,7 @@
 //! - `tiered`: starts tiered storage, and refuses logs whose remote records it cannot reach.
 //! - `backup`: starts the backup, and loads the replicas of a restored cluster.
 //! - `unsupported`: warnings about requested features that this release does not support.
+//! - `unusable_options`: the options that a node cannot use, and starts without.
 //! - `security_hints`: warnings about options that seem to protect a node, but do not.
 //! - `settings`: derives the settings of the quorum and the controller from the options.
 
@@ -71,6 +72,7 @@ mod settings;
 mod shared_addresses;
 mod tiered;
 mod unsupported;
+mod unusable_options;
 
 pub use self::authentication::load_login;
 pub use self::tiered::tiered_topics;

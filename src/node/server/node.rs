@@ -21,8 +21,8 @@ use super::preflight::StartPlan;
 use super::publish::Publisher;
 use super::registry::BoundPorts;
 use super::{
-    authorization, backup, controller, dirs, disks, preflight, registration, security_hints,
-    settings,
+    authorization, controller, dirs, disks, preflight, registration, security_hints, settings,
+    unusable_options,
 };
 use barnabas_api::stats::RequestStats;
 use barnabas_authentication::tls::TlsListeners;
@@ -242,7 +242,7 @@ struct RoleInputs {
 
 /// Reads the files that the options name, and binds the ports. It writes nothing.
 async fn check(
-    config: BrokerConfig,
+    mut config: BrokerConfig,
     dev: Option<&DevParts>,
 ) -> Result<(Checked, RoleInputs), Fault> {
     security_hints::warn_of_ineffective_options(&config);
@@ -252,7 +252,9 @@ async fn check(
     }
     let dev_topics = dev.map_or(&[][..], |it| &it.topics);
     let declared = Declarations::read(&config, authorizer.is_some(), dev_topics)?;
-    backup::check_options(&config).map_err(Fault::Option)?;
+    for mistake in unusable_options::reset(&mut config) {
+        error!("{mistake}");
+    }
     let mut plan = preflight::check(&config)?;
     authorization::check_acls_on_disk(&config, &plan)?;
     let tls = TlsListeners::load(&config).and_then(|tls| {

@@ -79,17 +79,18 @@ impl BoundPorts {
     pub(super) async fn bind(config: &BrokerConfig) -> Result<Option<Self>, Fault> {
         const MAIN: &str = "schema.registry.address";
         const ANONYMOUS: &str = "schema.registry.anonymous.address";
-        let main = match (&config.registry, &config.anonymous_registry) {
-            _ if !config.roles.broker => return Ok(None),
-            (None, None) => return Ok(None),
-            (None, Some(_)) => return Err(Fault::Option(format!("{ANONYMOUS} needs {MAIN}"))),
-            (Some(main), _) => main,
+        let Some(main) = config.registry.as_ref().filter(|_| config.roles.broker) else {
+            return Ok(None);
         };
         let listener = BrokerConfig::registry_listener;
         let mut ports = vec![BoundPort::bind(config, MAIN, main, listener).await?];
         if let Some(address) = &config.anonymous_registry {
             let listener = BrokerConfig::anonymous_registry_listener;
-            ports.push(BoundPort::bind(config, ANONYMOUS, address, listener).await?);
+            match BoundPort::bind(config, ANONYMOUS, address, listener).await {
+                Ok(port) => ports.push(port),
+                // Release 0.5.0 ignored the option, and so started with any address in it.
+                Err(fault) => error!("{fault}"),
+            }
         }
         Ok(Some(Self(ports)))
     }

@@ -6,7 +6,7 @@ use super::authentication::NodeSasl;
 use super::declared::Declarations;
 use super::fault::Fault;
 use super::preflight::{self, StartPlan};
-use super::{authorization, backup, membership, security_hints};
+use super::{authorization, membership, security_hints, unusable_options};
 use barnabas_authentication::tls::TlsListeners;
 use barnabas_config::{BrokerConfig, Membership};
 use barnabas_log::layout::META_PROPERTIES;
@@ -31,6 +31,8 @@ pub enum Step {
 pub struct Rehearsal {
     /// Each message is the one with which the start would end.
     pub refusals: Vec<(Step, String)>,
+    /// The errors that a start would log before it goes on.
+    pub unusable_options: Vec<String>,
     /// The metadata in the directories; `None` if these are refused or not formatted.
     pub metadata: Option<MetadataImage>,
     /// Whether a start would be refused only because the directories are not formatted.
@@ -41,7 +43,12 @@ pub struct Rehearsal {
 
 impl Rehearsal {
     pub fn run(config: &BrokerConfig) -> Self {
-        let mut rehearsal = Self::default();
+        let mut usable = config.clone();
+        let mut rehearsal = Self {
+            unusable_options: unusable_options::reset(&mut usable),
+            ..Self::default()
+        };
+        let config = &usable;
         security_hints::warn_of_ineffective_options(config);
         rehearsal.note(Step::Authorizer, authorization::new_authorizer(config));
         let has_authorizer = !config.authorizer_class_name.trim().is_empty();
@@ -55,7 +62,6 @@ impl Rehearsal {
         rehearsal.note(Step::Tls, tls);
         let sasl = NodeSasl::load(config, membership.is_only_voter());
         rehearsal.note(Step::Sasl, sasl);
-        rehearsal.note(Step::Store, backup::check_options(config));
         if let Some(location) = config.remote_store().filter(|_| config.roles.broker) {
             rehearsal.note(Step::Store, store::check(&location, config));
         }

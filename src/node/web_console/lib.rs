@@ -30,4 +30,4 @@ mod worker;
 
 pub use self::brokers::Role;
 pub use self::console::{Console, ConsoleLinks};
-pub use self::port::{ConsolePort, ConsoleSource, PortSettings};
+pub use self::port::{ConsolePort, ConsoleSource, PortSettings, parse_base_path};

@@ -1,5 +1,7 @@
 //! The registry between the restarts of docs/secure/security.md.
 
+use std::net::TcpStream;
+
 use serde_json::Value;
 
 use protocol_tests::broker::free_port;
@@ -42,10 +44,8 @@ fn the_open_port_serves_beside_the_secured_one_until_the_last_open_listener_clos
         "listener.name.plaintext.scram-sha-512.sasl.jaas.config",
         r#"org.apache.kafka.common.security.scram.ScramLoginModule required username="admin" password="secret";"#,
     );
-    broker.launch();
-    let (_, output) = broker.wait_for_exit();
-    assert!(
-        output.contains("all listeners require authentication"),
-        "{output}"
-    );
+    broker.restart();
+    broker.wait_for_log("all listeners require authentication");
+    secured.wait_until_open();
+    assert!(TcpStream::connect(&open.address).is_err());
 }

@@ -28,6 +28,7 @@ use object_store::prefix::PrefixStore;
 use self::adapter::Adapter;
 pub(crate) use self::interface::COMPLETION_TIMEOUT;
 pub use self::interface::{Pace, PartialObject, Store, StoreError, StoreResult, Tag};
+pub use self::s3::reset_unusable_options;
 use barnabas_config::BrokerConfig;
 use barnabas_config::remote_store::{StoreLocation, URL_OPTION};
 use barnabas_os::disk::Disk;

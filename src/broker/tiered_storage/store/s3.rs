@@ -13,6 +13,8 @@ use barnabas_config::remote_store::check_endpoint;
 
 const LOGGER: &str = "barnabas::tiered::store::s3";
 
+const ENCRYPTIONS: [&str; 3] = ["AES256", "aws:kms", "aws:kms:dsse"];
+
 /// Short outages and throttling are bridged here. After longer ones, a job starts again.
 const RETRIES: RetryConfig = RetryConfig {
     backoff: BackoffConfig {
@@ -83,6 +85,34 @@ pub(super) fn open(
     let build = |it: AmazonS3Builder| it.build().map_err(|why| why.to_string());
     let single_deletes = builder.clone().with_disable_bulk_delete(true);
     Ok([build(builder)?, build(single_deletes)?])
+}
+
+/// Clears the options for a private authority and for encryption if no client can be built with them.
+/// Returns a message for each. Blocks on disk I/O.
+pub fn reset_unusable_options(config: &mut BrokerConfig) -> Vec<String> {
+    let mut mistakes = Vec::new();
+    let ca_file = &mut config.remote_log_storage_s3_ca_file;
+    if !ca_file.is_empty()
+        && let Err(why) = Connections::trusting(ca_file)
+    {
+        mistakes.push(format!("remote.log.storage.s3.ca.file is ignored: {why}"));
+        ca_file.clear();
+    }
+    let encryption = &mut config.remote_log_storage_s3_encryption;
+    if !encryption.is_empty() && !ENCRYPTIONS.contains(&encryption.as_str()) {
+        mistakes.push(format!(
+            "remote.log.storage.s3.encryption is ignored: it must be one of {}",
+            ENCRYPTIONS.join(", ")
+        ));
+        encryption.clear();
+    }
+    let key_id = &mut config.remote_log_storage_s3_kms_key_id;
+    if hyper::header::HeaderValue::from_str(key_id).is_err() {
+        let mistake = "remote.log.storage.s3.kms.key.id is ignored: it has a control character";
+        mistakes.push(mistake.to_owned());
+        key_id.clear();
+    }
+    mistakes
 }
 
 fn connections(

@@ -16,4 +16,4 @@ mod settings;
 mod unsent;
 
 pub use self::routes::{ConsolePort, ConsoleSource};
-pub use self::settings::PortSettings;
+pub use self::settings::{PortSettings, parse_base_path};

@@ -48,7 +48,7 @@ impl PortSettings {
                 names,
                 allows_private_names: false,
             },
-            base_path: base_path(&config.console_base_path)?,
+            base_path: parse_base_path(&config.console_base_path)?,
             has_controls: config.dev_brokers.is_some(),
             is_read_only: config.console_read_only,
             needs_login,
@@ -69,7 +69,8 @@ impl PortSettings {
     }
 }
 
-fn base_path(text: &str) -> Result<String, ConfigError> {
+/// Returns `console.base.path` with a slash at its start and none at its end, unless it is empty.
+pub fn parse_base_path(text: &str) -> Result<String, ConfigError> {
     let segments = Vec::from_iter(text.split('/').filter(|it| !it.is_empty()));
     let is_plain = |it: &&str| {
         !it.starts_with('.')

@@ -93,3 +93,77 @@ fn a_member_of_a_cluster_keeps_the_replication_that_is_spelled_right() {
         .wait_for_log("did you mean min.insync.replicas?");
     assert!(line.contains("ERROR"), "{line}");
 }
+
+#[test]
+fn an_invalid_value_of_an_option_that_was_once_unknown_is_ignored() {
+    skip_unless_barnabas!();
+    for line in [
+        "backup.enable=yes",
+        "backup.interval.ms=20s",
+        "backup.retention.ms=-1",
+        "remote.log.storage.move.delay.ms=7d",
+        "remote.log.storage.read.only=yes",
+        "remote.log.storage.s3.checksum.enable=1",
+        "remote.log.storage.s3.virtual.hosted.enable=",
+        "schema.compatibility.level=strict",
+        "schema.registry.anonymous.address=nowhere",
+        "unclean.recovery.timeout.ms=-1",
+    ] {
+        let (name, _) = line.split_once('=').unwrap();
+        assert_starts_with_error(node_with(line), name);
+    }
+}
+
+#[test]
+fn a_node_starts_without_a_feature_that_it_cannot_serve() {
+    skip_unless_barnabas!();
+    let anonymous = "schema.registry.anonymous.address={address}";
+    let unknown_listener = format!(
+        "{anonymous} schema.registry.address={{address}} schema.registry.anonymous.listener.name=x"
+    );
+    let bucket = "remote.log.storage.url=s3://bucket remote.log.storage.s3.endpoint=http://{address} \
+        remote.log.storage.s3.access.key.id=a remote.log.storage.s3.secret.access.key=b";
+    let without_ca = format!("{bucket} remote.log.storage.s3.ca.file=/no/such/file");
+    let unknown_encryption = format!("{bucket} remote.log.storage.s3.encryption=rot13");
+    for (lines, words) in [
+        ("backup.enable=true", "needs a store"),
+        ("{store} backup.enable=true", "backup.key.file is not set"),
+        (
+            "console.address={address} console.base.path=/api",
+            "console.base.path",
+        ),
+        (anonymous, "needs schema.registry.address"),
+        (&unknown_listener, "anonymous port stays closed"),
+        (&without_ca, "ca.file is ignored"),
+        (&unknown_encryption, "encryption is ignored"),
+    ] {
+        assert_starts_with_error(node_with(lines), words);
+    }
+}
+
+#[test]
+fn a_mistake_that_would_delete_records_ends_even_the_first_start() {
+    skip_unless_barnabas!();
+    for (lines, name) in [
+        ("log.retention.hour=-1", "log.retention.hours"),
+        ("log.cleanup.polcy=compact", "log.cleanup.policy"),
+        (
+            "{store} remote.log.storage.readonly=true",
+            "remote.log.storage.read.only",
+        ),
+        (
+            "{store} remote.log.storage.read.only=yes",
+            "remote.log.storage.read.only",
+        ),
+        (
+            "{store} backup.enable=true backup.retention.ms=-1",
+            "backup.retention.ms",
+        ),
+    ] {
+        let mut node = node_with(lines);
+        node.launch();
+        let (status, output) = node.wait_for_exit();
+        assert!(!status.success() && output.contains(name), "{output}");
+        assert_check_fails(&node, name);
+    }
+}

@@ -15,7 +15,7 @@ use protocol_tests::process::run;
 use protocol_tests::topics::{create_topic, delete_records, delete_topic};
 use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::wire::Connection;
-use protocol_tests::{Broker, BrokerKind, skip, skip_unless_barnabas};
+use protocol_tests::{BrokerKind, skip, skip_unless_barnabas};
 
 use super::site::{AGE, EAGERLY_COMPACTED, Node, Site, put, table, wait_for_cut};
 use crate::tiered::numbered::{assert_log, create_with_remote_part, write};
@@ -144,10 +144,13 @@ fn a_missing_key_or_store_and_another_key_are_named() {
         ("backup.key.file", "/dev/null"),
     ] {
         site.prepare(&[(option, value)])
-            .expect("start", 1, &[option]);
+            .expect("check", 1, &[option]);
     }
     let (mut node, _) = start_saved(&site, &[]);
     node.broker.stop();
+    // A cluster that has lost its key with its disks must not begin again beside the backup.
+    site.prepare(&[("backup.key.file", "")])
+        .expect("start", 1, &["barnabas restore"]);
     let cuts = site.objects("cuts");
     fs::write(&site.key, "x".repeat(40)).unwrap();
     node.expect(
