@@ -3,11 +3,13 @@
 //! - [`store`] fills a cluster and archives its directories.
 //! - [`describe`] lists what clients read from it.
 //! - [`tiered`] and [`schemas`] write and describe what only releases from 0.5.0 on have.
+//! - [`backup`] saves the backup that releases from 0.6.0 on have.
 //!
 //! Each stored transaction has an id such as `on-2.v1.open-commit.late.0`: its topic, its version, its
 //! outcome, and whether it began before or after a rolling restart. It has written its id to that
 //! topic, and sent [`OFFSET`] for the group of the same name.
 
+pub mod backup;
 mod contents;
 pub mod schemas;
 pub mod tiered;

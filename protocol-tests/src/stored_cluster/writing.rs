@@ -7,8 +7,8 @@ use std::process::Command;
 use kafka_protocol::messages::ElectLeadersRequest;
 
 use super::{
-    INTERNAL_TOPICS, OFFSET, PASSWORD, QUEUE, TOPICS, archive, coordinator_of, describe, end,
-    has_metadata_snapshot, leader_of, prepare_cluster, schemas, tiered, use_dynamic_voters,
+    INTERNAL_TOPICS, OFFSET, PASSWORD, QUEUE, TOPICS, archive, backup, coordinator_of, describe,
+    end, has_metadata_snapshot, leader_of, prepare_cluster, schemas, tiered, use_dynamic_voters,
     version_of, wait_until_in_sync,
 };
 use crate::acls::{self, acl};
@@ -64,12 +64,14 @@ pub fn store(release: &Path) {
     schemas::write(&registries[0], "early", 0);
 
     // The restart leaves producer snapshots and leader epochs. Later metadata is only in the log.
+    let mut metrics = Vec::new();
     for id in cluster.ids() {
         cluster.wait_until("there is a snapshot", || {
             has_metadata_snapshot(&cluster, id)
         });
         cluster.stop(id);
         cluster.node_mut(id).set_option(snapshot_bytes, "20971520");
+        metrics.push(backup::enable(cluster.node_mut(id)));
         cluster.restart(id);
         wait_until_in_sync(&cluster);
         tiered::wait_until_in_sync(&cluster);
@@ -96,6 +98,7 @@ pub fn store(release: &Path) {
     lines.extend(schemas::describe(&cluster, &registries[1]));
     let contents: String = lines.into_iter().map(|it| it + "\n").collect();
     fs::write(release.join("contents.txt"), contents).unwrap();
+    backup::wait_for_cut(&cluster, &metrics);
     // No node may react to the end of another.
     cluster.ids().into_iter().for_each(|id| cluster.freeze(id));
     for id in cluster.ids() {

@@ -2,16 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
-use protocol_tests::broker::free_port;
+use protocol_tests::broker::{binary, free_port, without_kafka_variables};
 use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::cluster::Cluster;
 use protocol_tests::log_dirs::{extract, extract_to_log_dir, paths_in, utf8};
+use protocol_tests::metrics::MetricsEndpoint;
+use protocol_tests::process::run;
 use protocol_tests::registry::{Registry, numbered_schema};
 use protocol_tests::share::{STATE_TOPIC, Session};
 use protocol_tests::stored_cluster::{
-    OFFSET, PASSWORD, PHASES, QUEUE, TOPICS, archive, coordinator_of, describe, end,
+    OFFSET, PASSWORD, PHASES, QUEUE, TOPICS, archive, backup, coordinator_of, describe, end,
     has_metadata_snapshot, leader_of, prepare_cluster, schemas, tiered, topic_of, transactions,
     use_dynamic_voters, version_of, wait_until_in_sync,
 };
@@ -22,7 +25,7 @@ use protocol_tests::transactions::{
 use protocol_tests::wire::{metadata, produce};
 use protocol_tests::{skip_unless_barnabas, streams};
 
-use super::{assert_format_is_kept, contents_below, releases_dir};
+use super::{LIMIT, assert_format_is_kept, contents_below, releases_dir};
 
 /// The release whose cluster has static voters, and only topics, options and transactions.
 const FIRST_RELEASE: &str = "a9cb003";
@@ -30,8 +33,14 @@ const FIRST_RELEASE: &str = "a9cb003";
 /// The releases whose clusters have neither tiered topics nor schemas.
 const WITHOUT_STORE: [&str; 2] = [FIRST_RELEASE, "7f404fc"];
 
+/// The releases whose stores have neither a backup nor a mark.
+const WITHOUT_BACKUP: [&str; 3] = [FIRST_RELEASE, "7f404fc", "1fd2ffe0"];
+
 /// The user `early` with its password.
 const LOGIN: &str = "Authorization: Basic ZWFybHk6c2VjcmV0";
+
+/// The key of a control record that aborts a transaction, as `describe` prints it.
+const ABORT_MARKER: &str = r" \x00\x00\x00\x00 ";
 
 const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
 
@@ -39,7 +48,7 @@ const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
 fn the_cluster_of_each_release_opens_with_all_its_transactions() {
     skip_unless_barnabas!();
     let releases = paths_in(&releases_dir().join("clusters"));
-    assert!(releases.len() >= 3, "clusters are missing: {releases:?}");
+    assert!(releases.len() >= 4, "clusters are missing: {releases:?}");
     for release in releases {
         let mut cluster = prepare_cluster();
         let is_complete = !release.ends_with(FIRST_RELEASE);
@@ -57,22 +66,15 @@ fn the_cluster_of_each_release_opens_with_all_its_transactions() {
             let enabled = schemas::enable(&mut cluster);
             registries.extend(enabled.iter().map(|it| it.with_header(LOGIN)));
         }
+        let metrics = has_backup(&release).then(|| enable_backup(&mut cluster));
         let before = files_of(&cluster);
         cluster.start_all();
         wait_until_in_sync(&cluster);
 
-        let stored = fs::read_to_string(release.join("contents.txt")).unwrap();
-        let stored: BTreeSet<String> = stored.lines().map(str::to_owned).collect();
+        let stored = stored_lines(&release);
         let mut read = describe(&cluster);
         if has_store {
-            tiered::wait_until_in_sync(&cluster);
-            cluster.wait_until_in_sync(schemas::TOPIC);
-            read.extend(tiered::describe(&cluster));
-            read.extend(
-                registries
-                    .iter()
-                    .flat_map(|it| schemas::describe(&cluster, it)),
-            );
+            read.extend(describe_store_and_schemas(&cluster, &registries));
         }
         let lost: Vec<_> = stored.difference(&read).collect();
         let new: Vec<_> = read.difference(&stored).collect();
@@ -88,6 +90,11 @@ fn the_cluster_of_each_release_opens_with_all_its_transactions() {
             check_new_remote_records(&cluster);
             check_new_schema_id(&registries);
         }
+        if let Some(metrics) = &metrics {
+            // Only a cluster that has recognized the mark of its store saves further cuts.
+            backup::wait_for_cut(&cluster, metrics);
+            run_on_first_node(&cluster, &["backup", "verify"]);
+        }
         if is_complete {
             for phase in PHASES {
                 check_access_rules(&cluster, &logins, phase);
@@ -100,6 +107,142 @@ fn the_cluster_of_each_release_opens_with_all_its_transactions() {
         }
         assert_format_is_kept(&before, &files_of(&cluster));
     }
+}
+
+#[test]
+fn the_backup_of_each_release_is_restored() {
+    skip_unless_barnabas!();
+    let mut releases = paths_in(&releases_dir().join("clusters"));
+    releases.retain(|it| has_backup(it));
+    assert!(!releases.is_empty(), "no release has a backup");
+    for release in releases {
+        let stored = stored_lines(&release);
+        let cluster_id = stored
+            .iter()
+            .find_map(|it| it.strip_prefix("node 1: cluster "));
+        let mut cluster = prepare_cluster();
+        for id in cluster.ids() {
+            cluster
+                .node_mut(id)
+                .set_option("cluster.id", cluster_id.unwrap());
+            // A new leader refuses the registrations of other users until it has loaded its ACLs.
+            cluster
+                .node_mut(id)
+                .set_option("super.users", "User:ANONYMOUS");
+        }
+        let logins = add_login_listeners(&mut cluster);
+        let store = tiered::Store::enable(&mut cluster);
+        extract(&tiered::archive(&release), &store.path());
+        let registries = schemas::enable(&mut cluster);
+        let registries = Vec::from_iter(registries.iter().map(|it| it.with_header(LOGIN)));
+        let metrics = enable_backup(&mut cluster);
+        run_on_first_node(&cluster, &["backup", "verify"]);
+        run_on_first_node(&cluster, &["restore", "--execute"]);
+        cluster.start_all();
+        wait_until_in_sync(&cluster);
+
+        check_restored_transactions(&cluster, &stored);
+        let mut read = describe(&cluster);
+        read.extend(describe_store_and_schemas(&cluster, &registries));
+        let lost = stored.difference(&read).filter(|it| is_restored(it));
+        let new = read.difference(&stored).filter(|it| is_restored(it));
+        // The restore appends a marker for each open transaction.
+        let new = new.filter(|it| !it.contains(ABORT_MARKER));
+        let lost = Vec::from_iter(lost);
+        let new = Vec::from_iter(new);
+        assert!(
+            lost.is_empty() && new.is_empty(),
+            "{release:?}\nlost: {lost:#?}\nnew: {new:#?}"
+        );
+
+        for phase in PHASES {
+            assert!(
+                logins.iter().all(|it| logs_in(it, phase, PASSWORD)),
+                "{phase}"
+            );
+        }
+        check_new_remote_records(&cluster);
+        backup::wait_for_cut(&cluster, &metrics);
+    }
+}
+
+/// Whether a line of `contents.txt` is the same after a restore. Voters, transactional ids and the topic
+/// that lists remote segments are new, and the logs end with further markers.
+fn is_restored(line: &str) -> bool {
+    let is_replaced = ["voter ", "transaction ", "log "]
+        .iter()
+        .any(|it| line.starts_with(it));
+    !is_replaced && !line.contains(": partition __remote_log_metadata ")
+}
+
+/// Checks that only the transactions that were committed before the last cut are visible.
+fn check_restored_transactions(cluster: &Cluster, stored: &BTreeSet<String>) {
+    let ids = stored
+        .iter()
+        .filter_map(|it| it.strip_prefix("transaction ")?.split(' ').next());
+    let ids = Vec::from_iter(ids);
+    let is_committed = |id: &str| id.contains(".commit.");
+    for topic in TOPICS {
+        let committed = ids
+            .iter()
+            .copied()
+            .filter(|id| topic_of(id) == topic && is_committed(id));
+        let mut expected: Vec<&str> = committed.chain(PHASES).collect();
+        let mut read = cluster.wait_for("the open transactions are aborted", || {
+            Some(read_committed(&mut leader_of(cluster, topic), topic, 0))
+                .filter(|it| !it.is_blocked)
+        });
+        expected.sort_unstable();
+        read.values.sort_unstable();
+        assert_eq!(read.values, expected);
+    }
+    for id in ids {
+        let offset = cluster.wait_for("the offset is stable", || {
+            stable_offset(&mut coordinator_of(cluster, GROUP, id), id, topic_of(id))
+        });
+        assert_eq!(offset, if is_committed(id) { OFFSET } else { -1 }, "{id}");
+    }
+}
+
+fn has_backup(release: &Path) -> bool {
+    !WITHOUT_BACKUP.iter().any(|it| release.ends_with(it))
+}
+
+fn enable_backup(cluster: &mut Cluster) -> Vec<MetricsEndpoint> {
+    let ids = cluster.ids().into_iter();
+    ids.map(|id| backup::enable(cluster.node_mut(id))).collect()
+}
+
+/// Runs a command with the file of node 1.
+#[track_caller]
+fn run_on_first_node(cluster: &Cluster, arguments: &[&str]) {
+    let mut command = Command::new(binary());
+    command
+        .args(arguments)
+        .arg("--config")
+        .arg(cluster.node(1).write_properties());
+    run(
+        arguments[0],
+        without_kafka_variables(&mut command),
+        b"",
+        LIMIT,
+    )
+    .expect_success();
+}
+
+fn stored_lines(release: &Path) -> BTreeSet<String> {
+    let contents = fs::read_to_string(release.join("contents.txt")).unwrap();
+    contents.lines().map(str::to_owned).collect()
+}
+
+fn describe_store_and_schemas(cluster: &Cluster, registries: &[Registry]) -> Vec<String> {
+    tiered::wait_until_in_sync(cluster);
+    cluster.wait_until_in_sync(schemas::TOPIC);
+    let mut lines = tiered::describe(cluster);
+    for registry in registries {
+        lines.extend(schemas::describe(cluster, registry));
+    }
+    lines
 }
 
 /// Leaves out the local copies of remote segments, which a node deletes.
