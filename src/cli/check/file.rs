@@ -77,6 +77,7 @@ fn check_settings(start: &StartArgs, file: &str, mut settings: Vec<Setting>, rep
     };
     let config = (are_resolved && are_valid).then(|| options.check_together(parse, report));
     let Some(config) = config.flatten() else {
+        options.check_spelling(None, report);
         let problem = "listeners and directories are checked only with valid options";
         let remedy = "Check again when the blockers are removed.";
         return report.add(Severity::Unchecked, file, problem, remedy);
@@ -85,6 +86,7 @@ fn check_settings(start: &StartArgs, file: &str, mut settings: Vec<Setting>, rep
     options.check_store(&config, report);
     let has_sasl_passed = options.check_listeners(&config, report);
     let rehearsal = Rehearsal::run(&config);
+    options.check_spelling(rehearsal.refused_misspelling.as_deref(), report);
     for mistake in &rehearsal.unusable_options {
         let remedy = "Correct the options or files that the message names. The check needs the user \
                       and the mounts of the node.";

@@ -159,13 +159,23 @@ impl NodeOptions {
         hidden.chain(self.values.clone()).collect()
     }
 
+    /// Reports each misspelled option of a file, except the one that the report has as `refused`.
+    pub(super) fn check_spelling(&self, refused: Option<&str>, report: &mut Report) {
+        for name in self.unknown() {
+            if spelling::meant_option(&name).is_some() && refused != Some(&name) {
+                let described = origin::describe_unknown_option(&name, &[]);
+                let problem = format!("a node has no option {described}");
+                let remedy = "Correct the name, or remove the option.";
+                report.add(Severity::Blocker, self.place(&name), problem, remedy);
+            }
+        }
+    }
+
     fn report_ignored(&self, report: &mut Report) {
         for name in self.unknown() {
             let described = origin::describe_unknown_option(&name, &[]);
             if self.is_file && spelling::meant_option(&name).is_some() {
-                let problem = format!("a node has no option {described}");
-                let remedy = "Correct the name, or remove the option.";
-                report.add(Severity::Blocker, self.place(&name), problem, remedy);
+                // `check_spelling` reports it.
                 continue;
             }
             let why = foreign::consequence_of_ignoring(&name).unwrap_or("the option is unknown");

@@ -31,6 +31,8 @@ pub enum Step {
 pub struct Rehearsal {
     /// Each message is the one with which the start would end.
     pub refusals: Vec<(Step, String)>,
+    /// The misspelled name that one of these refusals is about.
+    pub refused_misspelling: Option<String>,
     /// The errors that a start would log before it goes on.
     pub unusable_options: Vec<String>,
     /// The metadata in the directories; `None` if these are refused or not formatted.
@@ -71,7 +73,11 @@ impl Rehearsal {
     fn read_directories(&mut self, config: &BrokerConfig) -> Option<Membership> {
         let dir = Disk.absolute(config.metadata_dir().unwrap_or_default().as_ref());
         let is_formatted = Disk.exists(&dir.join(META_PROPERTIES));
-        let plan = match preflight::check(config) {
+        let checked = preflight::check(config);
+        if let Err(preflight::Fault::Misspelled(misspelling, _)) = &checked {
+            self.refused_misspelling = Some(misspelling.written.clone());
+        }
+        let plan = match checked {
             // The file may be checked on another machine than that of its node.
             Err(fault) if !is_formatted && is_about_formatting(&fault) => {
                 self.cannot_format = true;
