@@ -233,12 +233,18 @@ pub(crate) fn run_as_root(words: &[&str]) {
 
 /// Runs a command as root, with sudo if necessary.
 pub(crate) fn succeeds_as_root(words: &[&str]) -> bool {
+    let status = command_as_root(words).status();
+    status.is_ok_and(|it| it.success())
+}
+
+pub(crate) fn command_as_root(words: &[&str]) -> Command {
     crate::permission::require_foreign(words[0]);
     let is_root = fs::metadata("/proc/self").unwrap().uid() == 0;
     let words = match is_root {
         true => words.to_vec(),
         false => [&["sudo", "-n"], words].concat(),
     };
-    let status = Command::new(words[0]).args(&words[1..]).status();
-    status.is_ok_and(|it| it.success())
+    let mut command = Command::new(words[0]);
+    command.args(&words[1..]);
+    command
 }
