@@ -70,7 +70,7 @@ spec:
                     app.kubernetes.io/name: barnabas
       containers:
         - name: barnabas
-          image: barnabas:0.6.0
+          image: barnabas:0.7.0
           command: [barnabas, start]
           env:
             - name: POD

@@ -24,7 +24,7 @@
     <dependency>
       <groupId>invalid.barnabas</groupId>
       <artifactId>barnabas-junit</artifactId>
-      <version>0.6.0</version>
+      <version>0.7.0</version>
       <scope>test</scope>
     </dependency>
   </dependencies>
