@@ -1,4 +1,5 @@
 //! Power losses: each node has an ext4 or XFS image of its own, which loses what was not synced.
+//! [`lose_tail`] imitates one without an image.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,9 +11,10 @@ use tempfile::NamedTempFile;
 use crate::cluster::Cluster;
 use crate::log_dirs::{command_as_root, run_as_root, succeeds_as_root, utf8};
 use crate::process::RunningProgram;
-use crate::skip;
 use crate::tools::tools_dir;
 use crate::wait::LIMIT;
+use crate::wire::Connection;
+use crate::{Broker, skip};
 
 /// The data directories of nodes. They must be dropped before their cluster.
 pub struct Disks(BTreeMap<i32, Disk>);
@@ -85,6 +87,23 @@ impl Disks {
         ids.iter().for_each(|id| cluster.kill(*id));
         ids.iter().for_each(|id| self.0[id].remount());
     }
+}
+
+/// Kills a node, and starts it with only the first batches in partition 0 of a topic.
+pub fn lose_tail(broker: &mut Broker, topic: &str, kept_batches: usize) -> Connection {
+    broker.kill();
+    let segment = broker.log_dir().join(format!("{topic}-0/{:020}.log", 0));
+    let bytes = fs::read(&segment).unwrap();
+    let mut end = 0;
+    for _ in 0..kept_batches {
+        // A batch begins with its offset in 8 bytes, and the length of its rest in 4.
+        let length = u32::from_be_bytes(*bytes[end + 8..].first_chunk().unwrap());
+        end += 12 + length as usize;
+    }
+    assert!(end < bytes.len());
+    fs::write(&segment, &bytes[..end]).unwrap();
+    broker.restart();
+    Connection::open(broker)
 }
 
 fn has_xfs() -> bool {

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use super::requests::{ElectLeaders, Election, RegisterBroker};
+use super::requests::{ElectLeaders, Election, Heartbeat, RegisterBroker};
 use super::testkit::{
     BrokerProcess, TestCluster, cluster_at_metadata_version, config, new_cluster, secs,
     topic_on_brokers, uuid,
 };
-use barnabas_base::{DirectoryId, NodeId};
+use barnabas_base::{DirectoryId, LeaderEpoch, NodeId};
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::newer::broker_heartbeat::{EpochStart, LogDescription};
+use barnabas_protocol::newer::broker_heartbeat::{EpochStart, LeaderlessPartition, LogDescription};
 
 /// The epochs of a log with their first offsets, and its end.
 type Log = (&'static [(i32, i64)], i64);
@@ -59,11 +59,21 @@ impl TestCluster {
 
     /// Lets seconds pass in which these brokers run. One without a log is still opening it.
     fn runs(&mut self, seconds: u64, brokers: &[(BrokerProcess, Option<Log>)]) {
+        self.runs_with(seconds, brokers, |_| {});
+    }
+
+    fn runs_with(
+        &mut self,
+        seconds: u64,
+        brokers: &[(BrokerProcess, Option<Log>)],
+        change: impl Fn(&mut Heartbeat),
+    ) {
         for _ in 0..seconds {
             for (broker, log) in brokers {
                 let mut heartbeat = self.heartbeat(*broker);
                 (heartbeat.has_crashed, heartbeat.want_fence) = (true, log.is_none());
                 heartbeat.logs = Some(Vec::new());
+                change(&mut heartbeat);
                 let wanted = self.send(heartbeat.clone()).unwrap().wanted_logs;
                 let logs = wanted
                     .into_iter()
@@ -126,6 +136,29 @@ fn the_best_log_that_continues_that_of_the_last_leader_wins() {
             );
             cluster.runs(1, &brokers);
             assert_eq!(cluster.outcome(), (leader, 1), "{logs:?}");
+            cluster.check_reload();
+        }
+    }
+}
+
+#[test]
+fn no_loss_is_recorded_if_the_new_leader_has_proved_its_log_complete() {
+    // The proof of another broker, or of an earlier epoch, says nothing about the elected log.
+    for (prover, epochs_ago, recorded) in [(1, 0, 0), (2, 0, 1), (1, 1, 1)] {
+        for cluster in [new_cluster(), cluster_at_metadata_version(21)] {
+            let mut cluster = after_crash(cluster);
+            let brokers = [1, 2, 3].map(|id| (cluster.registers(id), Some(LONG)));
+            let proof = LeaderlessPartition {
+                topic_id: cluster.story.machine.image().topics.topic_id("t").unwrap(),
+                index: 0,
+                leader_epoch: LeaderEpoch(cluster.partition("t", 0).leader_epoch.0 - epochs_ago),
+            };
+            cluster.runs_with(1, &brokers, |heartbeat| {
+                if heartbeat.broker_id == NodeId(prover) {
+                    heartbeat.complete_logs.push(proof.clone());
+                }
+            });
+            assert_eq!(cluster.outcome(), (1, recorded), "{prover}, {epochs_ago}");
             cluster.check_reload();
         }
     }

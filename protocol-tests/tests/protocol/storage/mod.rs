@@ -18,6 +18,7 @@ mod lost_writes_leave_no_holes;
 mod metadata_outlasts_a_full_disk;
 mod missed_deletions_are_completed;
 mod missing_partition_directories_are_created;
+mod offsets_beyond_a_loss_are_lowered;
 mod ordinary_restarts_change_nothing;
 mod replicas_move_between_log_directories;
 mod reported_storage_bugs_are_absent;
