@@ -24,6 +24,7 @@ use super::state::classic::ClassicGroupState;
 use super::state::group::Group;
 use super::state::offsets::{SinceLoss, StoredOffset};
 use super::state::rebalance::{Cause, Reason};
+use barnabas_base::LeaderEpoch;
 use barnabas_base::logging::warn;
 use barnabas_protocol::error::ErrorCode;
 
@@ -43,7 +44,8 @@ enum Committer {
     ClassicMember,
     /// A member of a consumer group or a streams group, which keeps its position in a rebalance.
     OtherMember,
-    NoMember,
+    /// A client without a membership, such as a tool or a consumer that assigns its own partitions.
+    Outsider,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -69,6 +71,7 @@ impl GroupMachine {
             return Ok(lowered);
         }
         let committer = self.committer(req);
+        let is_transactional = req.producer.is_some();
         let mut needs_rebalance = false;
         let mut refusal = None;
         for topic in &mut req.topics {
@@ -83,7 +86,8 @@ impl GroupMachine {
                 }
                 let stored = self.offsets.get(&req.group, &topic.name, commit.partition);
                 let stored = stored.filter(|it| !it.is_stale(topic.id));
-                let verdict = judge(commit, &loss, stored, committer);
+                let epoch = stated_epoch(commit, committer, is_transactional);
+                let verdict = judge(commit.offset, epoch, &loss, stored, committer);
                 if verdict == Verdict::Valid {
                     continue;
                 }
@@ -100,9 +104,9 @@ impl GroupMachine {
                 since_loss.has_lowered_commit = true;
                 // A client that tracks leader epochs finds the loss itself.
                 needs_rebalance |= committer == Committer::ClassicMember
-                    && !names_epoch(commit, committer)
+                    && epoch.is_none()
                     && !since_loss.is_fetched;
-                if verdict == Verdict::ProbablyLost && req.producer.is_some() {
+                if verdict == Verdict::ProbablyLost && is_transactional {
                     // If the position is valid after all, the transaction would commit its results
                     // without it, and process the records twice. So it has to abort.
                     refusal = Some(ErrorCode::IllegalGeneration);
@@ -124,17 +128,25 @@ impl GroupMachine {
             self.prepare_rebalance(ctx, &req.group);
         }
         if let Some(code) = refusal {
-            self.remember(&req.group, lowered);
+            self.remember(req, lowered);
             return Err(code);
         }
         Ok(lowered)
     }
 
-    /// Notes at the stored offsets that these commits were lowered.
-    pub(super) fn remember(&mut self, group: &str, lowered: Vec<LoweredCommit>) {
+    /// Notes at the stored offsets that these commits of a request were lowered.
+    pub(super) fn remember(&mut self, req: &CommitOffsets, lowered: Vec<LoweredCommit>) {
+        let offsets = &mut self.offsets;
         for commit in lowered {
-            if let Some(stored) = self.offsets.get_mut(group, &commit.topic, commit.partition) {
+            if let Some(stored) = offsets.get_mut(&req.group, &commit.topic, commit.partition) {
                 stored.since_loss = commit.since_loss;
+            }
+            // The pending offset replaces the stored one when its transaction commits.
+            if let Some(producer) = req.producer
+                && let Some(pending) =
+                    offsets.pending_mut(producer.id, &req.group, &commit.topic, commit.partition)
+            {
+                pending.since_loss = commit.since_loss;
             }
         }
     }
@@ -175,11 +187,11 @@ impl GroupMachine {
 
     fn committer(&self, req: &CommitOffsets) -> Committer {
         let Some(group) = self.groups.get(&req.group).filter(|it| !it.is_empty()) else {
-            return Committer::NoMember;
+            return Committer::Outsider;
         };
         // Before version 3, the commit of a transaction cannot name its member.
         if req.generation < 0 && req.producer.is_none() {
-            Committer::NoMember
+            Committer::Outsider
         } else if matches!(group, Group::Classic(_)) {
             Committer::ClassicMember
         } else {
@@ -191,33 +203,39 @@ impl GroupMachine {
 /// Judges a commit outside of the surviving records. `stored` is the offset that it replaces, which
 /// counts as one from before the election.
 fn judge(
-    commit: &CommittedPartition,
+    offset: i64,
+    epoch: Option<LeaderEpoch>,
     loss: &Loss,
     stored: Option<&StoredOffset>,
     committer: Committer,
 ) -> Verdict {
-    if loss.log_end.is_some_and(|end| commit.offset > end) {
+    if loss.log_end.is_some_and(|end| offset > end) {
         return Verdict::Lost;
     }
     let is_first_or_repeated =
-        stored.is_none_or(|it| !it.since_loss.has_lowered_commit || it.offset == commit.offset);
-    if commit.offset >= 0 && names_epoch(commit, committer) {
+        stored.is_none_or(|it| !it.since_loss.has_lowered_commit || it.offset == offset);
+    // A commit with the epoch of the election or a later one is not judged at all.
+    if offset >= 0 && epoch.is_some() {
         return if is_first_or_repeated {
             Verdict::Lost
         } else {
             Verdict::Valid
         };
     }
-    let is_ahead = stored.is_some_and(|stored| {
-        // A lower offset shows that the member has gone back. KafkaJS commits a negative one when its
-        // position is out of range.
-        let has_gone_back = (0..stored.offset).contains(&commit.offset);
-        stored.offset > loss.surviving_end && !stored.since_loss.is_fetched && !has_gone_back
-    });
+    let is_ahead = |stored: &&StoredOffset| {
+        stored.offset > loss.surviving_end && !stored.since_loss.is_fetched
+    };
+    let Some(stored) = stored.filter(is_ahead) else {
+        return Verdict::Valid;
+    };
     let is_lost = match committer {
-        Committer::ClassicMember => is_ahead,
-        Committer::OtherMember => is_ahead && is_first_or_repeated && commit.offset >= 0,
-        Committer::NoMember => false,
+        // Even a lower offset can skip new records: a client whose position is out of range resets it
+        // to the end of the log. KafkaJS commits a negative offset for that.
+        Committer::ClassicMember => true,
+        // The clients of these groups check leader epochs, so a lower offset shows that they have gone
+        // back to the first new record.
+        Committer::OtherMember => is_first_or_repeated && offset >= stored.offset,
+        Committer::Outsider => false,
     };
     if is_lost {
         Verdict::ProbablyLost
@@ -226,7 +244,14 @@ fn judge(
     }
 }
 
-/// Without a membership, kafka-go sends the epoch 0 for none.
-fn names_epoch(commit: &CommittedPartition, committer: Committer) -> bool {
-    commit.leader_epoch > 0 || (commit.leader_epoch == 0 && committer != Committer::NoMember)
+/// The leader epoch of a commit, unless it may be a field that the client has never set. Such a field is
+/// 0 in Go: kafka-go sends it without a membership, and Sarama in every transaction.
+fn stated_epoch(
+    commit: &CommittedPartition,
+    committer: Committer,
+    is_transactional: bool,
+) -> Option<LeaderEpoch> {
+    let may_be_unset = is_transactional || committer == Committer::Outsider;
+    let lowest = if may_be_unset { 1 } else { 0 };
+    (commit.leader_epoch >= lowest).then_some(LeaderEpoch(commit.leader_epoch))
 }

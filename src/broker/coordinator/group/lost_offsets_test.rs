@@ -108,6 +108,15 @@ impl Story {
         self.next_start()
     }
 
+    #[track_caller]
+    fn commits_in_transaction(&mut self, offset: i64) -> i64 {
+        let mut request = self.request(offset);
+        request.producer = Some(test_producer(7));
+        assert_eq!(self.group.requests(request), Ok(vec![vec![Ok(())]]));
+        self.group.ends_transaction(7, true);
+        self.next_start()
+    }
+
     fn next_start(&mut self) -> i64 {
         let stored = self.group.peeks_offset(topic_id("t"));
         match stored.next_election {
@@ -218,13 +227,47 @@ fn a_member_that_has_committed_no_lost_record_is_left_alone() {
 }
 
 #[test]
-fn a_member_that_has_gone_back_is_left_alone() {
+fn a_classic_member_that_has_reset_its_position_to_the_end_is_lowered() {
     let mut story = Story::with_classic_member();
+    story.commits(20);
+    story.loses_tail();
+    story.log_end = 13;
+    assert_eq!(story.commits(13), 10);
+    assert_eq!(story.group.state(), "PreparingRebalance");
+}
+
+#[test]
+fn a_member_of_a_consumer_group_that_has_gone_back_is_left_alone() {
+    let mut story = Story::with_consumer_member();
     story.commits(15);
     story.loses_tail();
     story.log_end = 18;
     assert_eq!(story.commits(11), 11);
-    assert_eq!(story.group.state(), "Stable");
+}
+
+#[test]
+fn transactions_with_the_epoch_0_keep_their_offsets() {
+    for stored in [None, Some(10)] {
+        let mut story = Story::with_classic_member();
+        story.leader_epoch = 0;
+        stored.map(|offset| story.commits(offset));
+        story.loses_tail();
+        story.log_end = 18;
+        assert_eq!(story.commits_in_transaction(11), 11);
+        assert_eq!(story.commits_in_transaction(12), 12);
+    }
+}
+
+#[test]
+fn only_the_first_transaction_with_an_old_epoch_is_lowered() {
+    let mut story = Story::with_classic_member();
+    story.elects(-1);
+    story.leader_epoch = story.partition().leader_epoch.0;
+    story.commits(8);
+    story.loses_tail();
+    story.log_end = 18;
+    assert_eq!(story.commits_in_transaction(15), 10);
+    assert_eq!(story.commits_in_transaction(16), 16);
 }
 
 #[test]

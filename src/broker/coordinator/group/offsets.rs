@@ -77,7 +77,7 @@ impl GroupMachine {
             committed.push(topic.partitions.iter().map(commit).collect());
         }
         if !lowered.is_empty() {
-            self.once_appended(ctx, move |machine, _| machine.remember(&req.group, lowered));
+            self.once_appended(ctx, move |machine, _| machine.remember(&req, lowered));
         }
         Ok(committed)
     }

@@ -181,6 +181,17 @@ impl Offsets {
         )
     }
 
+    pub(crate) fn pending_mut(
+        &mut self,
+        producer: ProducerId,
+        group: &str,
+        topic: &str,
+        partition: i32,
+    ) -> Option<&mut StoredOffset> {
+        let topics = self.open.get_mut(&producer)?.get_mut(group)?;
+        Some(topics.get_mut(topic)?.get_mut(&partition)?)
+    }
+
     /// The committed offsets of a group by topic, without the stale ones.
     pub(crate) fn current_offsets<'a>(
         &'a self,
