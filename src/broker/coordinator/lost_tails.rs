@@ -6,7 +6,7 @@
 //! `group/lost_offsets.rs` decides whether the commit is lowered too.
 //!
 //! An election proves no loss. So nothing is refused here, and if no leader responds, an offset stays
-//! as it is, as it would in Kafka.
+//! as it is, as it would in Kafka. It then gets a leader epoch with which its consumer can find the loss.
 
 use std::sync::Arc;
 
@@ -91,10 +91,17 @@ impl LostTails {
         let epochs = doubtful.iter().map(|it| it.before_election).collect();
         let surviving_ends = self.ends.find(epochs).await;
         for offset in doubtful {
-            let end = surviving_ends.get(&offset.before_election).copied();
-            let Some(end) = end.filter(|end| *end < offset.fetched.offset) else {
+            let Some(&end) = surviving_ends.get(&offset.before_election) else {
+                // Before it reads, a client asks the leader where the epoch of its offset ends. If
+                // nothing is lost, that is at or beyond the offset.
+                if offset.fetched.leader_epoch < 0 {
+                    offset.fetched.leader_epoch = offset.before_election.epoch.0;
+                }
                 continue;
             };
+            if offset.fetched.offset <= end {
+                continue;
+            }
             if let Some(line) = self.log_limit.admit() {
                 warn!(
                     group,
@@ -172,7 +179,10 @@ fn unnoticed_election(
     stored: &FetchedOffset,
 ) -> Option<UncleanElection> {
     let first = if stored.offset < 0 {
-        *partition.unclean_elections.last()?
+        // Nothing shows that this group is older than the election. Its first commit is judged only
+        // until the next change of the leader, or it could be lowered to a crash of long ago.
+        let last = *partition.unclean_elections.last()?;
+        (last.leader_epoch == partition.leader_epoch).then_some(last)?
     } else {
         stored.next_election?
     };

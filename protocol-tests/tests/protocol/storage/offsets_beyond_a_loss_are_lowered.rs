@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use kafka_protocol::messages::OffsetCommitRequest;
 use nix::sys::signal::Signal;
+use protocol_tests::cluster::Cluster;
 use protocol_tests::power::lose_tail;
 use protocol_tests::process::RunningProgram;
 use protocol_tests::share::{ACCEPT, EARLIEST, Member, QUICK_GROUPS, Session, set_group_options};
 use protocol_tests::tools::{kcat, start_node_script, start_python_script};
 use protocol_tests::transactions::{GROUP, find_coordinator, stable_offset, wait_for_state};
 use protocol_tests::wait::{LIMIT, wait_until};
-use protocol_tests::wire::{Connection, commit_request};
+use protocol_tests::wire::{Connection, commit_request, metadata};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
 fn start() -> (Broker, Connection) {
@@ -115,6 +116,21 @@ fn an_orderly_stop_leaves_no_shared_memory() {
 }
 
 /// A reboot, or a new container, takes the proof that a kill has lost nothing.
+fn kill_without_proof(broker: &mut Broker) -> Connection {
+    let files = shared_memory_files(broker);
+    broker.kill();
+    fs::remove_file(&files[0]).unwrap();
+    broker.restart();
+    let mut client = Connection::open(broker);
+    wait_until("the topic has a leader", || {
+        client.call(12, &metadata("t")).topics[0].partitions[0]
+            .leader_id
+            .0
+            >= 0
+    });
+    client
+}
+
 #[test]
 fn a_kill_without_proof_refuses_no_commit() {
     skip_unless_barnabas!();
@@ -122,12 +138,7 @@ fn a_kill_without_proof_refuses_no_commit() {
     produce(client, 5, "kept");
     commit(client, "inside", 5);
     commit(client, "beyond", 100);
-    let files = shared_memory_files(&broker);
-    broker.kill();
-    fs::remove_file(&files[0]).unwrap();
-    broker.restart();
-
-    let client = &mut Connection::open(&broker);
+    let client = &mut kill_without_proof(&mut broker);
     assert_eq!(stable_offset(client, "inside", "t"), Some(5));
     assert_eq!(stable_offset(client, "beyond", "t"), Some(5));
     commit(client, "beyond", 101);
@@ -136,6 +147,56 @@ fn a_kill_without_proof_refuses_no_commit() {
         commit(client, group, 8);
         assert_eq!(stable_offset(client, group, "t"), Some(8), "{group}");
     }
+}
+
+#[test]
+fn a_new_group_is_not_sent_back_to_an_old_crash() {
+    skip_unless_barnabas!();
+    let (mut broker, ref mut client) = start();
+    produce(client, 20, "old");
+    produce(&mut kill_without_proof(&mut broker), 30, "new");
+    broker.stop();
+    broker.restart();
+    let client = &mut Connection::open(&broker);
+    commit(client, "g", 51);
+    assert_eq!(stable_offset(client, "g", "t"), Some(51));
+}
+
+#[test]
+fn further_crashes_do_not_hide_a_loss_from_an_idle_group() {
+    skip_unless_barnabas!();
+    let (mut broker, ref mut client) = start();
+    produce(client, 10, "kept");
+    produce(client, 10, "lost");
+    commit(client, "behind", 7);
+    commit(client, "beyond", 20);
+    produce(&mut lose_tail(&mut broker, "t", 1), 15, "new");
+    for _ in 0..10 {
+        let client = &mut kill_without_proof(&mut broker);
+        assert_eq!(stable_offset(client, "behind", "t"), Some(7));
+        assert_eq!(stable_offset(client, "beyond", "t"), Some(10));
+    }
+}
+
+#[test]
+fn a_consumer_that_starts_while_its_partition_is_offline_finds_the_loss() {
+    skip_unless_barnabas!();
+    let mut cluster = Cluster::start_combined(3, QUICK_GROUPS);
+    for (topic, node) in [("__consumer_offsets", 1), ("t", 3)] {
+        cluster.create_topic_on(topic, &[&[node]], &[("min.insync.replicas", "1")]);
+    }
+    produce(&mut cluster.connect(3), 10, "kept");
+    produce(&mut cluster.connect(3), 5, "lost");
+    commit(&mut cluster.connect(1), "g", 15);
+    lose_tail(cluster.node_mut(3), "t", 1);
+    cluster.write("t", &["new"; 8]);
+    cluster.stop(3);
+
+    let consumer = start_python_script("first_record.py", cluster.node(1), &[]);
+    consumer.wait_for_line(0, |it| it == "has fetched the offset 15", LIMIT);
+    cluster.restart(3);
+    let first = consumer.wait_for_line(0, |it| it.starts_with("starts"), LIMIT);
+    assert_eq!(first, "starts at 10");
 }
 
 /// Spring Kafka builds its commits without a leader epoch, and repeats them through an outage.

@@ -334,6 +334,21 @@ impl Partition {
         self.directories.get(index).copied()
     }
 
+    /// The first unclean election after a group has stored a position.
+    pub fn election_after(&self, position: PositionAge) -> Option<UncleanElection> {
+        let elections = &self.unclean_elections;
+        let index = elections.iter().position(|it| it.follows(position))?;
+        let mut election = elections[index];
+        let may_be_forgotten = index == 0 && elections.len() == UNCLEAN_ELECTIONS_MAX;
+        if may_be_forgotten && position.current_leader_epoch >= LeaderEpoch(0) {
+            // An earlier election may have left the list, at the earliest directly after the epoch of
+            // the position. If nothing was lost, that epoch does not end before the position.
+            let epoch = position.current_leader_epoch.max(position.leader_epoch);
+            election.leader_epoch = LeaderEpoch(epoch.0 + 1);
+        }
+        Some(election)
+    }
+
     fn has_elr(&self) -> bool {
         !self.elr.is_empty() || !self.last_known_elr.is_empty()
     }

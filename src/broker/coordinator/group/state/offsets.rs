@@ -65,8 +65,7 @@ impl StoredOffset {
             current_leader_epoch: self.current_leader_epoch,
             timestamp: self.commit_timestamp,
         };
-        let elections = partition.unclean_elections.iter();
-        elections.copied().find(|it| it.follows(age))
+        partition.election_after(age)
     }
 
     pub(crate) fn metadata(&self) -> Arc<str> {
