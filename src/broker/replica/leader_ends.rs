@@ -31,9 +31,11 @@ const SLOT_WORDS: usize = 8;
 const STATE: usize = 0;
 const TOPIC_ID: [usize; 2] = [1, 2];
 const INDEX: usize = 3;
-const EPOCH: usize = 4;
-const END_OFFSET: usize = 5;
+const EXPECTED_EPOCH: usize = 4;
+const COMPLETE_EPOCH: usize = 5;
+const END_OFFSET: usize = 6;
 const LAYOUT: u64 = 1;
+const NO_EPOCH: i64 = i64::MIN;
 
 /// The slots of all partitions that this process has led.
 #[derive(Debug, Default)]
@@ -45,11 +47,15 @@ pub(crate) struct LeaderEnds {
     complete: Mutex<Vec<LeaderlessPartition>>,
 }
 
-/// The last epoch in which this node has led a partition, and the offset that its log must reach.
+/// The offset that the log of a partition must reach, and the epochs after which that is enough.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LeaderEnd {
-    pub(crate) epoch: LeaderEpoch,
-    pub(crate) offset: i64,
+    /// The last epoch in which this node has led the partition, or else the next one if it has the only
+    /// replica. A node can be killed after its election, but before it has learned of that.
+    expected_epoch: LeaderEpoch,
+    /// The last epoch that had a leader, if the log is known to have all its committed records.
+    complete_epoch: Option<LeaderEpoch>,
+    offset: i64,
 }
 
 #[derive(Clone, Debug)]
@@ -82,21 +88,35 @@ impl ReplicaManager {
         };
         let mut complete = Vec::new();
         for partition in self.partitions() {
-            let Some(&end) = earlier.get(&partition.key()) else {
-                continue;
-            };
             let role = partition.leader_and_isr();
+            if role.leader != NO_LEADER {
+                continue;
+            }
             // The epoch without a leader directly follows that of the last leader.
-            let was_last_leader =
-                role.leader == NO_LEADER && role.leader_epoch.0.checked_sub(1) == Some(end.epoch.0);
-            if was_last_leader && partition.reader().log_end_offset() >= end.offset {
-                // This process may be killed before the election, too.
-                partition.store_leader_end(end);
+            let last_epoch = LeaderEpoch(role.leader_epoch.0.saturating_sub(1));
+            let is_only_replica = role.replicas == [self.node];
+            let log_end = partition.reader().log_end_offset();
+            let is_complete = earlier.get(&partition.key()).is_some_and(|end| {
+                let was_last_leader = end.complete_epoch == Some(last_epoch)
+                    || (is_only_replica && end.expected_epoch == last_epoch);
+                was_last_leader && log_end >= end.offset
+            });
+            if is_complete {
                 complete.push(LeaderlessPartition {
                     topic_id: partition.topic_id,
                     index: partition.name.partition,
                     leader_epoch: role.leader_epoch,
                 });
+            }
+            // This process may be killed before it leads, too.
+            if is_only_replica {
+                partition.store_leader_end(LeaderEnd {
+                    expected_epoch: LeaderEpoch(role.leader_epoch.0.saturating_add(1)),
+                    complete_epoch: is_complete.then_some(last_epoch),
+                    offset: log_end,
+                });
+            } else if is_complete {
+                partition.store_leader_end(LeaderEnd::of_leader(last_epoch, log_end));
             }
         }
         complete.sort_unstable_by_key(|it| (it.topic_id, it.index));
@@ -125,6 +145,16 @@ impl ReplicaManager {
             && let Some(memory) = self.background.leader_ends.memory.lock().take()
         {
             memory.remove();
+        }
+    }
+}
+
+impl LeaderEnd {
+    pub(crate) fn of_leader(epoch: LeaderEpoch, offset: i64) -> Self {
+        Self {
+            expected_epoch: epoch,
+            complete_epoch: Some(epoch),
+            offset,
         }
     }
 }
@@ -158,7 +188,12 @@ impl Slot {
             store(word, u64::from_ne_bytes(*half));
         }
         store(INDEX, i64::from(index).cast_unsigned());
-        store(EPOCH, i64::from(end.epoch.0).cast_unsigned());
+        store(
+            EXPECTED_EPOCH,
+            i64::from(end.expected_epoch.0).cast_unsigned(),
+        );
+        let complete_epoch = end.complete_epoch.map_or(NO_EPOCH, |it| it.0.into());
+        store(COMPLETE_EPOCH, complete_epoch.cast_unsigned());
         store(END_OFFSET, end.offset.cast_unsigned());
         store(STATE, LAYOUT);
     }
@@ -198,7 +233,8 @@ fn decode_slot(words: &[u64; SLOT_WORDS]) -> Option<(PartitionKey, LeaderEnd)> {
     let topic = TopicId(Uuid(id_halves.as_flattened().try_into().ok()?));
     let index = words[INDEX].try_into().ok()?;
     let end = LeaderEnd {
-        epoch: LeaderEpoch(words[EPOCH].try_into().ok()?),
+        expected_epoch: LeaderEpoch(words[EXPECTED_EPOCH].try_into().ok()?),
+        complete_epoch: words[COMPLETE_EPOCH].try_into().ok().map(LeaderEpoch),
         offset: words[END_OFFSET].try_into().ok()?,
     };
     Some(((topic, index), end))

@@ -115,6 +115,24 @@ fn an_orderly_stop_leaves_no_shared_memory() {
     assert!(!files[0].exists());
 }
 
+#[test]
+fn a_kill_during_the_start_counts_as_no_loss() {
+    skip_unless_barnabas!();
+    let (mut broker, ref mut client) = start();
+    produce(client, 5, "kept");
+    commit(client, "g", 100);
+    for _ in 0..10 {
+        broker.stop();
+        broker.launch();
+        // The controller is about to elect the broker, which applies that a little later.
+        broker.wait_for_log("next=Unfenced");
+        broker.kill();
+        broker.restart();
+        let client = &mut Connection::open(&broker);
+        assert_eq!(stable_offset(client, "g", "t"), Some(100));
+    }
+}
+
 /// A reboot, or a new container, takes the proof that a kill has lost nothing.
 fn kill_without_proof(broker: &mut Broker) -> Connection {
     let files = shared_memory_files(broker);

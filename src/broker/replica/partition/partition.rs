@@ -453,10 +453,7 @@ impl Partition {
                     log.record_takeover(clock::wall_ms());
                 }
                 // An earlier leader may have committed all these records.
-                self.store_leader_end(LeaderEnd {
-                    epoch: new.leader_epoch,
-                    offset: end,
-                });
+                self.store_leader_end(LeaderEnd::of_leader(new.leader_epoch, end));
                 log.start_leader_epoch(new.leader_epoch, end)
             }
             false => Ok(()),
