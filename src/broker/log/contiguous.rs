@@ -14,7 +14,8 @@
 //! - A compaction, and a roll that skips offsets, raise `FIRST` durably before they leave a gap. Both
 //!   sync all records first, so that no power loss can cut a segment that leaves the range.
 //! - Apache Kafka and earlier releases ignore the file. A segment above `LAST` shows that one of them
-//!   has written the log since, and then the whole range is void.
+//!   has written the log since, and then the whole range is void. If one has only compacted it, the
+//!   next start raises `FIRST` to the checkpoint of the cleaner.
 //!
 //! A missing file proves nothing, so it never costs a record.
 

@@ -236,6 +236,19 @@ fn a_gap_below_a_checkpoint_is_no_hole() {
     }
 }
 
+#[test]
+fn the_compaction_of_another_program_needs_its_checkpoint_only_once() {
+    let dir = TempDir::new();
+    killed_log(dir.path());
+    Loss::CutBetweenBatches.apply(dir.path());
+    empty_indexes(dir.path());
+    let mut options = opening(dir.path(), small_segments());
+    options.cleaned_offset = 6;
+    drop(recovery::open(options, &mut |_| ()).unwrap());
+    let log = open_crashed(dir.path(), small_segments());
+    assert_eq!(log.log_end_offset(), 12);
+}
+
 /// Kafka's follower names a segment for its first batch, whatever compaction has removed before it.
 #[test]
 fn the_gaps_that_a_follower_of_another_program_has_left_are_no_holes() {

@@ -145,6 +145,11 @@ pub(crate) fn open(
     let mut log = build_log(&options, segments, (log_start, log_end), epochs);
     log.mark = mark;
     log.contiguous = contiguous;
+    // Apache Kafka or an earlier release may have compacted the log without shrinking the range.
+    match log.allow_gaps_below(options.cleaned_offset.min(log_end)) {
+        Err(fault) if fault.is_disk_full() => {}
+        stored => stored?,
+    }
     let is_as_stopped = match &recovered {
         Some(recovered) => recovered.is_unchanged,
         None => true,
