@@ -97,8 +97,8 @@ enum Command {
     /// Check whether this release can take over a node or a cluster of Apache Kafka.
     ///
     /// The command changes nothing. It lists what would block the takeover or stop working after
-    /// it, and how to fix each problem. The exit code is 0 for yes, 1 for no, and 2 if the check is
-    /// incomplete.
+    /// it, and how to fix each problem. A mistake in a node's options blocks it too, even if the node
+    /// would start. The exit code is 0 for yes, 1 for no, and 2 if the check is incomplete.
     Check(check::CheckArgs),
     /// Compare copies of the metadata, and rebuild a quorum that has lost its majority or was divided.
     #[command(subcommand)]

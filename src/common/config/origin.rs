@@ -306,9 +306,7 @@ pub fn describe_unknown_option(name: &str, settings: &[Setting]) -> String {
 fn find_similar_option(name: &str) -> Option<&'static str> {
     let replaced = REPLACED_OPTIONS.iter().find(|(old, _)| *old == name);
     let replacement = replaced.map(|(_, new)| *new);
-    replacement
-        .or_else(|| spelling::default_of_topic_option(name))
-        .or_else(|| spelling::resembled_option(name))
+    replacement.or_else(|| spelling::similar_option(name))
 }
 
 /// Removed options of Kafka and their replacements.

@@ -203,7 +203,12 @@ pub(super) fn resembled_option(name: &str) -> Option<&'static str> {
     let plain = normalize(name);
     let without_vendor = plain.strip_prefix("kafka.").unwrap_or(&plain);
     let base = strip_listener_prefix(without_vendor).unwrap_or(without_vendor);
-    let known = BROKER_KEYS.iter().map(|key| key.name).chain(["cluster.id"]);
+    let outside_table = [
+        "cluster.id",
+        "super.users",
+        "allow.everyone.if.no.acl.found",
+    ];
+    let known = BROKER_KEYS.iter().map(|key| key.name).chain(outside_table);
     let candidates = known.filter_map(|known| {
         // Two letters would turn a short name into many unrelated ones.
         let limit = if known.len() < 12 { 1 } else { 2 };
@@ -217,13 +222,19 @@ pub(super) fn resembled_option(name: &str) -> Option<&'static str> {
 /// The option of a broker that an unknown name was probably meant to be. An option that belongs to
 /// another set-up, such as ZooKeeper, is no misspelling.
 pub fn meant_option(name: &str) -> Option<&'static str> {
-    let meant = default_of_topic_option(name).or_else(|| resembled_option(name));
-    meant.filter(|_| foreign::consequence_of_ignoring(name).is_none())
+    similar_option(name).filter(|_| foreign::consequence_of_ignoring(name).is_none())
+}
+
+/// The option of a broker for a misspelled name, for the option of a topic, or for a name that is both.
+pub(super) fn similar_option(name: &str) -> Option<&'static str> {
+    default_of_topic_option(name)
+        .or_else(|| resembled_option(name))
+        .or_else(|| resembled_option(&format!("log.{name}")))
 }
 
 /// The option of a broker from which the option of a topic inherits, such as `log.roll.ms` for
 /// `segment.ms` or `log.segment.ms`. Otherwise the one that has this name after the prefix `log.`.
-pub(super) fn default_of_topic_option(name: &str) -> Option<&'static str> {
+fn default_of_topic_option(name: &str) -> Option<&'static str> {
     let of_topic = key::find(TOPIC_KEYS, name.strip_prefix("log.").unwrap_or(name));
     if let Some(synonym) = of_topic.and_then(|key| key.synonyms.first()) {
         return Some(synonym.name);
@@ -335,6 +346,8 @@ mod tests {
             ("flush.interval.ms", Some("log.flush.interval.ms")),
             ("max.message.bytes", Some("message.max.bytes")),
             ("segment.ms", Some("log.roll.ms")),
+            ("cleanup.polcy", Some("log.cleanup.policy")),
+            ("retension.ms", Some("log.retention.ms")),
             ("remote.storage.enable", None),
         ] {
             assert_eq!(meant_option(written), meant, "{written}");

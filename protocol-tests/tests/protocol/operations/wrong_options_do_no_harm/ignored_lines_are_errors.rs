@@ -75,6 +75,7 @@ fn a_misspelled_option_gets_its_right_name() {
         ("cleanup.policy=compact", "log.cleanup.policy"),
         ("{store} backup.enabled=true", "backup.enable"),
         ("num.partition=3", "num.partitions"),
+        ("super.user=User:admin", "super.users"),
     ] {
         assert_starts_with_error(node_with(lines), &format!("did you mean {meant}?"));
     }
