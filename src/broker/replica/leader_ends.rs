@@ -6,6 +6,7 @@
 //! can lose writes without a reboot. If the recovered log reaches that end, and no other leader has
 //! followed, then the log is complete, and its election records no possible loss.
 //!
+//! The memory also stays after an orderly stop, because the next process may be killed before it leads.
 //! Without such memory nothing is proved, which is always safe.
 
 use std::collections::HashMap;
@@ -134,18 +135,6 @@ impl ReplicaManager {
         });
         complete.shrink_to_fit();
         complete.clone()
-    }
-
-    /// Removes the shared memory after an orderly stop, unless the next start may need it. With several
-    /// log directories it may, because the failure of one makes that stop count as a crash for all.
-    pub(crate) fn release_leader_ends(&self) {
-        let has_one_dir = self.dirs.dirs().len() == 1 && !self.dirs.has_offline();
-        if has_one_dir
-            && self.complete_logs().is_empty()
-            && let Some(memory) = self.background.leader_ends.memory.lock().take()
-        {
-            memory.remove();
-        }
     }
 }
 

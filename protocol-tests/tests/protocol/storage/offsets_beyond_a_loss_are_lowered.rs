@@ -106,16 +106,6 @@ fn shared_memory_files(broker: &Broker) -> Vec<PathBuf> {
 }
 
 #[test]
-fn an_orderly_stop_leaves_no_shared_memory() {
-    skip_unless_barnabas!();
-    let (mut broker, _) = start();
-    let files = shared_memory_files(&broker);
-    assert_eq!(files.len(), 1, "{files:?}");
-    broker.stop();
-    assert!(!files[0].exists());
-}
-
-#[test]
 fn a_kill_during_the_start_counts_as_no_loss() {
     skip_unless_barnabas!();
     let (mut broker, ref mut client) = start();

@@ -39,7 +39,6 @@ impl ReplicaManager {
         }
         let failed = self.dirs.close(self.epoch_of_clean_shutdown(broker_epoch));
         failed.iter().for_each(log_failed_dir);
-        self.release_leader_ends();
     }
 
     /// Stores the bounds of the logs that a restore has loaded. Blocks on disk I/O.

@@ -1,13 +1,13 @@
 //! The file of a shared memory, in a directory to which every user can write.
 //!
 //! So a file counts only if it belongs to the user of this process, and a new one is never opened under
-//! a name that someone else could have prepared. Its process locks it. A node that is killed and never
+//! a name that someone else could have prepared. Its process locks it. A node that is never
 //! started again leaves its file behind, so a start removes the oldest ones once there are many.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::mapping::{Mapping, page_bytes};
 use crate::random;
@@ -18,7 +18,6 @@ const FILES_MAX: usize = 256;
 
 #[derive(Debug)]
 pub(super) struct SharedFile {
-    path: PathBuf,
     file: File,
     bytes: u64,
 }
@@ -41,7 +40,7 @@ impl SharedFile {
         let (user, earlier) = take_name().inspect_err(|_| drop(fs::remove_file(&temporary)))?;
         remove_abandoned(dir, user);
         let bytes = 0;
-        Ok((Self { path, file, bytes }, earlier))
+        Ok((Self { file, bytes }, earlier))
     }
 
     pub(super) fn add_page(&mut self) -> io::Result<Mapping> {
@@ -50,11 +49,6 @@ impl SharedFile {
         let mapping = Mapping::new(&self.file, self.bytes)?;
         self.bytes += zeros.len() as u64;
         Ok(mapping)
-    }
-
-    pub(super) fn remove(self) {
-        // A file that stays does no harm.
-        let _ = fs::remove_file(self.path);
     }
 }
 
@@ -129,12 +123,10 @@ mod tests {
     }
 
     #[test]
-    fn the_words_of_a_running_owner_and_of_a_removed_file_are_not_read() {
+    fn the_words_of_a_running_owner_are_not_read() {
         let dir = TempDir::new();
         let _running = write(dir.path(), 1, 77);
         assert!(earlier_words(dir.path(), 1).is_empty());
-        write(dir.path(), 1, 77).remove();
-        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
     }
 
     #[test]
@@ -159,6 +151,6 @@ mod tests {
             drop(write(dir.path(), name, 77));
             assert!(fs::read_dir(dir.path()).unwrap().count() <= FILES_MAX);
         }
-        assert!(running.path.exists());
+        assert_eq!(running.file.metadata().unwrap().nlink(), 1);
     }
 }

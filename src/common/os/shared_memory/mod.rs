@@ -77,14 +77,6 @@ impl SharedMemory {
             }
         }
     }
-
-    /// Leaves nothing to the next process. The pages stay usable.
-    pub fn remove(self) {
-        match self.0 {
-            Backing::File(file) => file.remove(),
-            Backing::Heap { store, name } => drop(store.0.lock().remove(&name)),
-        }
-    }
 }
 
 impl HeapStore {
