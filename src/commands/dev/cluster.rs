@@ -41,6 +41,8 @@ const LOGGER: &str = "barnabas::dev::cluster";
 
 /// The longest time for which one change keeps others waiting.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The longest time for which the start of a broker waits for the leaders of its partitions.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of producer ids between two resets. A producer that outlasts a reset keeps its id, and
 /// must not be taken for a new one.
 const PRODUCER_IDS_PER_RESET: i64 = 1 << 31;
@@ -278,6 +280,9 @@ impl Cluster {
             Some(_) | None => self.launch(id).await?,
         }
         let running = self.running_ids();
+        let elected = self.wait_for_metadata(|image| !awaits_election(image, id, &running));
+        // A partition that needs an unclean election stays without a leader, and must not fail the start.
+        let _ = clock::timeout(ELECTION_TIMEOUT, elected).await;
         let in_sync = self.wait_for_metadata(|image| is_in_sync(image, id, &running));
         self.node(id)?.while_running(in_sync).await?;
         Ok(())
@@ -444,6 +449,16 @@ impl Cluster {
 
 fn is_alive(image: &MetadataImage, id: NodeId) -> bool {
     image.alive_brokers().any(|broker| broker.id == id)
+}
+
+/// Whether a partition of a broker has no leader although all its replicas run and have their logs. After
+/// they have all crashed, the controller compares their logs, which it finishes only after the last start.
+fn awaits_election(image: &MetadataImage, id: NodeId, running: &[NodeId]) -> bool {
+    let partitions = image.topics.iter().flat_map(|it| it.partitions.values());
+    let mut leaderless = partitions.filter(|it| !it.has_leader() && it.replicas.contains(&id));
+    leaderless.any(|it| {
+        it.replicas.iter().all(|id| running.contains(id)) && image.offline_replicas(it).is_empty()
+    })
 }
 
 /// Whether a broker is unfenced, and its partitions with a running leader have all running replicas in
