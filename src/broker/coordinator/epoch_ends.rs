@@ -162,7 +162,7 @@ impl EpochEnds {
             let Some((topic, current)) = topic.zip(current(image, *epoch)) else {
                 continue;
             };
-            // A response does not repeat the epoch, so it could not tell two of one partition apart.
+            // A response does not repeat the epoch, so each partition may appear only once.
             if asked.contains_key(&(&*topic.name, epoch.index)) {
                 continue;
             }

@@ -1,11 +1,11 @@
 //! The range of segments between which no offset may be missing.
 //!
 //! A power loss can take the end of a closed segment and spare the next one. If it cuts between two
-//! batches, the files look like those of a compacted log. Checkpoints do not always tell the two
-//! apart: they can be old or lost, and a follower of Apache Kafka that copies a compacted log leaves
+//! batches, the files look like those of a compacted log. Checkpoints do not always distinguish the
+//! two: they can be old or lost, and a follower of Apache Kafka that copies a compacted log leaves
 //! gaps between its segments without any entry in them. Nor do the options of a topic, which can change.
 //!
-//! So the log records where it knows that it has left no gap, in the name of an empty file:
+//! So the log records where it has left no gap, in the name of an empty file:
 //! `.contiguous-FIRST-LAST`. Each segment with a base offset above `FIRST` and up to `LAST` began
 //! exactly where the last batch before it ended, and no compaction has changed that since.
 //!

@@ -156,7 +156,7 @@ impl Log {
             self.complete_epoch_file()?;
             let leaves_gap = !self.continues_at(base_offset);
             // A log that syncs every record never has records behind lost ones. And before a gap, no
-            // recovery could tell whether a power loss has widened it.
+            // recovery could detect whether a power loss has widened it.
             if (config.syncs_every_record() || leaves_gap) && self.has_unsynced_records() {
                 self.sync_before_roll()?;
                 has_synced = true;

@@ -12,7 +12,7 @@ use super::remote_store::URL_OPTION;
 
 const ANONYMOUS_ADDRESS: &str = "schema.registry.anonymous.address";
 
-/// The options that 0.5.0 did not know, and that accept only some texts. Each new one belongs here.
+/// The options that 0.5.0 ignored, and that accept only some texts. Each new one belongs here.
 const LATER_OPTIONS: &[&str] = &[
     "backup.enable",
     "backup.interval.ms",

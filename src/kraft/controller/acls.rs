@@ -131,7 +131,7 @@ fn validate_acl(acl: &Acl) -> Result<(), Refusal> {
 /// Below the level of ranges, a broker that ignores them may run in the cluster.
 fn validate_host(host: &str, features: &Features) -> Result<(), Refusal> {
     match Network::of_host(host) {
-        // Such an ACL matches nobody. Lower levels accept it, so that existing scripts still run.
+        // Such an ACL matches no client. Lower levels accept it, so that existing scripts still run.
         None if host.is_empty() && features.release() >= Release::V4_4 => {
             Err(invalid("Host pattern cannot be null or empty".into()))
         }

@@ -10,7 +10,7 @@
 //!
 //! - [`options`]: what is known of a log before it is opened
 //! - [`epochs`]: fits the stored leader epochs to the records
-//! - [`holes`]: tells the gaps of a power loss from those of compaction
+//! - [`holes`]: distinguishes the gaps of a power loss from those of compaction
 //! - [`set_aside`]: keeps the records behind a hole
 //! - [`start_position`]: finds the position from which a recovery starts
 
