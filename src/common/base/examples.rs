@@ -70,9 +70,10 @@ pub fn complete_lists(names: impl IntoIterator<Item = impl Display>) -> Vec<Stri
 
 fn shortened(name: impl Display) -> String {
     let name = name.to_string();
-    match name.len() > NAME_BYTES_MAX {
-        true => format!("{}...", &name[..name.floor_char_boundary(NAME_BYTES_MAX)]),
-        false => name,
+    if name.len() > NAME_BYTES_MAX {
+        format!("{}...", &name[..name.floor_char_boundary(NAME_BYTES_MAX)])
+    } else {
+        name
     }
 }
 

@@ -12,7 +12,8 @@ const BOUNDS_MICROS: [u64; 18] = [
 /// least twice the previous one, so the durations up to the next power are there or in the next bucket.
 static LOWEST_BUCKETS: [(usize, u64); 64] = {
     let mut table = [(BOUNDS_MICROS.len(), u64::MAX); 64];
-    let (mut power, mut bucket) = (0, 0);
+    let mut power = 0;
+    let mut bucket = 0;
     while bucket < BOUNDS_MICROS.len() {
         let bound = BOUNDS_MICROS[bucket] * 1000;
         if 1 << power <= bound {
@@ -88,7 +89,8 @@ mod tests {
 
     #[test]
     fn a_duration_counts_for_every_bound_that_it_does_not_exceed() {
-        let (mut histogram, mut other) = (Histogram::default(), Histogram::default());
+        let mut histogram = Histogram::default();
+        let mut other = Histogram::default();
         histogram.record(100_000);
         histogram.record(100_001);
         other.record(31_000_000_000);

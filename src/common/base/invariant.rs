@@ -85,7 +85,9 @@ impl Invariant {
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (statement, left, right) = (self.invariant.statement(), self.left, self.right);
+        let statement = self.invariant.statement();
+        let left = self.left;
+        let right = self.right;
         // A protocol test fails if the log of a node has the first four words.
         write!(
             f,

@@ -88,33 +88,35 @@ fn escape(rest: &mut Chars<'_>) -> Result<Item, Untranslatable> {
 }
 
 fn class_name(rest: &mut Chars<'_>) -> Result<String, Untranslatable> {
-    let name: String = match skip(rest, "{") {
-        true => {
-            let (name, after) = rest
-                .as_str()
-                .split_once('}')
-                .ok_or(Untranslatable::Syntax)?;
-            *rest = after.chars();
-            name.to_owned()
-        }
-        false => rest.take(1).collect(),
+    let name: String = if skip(rest, "{") {
+        let (name, after) = rest
+            .as_str()
+            .split_once('}')
+            .ok_or(Untranslatable::Syntax)?;
+        *rest = after.chars();
+        name.to_owned()
+    } else {
+        rest.take(1).collect()
     };
-    match NAMED_CLASSES.contains(&name.as_str()) {
-        true => Ok(name.to_ascii_lowercase()),
-        false => Err(Untranslatable::NamedClass(name)),
+    if NAMED_CLASSES.contains(&name.as_str()) {
+        Ok(name.to_ascii_lowercase())
+    } else {
+        Err(Untranslatable::NamedClass(name))
     }
 }
 
 /// Reads what follows an opening bracket. A class within a class adds its characters.
 fn class(rest: &mut Chars<'_>) -> Result<String, Untranslatable> {
     let mut translated = if skip(rest, "^") { "[^" } else { "[" }.to_owned();
-    let (mut depth, mut is_first) = (1_usize, true);
+    let mut depth = 1_usize;
+    let mut is_first = true;
     while depth > 0 {
         if skip(rest, "&&") || skip(rest, "[^") {
             return Err(Untranslatable::ClassOperation);
         }
         if skip(rest, "[") {
-            (depth, is_first) = (depth + 1, true);
+            depth = depth + 1;
+            is_first = true;
         } else if !is_first && skip(rest, "]") {
             depth -= 1;
         } else {

@@ -12,7 +12,8 @@ impl<const N: usize> PackedRows<N> {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = [i64; N]> + Clone {
-        let (mut rest, mut row) = (&self.0[..], [0_i64; N]);
+        let mut rest = &self.0[..];
+        let mut row = [0_i64; N];
         std::iter::from_fn(move || {
             for number in &mut row {
                 *number = number.wrapping_add(varint::take_signed_long(&mut rest)?);
@@ -24,7 +25,8 @@ impl<const N: usize> PackedRows<N> {
 
 impl<const N: usize> FromIterator<[i64; N]> for PackedRows<N> {
     fn from_iter<I: IntoIterator<Item = [i64; N]>>(rows: I) -> Self {
-        let (mut bytes, mut above) = (Vec::new(), [0; N]);
+        let mut bytes = Vec::new();
+        let mut above = [0; N];
         for row in rows {
             for (number, above) in row.iter().zip(above) {
                 varint::put_signed_long(&mut bytes, number.wrapping_sub(above));

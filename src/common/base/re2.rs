@@ -381,7 +381,9 @@ impl<'a> Translator<'a> {
             return Ok(true);
         }
         self.skip(2);
-        let (mut fold, mut negated, mut saw_flag) = (self.ignores_case, false, false);
+        let mut fold = self.ignores_case;
+        let mut negated = false;
+        let mut saw_flag = false;
         loop {
             match self.next_char().ok_or(PERL)? {
                 'i' => {

@@ -78,7 +78,8 @@ impl<K: Clone + Eq + Hash, V: Clone> SharedMap<K, V> {
 
     /// The keys whose values differ between two maps, including those that only one contains.
     pub fn changed_keys(&self, other: &Self, is_same: fn(&V, &V) -> bool) -> Vec<K> {
-        let (mut changed, mut pairs) = (Vec::new(), vec![(&self.0, &other.0, 0)]);
+        let mut changed = Vec::new();
+        let mut pairs = vec![(&self.0, &other.0, 0)];
         while let Some((ours, theirs, depth)) = pairs.pop() {
             if ours.is_clone_of(theirs) {
                 continue;
@@ -118,7 +119,10 @@ impl<K: Clone + Eq + Hash, V: Clone> Node<K, V> {
         loop {
             match node {
                 Self::Leaf(entries) => return entries.get(key),
-                Self::Branches(below) => (node, depth) = (&below[branch(key, depth)], depth + 1),
+                Self::Branches(below) => {
+                    node = &below[branch(key, depth)];
+                    depth = depth + 1;
+                }
             }
         }
     }
@@ -212,7 +216,8 @@ mod tests {
 
     #[test]
     fn each_version_keeps_the_entries_of_an_ordinary_map() {
-        let (mut map, mut model) = (SharedMap::<Arc<str>, u32>::default(), BTreeMap::new());
+        let mut map = SharedMap::<Arc<str>, u32>::default();
+        let mut model = BTreeMap::new();
         let mut versions = Vec::new();
         for step in 0..20_000_u32 {
             let key: Arc<str> = (step * 7919 % 6007).to_string().into();

@@ -8,9 +8,10 @@ const ELLIPSIS: char = '…';
 
 /// Copies a text; one of more than `bytes_max` is cut, and ends with an ellipsis.
 pub fn shorten(text: &str, bytes_max: usize) -> Arc<str> {
-    match text.len() <= bytes_max {
-        true => text.into(),
-        false => format!("{}{ELLIPSIS}", &text[..text.floor_char_boundary(bytes_max)]).into(),
+    if text.len() <= bytes_max {
+        text.into()
+    } else {
+        format!("{}{ELLIPSIS}", &text[..text.floor_char_boundary(bytes_max)]).into()
     }
 }
 

@@ -110,12 +110,13 @@ pub fn check_request(changes: &[ConfigChange]) -> Result<(), ConfigError> {
 }
 
 fn refuse_missing_values(names: &[&str]) -> Result<(), ConfigError> {
-    match names.is_empty() {
-        true => Ok(()),
-        false => Err(ConfigError::invalid_request(format!(
+    if names.is_empty() {
+        Ok(())
+    } else {
+        Err(ConfigError::invalid_request(format!(
             "Null value not supported for : {}",
             names.join(", ")
-        ))),
+        )))
     }
 }
 
@@ -170,12 +171,13 @@ fn list_key(
     if resource == ResourceKind::Broker {
         let mut tables = [BROKER_KEYS, DYNAMIC_ONLY_KEYS].into_iter();
         let is_known = tables.any(|table| key::find(table, name).is_some());
-        return Err(match is_known {
-            true => ConfigError::invalid_config(format!(
+        return Err(if is_known {
+            ConfigError::invalid_config(format!(
                 "Config value {} is not allowed for config key: {name}",
                 operation.name().to_lowercase()
-            )),
-            false => ConfigError::unknown_server_error(format!("key not found: {name}")),
+            ))
+        } else {
+            ConfigError::unknown_server_error(format!("key not found: {name}"))
         });
     }
     Err(ConfigError::invalid_config(format!(
@@ -366,9 +368,12 @@ fn check_broker_names(
             // If the option is also set without a prefix, only the listener validates the prefixed
             // one, and Kafka wraps the error of a listener.
             let hidden = base != name && new_values.contains_key(base);
-            read.map_err(|error| match hidden {
-                true => wrap_dynamic_error(&error),
-                false => error,
+            read.map_err(|error| {
+                if hidden {
+                    wrap_dynamic_error(&error)
+                } else {
+                    error
+                }
             })?;
         }
     }
@@ -413,9 +418,10 @@ fn refuse_names(
     // Scala prints sets of up to four items as `Set`, larger ones as `HashSet`.
     let set = if names.len() > 4 { "HashSet" } else { set };
     let names = names.join(", ");
-    Err(ConfigError::invalid_config(match release < Release::V4_3 {
-        true => format!("{why}: {set}({names})"),
-        false => format!("{why}: [{names}]"),
+    Err(ConfigError::invalid_config(if release < Release::V4_3 {
+        format!("{why}: {set}({names})")
+    } else {
+        format!("{why}: [{names}]")
     }))
 }
 
@@ -429,7 +435,8 @@ fn check_dynamic_limits(current: &BrokerConfig, next: &BrokerConfig) -> Result<(
             check_thread_count(name, old, new)?;
         }
     }
-    let (old, new) = (current.log_cleaner_threads, next.log_cleaner_threads);
+    let old = current.log_cleaner_threads;
+    let new = next.log_cleaner_threads;
     if new < old / 2 {
         return Err(ConfigError::invalid_config(format!(
             "Log cleaner threads cannot be reduced to less than half the current value {old}"

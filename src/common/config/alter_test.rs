@@ -81,7 +81,8 @@ fn initial_options(kind: &str) -> OptionValues {
 }
 
 fn check(kind: &str, before: &OptionValues, after: &OptionValues) -> Result<(), ConfigError> {
-    let (layers, config) = (changed_layers(), changed_layers().to_config().unwrap());
+    let layers = changed_layers();
+    let config = changed_layers().to_config().unwrap();
     match kind {
         "topic" => alter::check_topic(after, before, &config),
         "node" => alter::check_broker(BrokerTarget::Node, after, &layers, &config, Release::V4_1)
@@ -206,7 +207,8 @@ fn appending_to_an_unset_list_starts_from_its_default() {
 #[test]
 fn a_change_must_not_raise_the_copy_lag_of_a_broker_above_its_retention() {
     let check = |in_file: &str, at_run_time: &str| {
-        let (lag, mut layers) = ("log.remote.copy.lag.ms", changed_layers());
+        let lag = "log.remote.copy.lag.ms";
+        let mut layers = changed_layers();
         layers.file.0.insert(lag.to_owned(), in_file.to_owned());
         let new = values(&[("log.retention.ms", "7000"), (lag, at_run_time)]);
         let current = layers.to_config().unwrap();

@@ -64,10 +64,12 @@ impl<'a> BitnamiUsers<'a> {
         listener: &str,
     ) -> Option<RawOptions> {
         let endpoints = &config.endpoints;
-        let (own, clients) = match endpoints.controller_names.iter().any(|it| it == listener) {
-            true => (self.controller, &[][..]),
-            false if listener == endpoints.inter_broker => (self.inter_broker, &self.clients[..]),
-            false => (None, &self.clients[..]),
+        let (own, clients) = if endpoints.controller_names.iter().any(|it| it == listener) {
+            (self.controller, &[][..])
+        } else if listener == endpoints.inter_broker {
+            (self.inter_broker, &self.clients[..])
+        } else {
+            (None, &self.clients[..])
         };
         let accepted = clients.iter().chain(&own);
         let mut options: OptionValues = accepted

@@ -247,7 +247,10 @@ pub fn add_node_defaults(mut given: OptionValues) -> OptionValues {
         .or_insert_with(|| id.clone());
     given.entry("broker.id".to_owned()).or_insert(id);
     zookeeper::name_controller_listener(&mut given);
-    if (given.get("remote.log.storage.url")).is_some_and(|url| !url.trim().is_empty()) {
+    if given
+        .get("remote.log.storage.url")
+        .is_some_and(|url| !url.trim().is_empty())
+    {
         let switch = given.entry("remote.log.storage.system.enable".to_owned());
         switch.or_insert_with(|| "true".to_owned());
     }
@@ -334,7 +337,8 @@ fn parse_address_limit(item: &str) -> Result<(String, i32), ConfigError> {
             item.len()
         ))
     })?;
-    let (address, limit) = (address.trim(), limit.trim());
+    let address = address.trim();
+    let limit = limit.trim();
     let limit = limit
         .parse()
         .map_err(|_| ConfigError::invalid_config(format!("For input string: \"{limit}\"")))?;

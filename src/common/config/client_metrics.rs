@@ -79,7 +79,8 @@ pub fn is_plausible_pattern(pattern: &str) -> bool {
 
 /// Skips what follows a backslash: a character, `p{Name}`, `x{20}`, or a quotation.
 fn skip_escape(rest: &mut std::str::Chars<'_>) -> bool {
-    let (first, text) = (rest.next(), rest.as_str());
+    let first = rest.next();
+    let text = rest.as_str();
     let after = match first {
         Some('Q') => Some(text.split_once(r"\E").map_or("", |(_, after)| after)),
         Some('p' | 'P' | 'x') if text.starts_with('{') => text.split_once('}').map(|it| it.1),

@@ -111,9 +111,10 @@ impl BrokerConfig {
 
     fn check_addresses(&self) -> Result<(), ConfigError> {
         let Roles { broker, controller } = self.roles;
-        match controller {
-            true => self.check_controller_listeners(broker)?,
-            false => self.check_remote_controllers()?,
+        if controller {
+            self.check_controller_listeners(broker)?
+        } else {
+            self.check_remote_controllers()?
         }
         if broker {
             self.check_advertised()?;
@@ -264,13 +265,15 @@ impl BrokerConfig {
         }
         for kind in ["consumer", "share", "streams"] {
             let name = |rest: &str| format!("group.{kind}.{rest}");
-            let (heartbeat, session) = (name("heartbeat.interval.ms"), name("session.timeout.ms"));
+            let heartbeat = name("heartbeat.interval.ms");
+            let session = name("session.timeout.ms");
             for (own, span) in [
                 (&heartbeat, "heartbeat.interval.ms"),
                 (&session, "session.timeout.ms"),
                 (&name("assignment.interval.ms"), "assignment.interval.ms"),
             ] {
-                let (least, most) = (name(&format!("min.{span}")), name(&format!("max.{span}")));
+                let least = name(&format!("min.{span}"));
+                let most = name(&format!("max.{span}"));
                 self.require_at_least(&most, &least)?;
                 self.require_at_least(own, &least)?;
                 self.require_at_most(own, &most)?;
@@ -318,20 +321,22 @@ impl BrokerConfig {
     }
 
     fn require_at_least(&self, name: &str, minimum: &str) -> Result<(), ConfigError> {
-        match self.integer_value(name) < self.integer_value(minimum) {
-            true => Err(ConfigError::invalid_config(format!(
+        if self.integer_value(name) < self.integer_value(minimum) {
+            Err(ConfigError::invalid_config(format!(
                 "{name} must be greater than or equal to {minimum}"
-            ))),
-            false => Ok(()),
+            )))
+        } else {
+            Ok(())
         }
     }
 
     fn require_at_most(&self, name: &str, maximum: &str) -> Result<(), ConfigError> {
-        match self.integer_value(name) > self.integer_value(maximum) {
-            true => Err(ConfigError::invalid_config(format!(
+        if self.integer_value(name) > self.integer_value(maximum) {
+            Err(ConfigError::invalid_config(format!(
                 "{name} must be less than or equal to {maximum}"
-            ))),
-            false => Ok(()),
+            )))
+        } else {
+            Ok(())
         }
     }
 

@@ -19,7 +19,8 @@ impl BrokerConfig {
 
     /// Checks that each entry names a log directory (KafkaConfig.validateCordonedLogDirs).
     pub fn check_cordoned_dirs(&self) -> Result<(), ConfigError> {
-        let (entries, dirs) = (&self.cordoned_log_dirs, self.data_dirs());
+        let entries = &self.cordoned_log_dirs;
+        let dirs = self.data_dirs();
         let missing = entries.iter().filter(|entry| !dirs.contains(entry));
         let missing: Vec<&str> = missing.map(String::as_str).collect();
         let message = match (missing.contains(&ALL), entries.len()) {

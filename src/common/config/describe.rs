@@ -129,7 +129,8 @@ impl ConfigLayers {
         lists.0.retain(|name, _| is_list(name));
         // Each candidate has options of the cluster and of the node. The lists fit only together.
         let own = self.node.iter().filter(|(name, _)| !is_list(name));
-        let mut candidates: Vec<_> = (own.map(|it| (none(), only(it))))
+        let mut candidates: Vec<_> = own
+            .map(|it| (none(), only(it)))
             .chain(self.cluster.iter().map(|it| (only(it), none())))
             .chain([(none(), lists)])
             .collect();
@@ -269,17 +270,24 @@ fn effective_value(
     release: Release,
 ) -> Option<String> {
     let supplied = || {
-        let is_inherited = || (key.synonyms.iter()).any(|it| config.given.contains_key(it.name));
+        let is_inherited = || {
+            key.synonyms
+                .iter()
+                .any(|it| config.given.contains_key(it.name))
+        };
         match ChangedDefault::of(key.name) {
             Some(default) if !is_inherited() => default.in_release(release).map(str::to_owned),
-            _ => (config.inherited_value(key)).or_else(|| key.default_text().map(str::to_owned)),
+            _ => config
+                .inherited_value(key)
+                .or_else(|| key.default_text().map(str::to_owned)),
         }
     };
     let text = own.get(key.name).cloned().or_else(supplied)?;
     let text = key.parse(&text).map_or(text, |value| value.to_text());
-    Some(match is_distinct_list(key, release) {
-        true => lists::distinct_items(&text),
-        false => text,
+    Some(if is_distinct_list(key, release) {
+        lists::distinct_items(&text)
+    } else {
+        text
     })
 }
 
@@ -321,7 +329,8 @@ fn adapt_to_release(entry: &mut ConfigEntry, release: Release) {
     let Some(changed) = ChangedDefault::of(&entry.name) else {
         return;
     };
-    let (default, source) = (changed.in_release(release), ConfigSource::Default);
+    let default = changed.in_release(release);
+    let source = ConfigSource::Default;
     entry.synonyms.retain(|it| it.source != source);
     let as_synonym = default.map(|text| synonym(&entry.name, text, source, false));
     entry.synonyms.extend(as_synonym);
@@ -386,9 +395,10 @@ pub fn describe_group(
             return inheriting_entry(key, (own, ConfigSource::Group), layers, config, release);
         }
         let value = effective_value(key, own, config, release);
-        let source = match own.contains_key(key.name) {
-            true => ConfigSource::Group,
-            false => ConfigSource::Default,
+        let source = if own.contains_key(key.name) {
+            ConfigSource::Group
+        } else {
+            ConfigSource::Default
         };
         let text = value.as_deref().unwrap_or_default();
         let synonyms = vec![synonym(key.name, text, source, key.is_sensitive())];

@@ -134,12 +134,14 @@ fn assert_described_like_kafka(title: &str, entries: &[ConfigEntry]) {
 
 #[test]
 fn a_topic_is_described_as_kafka_describes_it() {
-    let (layers, config) = (initial_layers(), initial_layers().to_config().unwrap());
+    let layers = initial_layers();
+    let config = initial_layers().to_config().unwrap();
     assert_described_like_kafka(
         "t1",
         &describe::describe_topic(&topic_options(), &layers, &config, V4_1),
     );
-    let (layers, config) = (changed_layers(), changed_layers().to_config().unwrap());
+    let layers = changed_layers();
+    let config = changed_layers().to_config().unwrap();
     assert_described_like_kafka(
         "t1 later",
         &describe::describe_topic(&changed_topic_options(), &layers, &config, V4_1),
@@ -152,7 +154,8 @@ fn a_topic_is_described_as_kafka_describes_it() {
 
 #[test]
 fn only_requested_options_are_described() {
-    let (layers, config) = (changed_layers(), changed_layers().to_config().unwrap());
+    let layers = changed_layers();
+    let config = changed_layers().to_config().unwrap();
     let request = [
         "retention.ms",
         "segment.ms",
@@ -303,7 +306,8 @@ fn types_and_defaults_follow_the_level() {
 
 #[test]
 fn a_newer_option_of_a_topic_is_shown_if_the_broker_sets_it() {
-    let (name, mut layers) = ("max.decompressed.message.bytes", initial_layers());
+    let name = "max.decompressed.message.bytes";
+    let mut layers = initial_layers();
     layers.cluster.0.insert(name.to_owned(), "9".to_owned());
     let config = layers.to_config().unwrap();
     let entries = describe::describe_topic(&OptionValues::new(), &layers, &config, V4_1);

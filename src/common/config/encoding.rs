@@ -48,9 +48,10 @@ fn decode_wide(bytes: &[u8]) -> Option<String> {
     };
     let numbers = bytes.chunks_exact(width).map(|unit| {
         let push = |number: u32, byte: &u8| (number << 8) | u32::from(*byte);
-        match big_endian {
-            true => unit.iter().fold(0, push),
-            false => unit.iter().rev().fold(0, push),
+        if big_endian {
+            unit.iter().fold(0, push)
+        } else {
+            unit.iter().rev().fold(0, push)
         }
     });
     let unknown = char::REPLACEMENT_CHARACTER;

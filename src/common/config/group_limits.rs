@@ -37,13 +37,15 @@ impl LimitedOption {
     }
 
     fn refusal(&self, value: i32, limits: Limits, release: Release) -> Option<String> {
-        let (name, capped) = (self.name, limits.cap(value));
+        let name = self.name;
+        let capped = limits.cap(value);
         if capped == value {
             return None;
         }
-        let (comparison, side) = match value < capped {
-            true => ("greater", "min"),
-            false => ("less", "max"),
+        let (comparison, side) = if value < capped {
+            ("greater", "min")
+        } else {
+            ("less", "max")
         };
         let limit = match limits {
             _ if release < Release::V4_4 && WITH_OLDER_TEXT.contains(&name) => {
@@ -83,10 +85,13 @@ pub fn consumer_assignment_interval_ms(
 ) -> i32 {
     let option = CONSUMER_ASSIGNMENT_INTERVAL;
     let is_set = own.contains_key(option.name)
-        || (broker.given).contains_key("group.consumer.assignment.interval.ms");
-    match is_set || release >= Release::V4_3 {
-        true => option.value(own, broker),
-        false => (option.limits)(broker).cap(0),
+        || broker
+            .given
+            .contains_key("group.consumer.assignment.interval.ms");
+    if is_set || release >= Release::V4_3 {
+        option.value(own, broker)
+    } else {
+        (option.limits)(broker).cap(0)
     }
 }
 

@@ -46,7 +46,8 @@ pub(crate) fn parse_option(text: &str) -> Result<LoginModule, JaasError> {
 
 /// Parses a file of the form `Section { module; ... };`.
 pub fn parse_file(text: &str) -> Result<Sections, JaasError> {
-    let (mut parser, mut sections) = (Parser::new(text), Sections::new());
+    let mut parser = Parser::new(text);
+    let mut sections = Sections::new();
     while let Some(first) = parser.next()? {
         let (Token::Text(name), Some(Token::Sign('{'))) = (first, parser.next()?) else {
             return Err(parser.error("a section must begin with its name and {"));

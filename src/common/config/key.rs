@@ -61,9 +61,10 @@ impl ConfigKey {
 
     /// Parses and validates a text for this option. Errors contain `name` as the option's name.
     pub fn parse_as(&self, name: &str, text: &str) -> Result<ConfigValue, ConfigError> {
-        let kind = match self.flags.contains(&Flag::Descriptions) {
-            true => ConfigType::String,
-            false => self.kind,
+        let kind = if self.flags.contains(&Flag::Descriptions) {
+            ConfigType::String
+        } else {
+            self.kind
         };
         let value = value::parse(kind, name, text)?;
         self.valid.check(name, &value)?;

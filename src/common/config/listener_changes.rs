@@ -51,7 +51,8 @@ pub struct ListenerDefinition {
 impl ListenerDefinition {
     pub fn of(config: &BrokerConfig, listener: &str) -> Self {
         let endpoints = &config.endpoints;
-        let (protocol, prefix) = (endpoints.protocol(listener), prefix_of(listener));
+        let protocol = endpoints.protocol(listener);
+        let prefix = prefix_of(listener);
         let uses_sasl = protocol.is_some_and(SecurityProtocol::uses_sasl);
         let mut options = config.given.clone();
         options.0.retain(|name, _| {
@@ -231,10 +232,8 @@ pub fn check_key_source(
     config: &BrokerConfig,
     listener: &str,
 ) -> Result<(), ConfigError> {
-    let (prefix, allowed) = (
-        prefix_of(listener),
-        file.system_properties.get(ALLOWED_URLS),
-    );
+    let prefix = prefix_of(listener);
+    let allowed = file.system_properties.get(ALLOWED_URLS);
     for (name, value) in config.given.iter().filter(|it| it.0.starts_with(&prefix)) {
         let is_allowed =
             allowed.is_some_and(|all| all.split(',').any(|it| it.trim() == value.trim()));

@@ -176,11 +176,12 @@ fn inter_broker_listener(
         ));
     }
     let name = name.to_uppercase();
-    match protocols.contains_key(&name) {
-        true => Ok(name),
-        false => Err(ConfigError::invalid_config(format!(
+    if protocols.contains_key(&name) {
+        Ok(name)
+    } else {
+        Err(ConfigError::invalid_config(format!(
             "Listener with name {name} defined in inter.broker.listener.name not found in \
              listener.security.protocol.map."
-        ))),
+        )))
     }
 }

@@ -54,9 +54,10 @@ impl FromStr for HttpAddress {
 
 impl fmt::Display for HttpAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.host.contains(':') {
-            true => write!(f, "[{}]:{}", self.host, self.port),
-            false => write!(f, "{}:{}", self.host, self.port),
+        if self.host.contains(':') {
+            write!(f, "[{}]:{}", self.host, self.port)
+        } else {
+            write!(f, "{}:{}", self.host, self.port)
         }
     }
 }
@@ -181,9 +182,10 @@ fn parse_endpoint(item: &str) -> Result<Endpoint, ConfigError> {
 /// Formats endpoints like the option `listeners`.
 pub fn print_endpoints(endpoints: &[Endpoint]) -> String {
     let format = |endpoint: &Endpoint| {
-        let host = match endpoint.host.contains(':') {
-            true => format!("[{}]", endpoint.host),
-            false => endpoint.host.clone(),
+        let host = if endpoint.host.contains(':') {
+            format!("[{}]", endpoint.host)
+        } else {
+            endpoint.host.clone()
         };
         format!("{}://{host}:{}", endpoint.listener, endpoint.port)
     };

@@ -25,7 +25,8 @@ pub(super) fn has_distinct_items(key: &ConfigKey) -> bool {
 
 /// The text of a list with only the first occurrence of each item, and without spaces around items.
 pub(super) fn distinct_items(text: &str) -> String {
-    let (items, mut seen) = (parse_list(text), HashSet::new());
+    let items = parse_list(text);
+    let mut seen = HashSet::new();
     let items = items.iter().map(String::as_str);
     let distinct: Vec<&str> = items.filter(|item| seen.insert(*item)).collect();
     distinct.join(",")

@@ -55,9 +55,10 @@ impl BrokerConfig {
 
     /// The listeners for controllers count only on a node that has no others.
     fn login_listeners(&self) -> Vec<LoginListener> {
-        let listeners = match self.roles.broker {
-            true => &self.endpoints.listeners,
-            false => &self.endpoints.controllers,
+        let listeners = if self.roles.broker {
+            &self.endpoints.listeners
+        } else {
+            &self.endpoints.controllers
         };
         let listeners = listeners.iter().filter_map(|it| {
             let protocol = self.endpoints.protocol(&it.listener)?;
@@ -88,7 +89,8 @@ impl BrokerConfig {
                 it.protocol.uses_tls(),
             )
         };
-        let (best, given) = (listeners.iter().rev().max_by_key(rank), given.trim());
+        let best = listeners.iter().rev().max_by_key(rank);
+        let given = given.trim();
         let chosen = match given {
             "" => best,
             name => listeners

@@ -77,9 +77,10 @@ impl Options {
 
     /// The protocol of a listener, which may have been added at run time.
     pub fn listener_protocol(&self, listener: &str) -> Option<SecurityProtocol> {
-        match listener_changes::is_registered(&self.startup_config, listener) {
-            true => self.startup_config.endpoints.protocol(listener),
-            false => self.current().config.endpoints.protocol(listener),
+        if listener_changes::is_registered(&self.startup_config, listener) {
+            self.startup_config.endpoints.protocol(listener)
+        } else {
+            self.current().config.endpoints.protocol(listener)
         }
     }
 

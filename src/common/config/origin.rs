@@ -148,10 +148,12 @@ pub fn choose_directories(
                 }
             }
             if meant != java {
-                let (name, origin) = (&setting.name, &setting.origin);
-                let why = match best == meant {
-                    true => String::new(),
-                    false => format!(", and {meant} holds no data"),
+                let name = &setting.name;
+                let origin = &setting.origin;
+                let why = if best == meant {
+                    String::new()
+                } else {
+                    format!(", and {meant} holds no data")
                 };
                 messages.push(format!(
                     "{name} ({origin}): the directory is {best}; Apache Kafka reads the same text \
@@ -250,11 +252,15 @@ fn contains_name(message: &str, name: &str) -> bool {
 pub fn value_warnings(settings: &[Setting]) -> Vec<String> {
     let remark = |setting: &Setting| {
         let key = broker::find_option(&setting.name)?;
-        let odd = match key.kind == ConfigType::Password {
-            true if properties::placeholder_providers(&setting.value).is_empty() => return None,
-            true => UNRESOLVED_PLACEHOLDER.to_owned(),
-            false if DIRECTORY_OPTIONS.contains(&key.name) => return None,
-            false => suspicious_part(&setting.value)?,
+        let odd = if key.kind == ConfigType::Password {
+            if properties::placeholder_providers(&setting.value).is_empty() {
+                return None;
+            }
+            UNRESOLVED_PLACEHOLDER.to_owned()
+        } else if DIRECTORY_OPTIONS.contains(&key.name) {
+            return None;
+        } else {
+            suspicious_part(&setting.value)?
         };
         Some(format!("{} ({}): {odd}", setting.name, setting.origin))
     };
@@ -296,9 +302,10 @@ pub fn describe_unknown_option(name: &str, settings: &[Setting]) -> String {
         .chain(find_similar_option(name).map(|key| format!("did you mean {key}?")))
         .collect();
     let name: String = name.chars().flat_map(char::escape_debug).collect();
-    match notes.is_empty() {
-        true => name,
-        false => format!("{name} ({})", notes.join(", ")),
+    if notes.is_empty() {
+        name
+    } else {
+        format!("{name} ({})", notes.join(", "))
     }
 }
 

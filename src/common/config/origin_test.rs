@@ -144,7 +144,8 @@ fn variables_in_lower_case_are_detected() {
 #[test]
 fn an_existing_directory_decides_how_its_name_is_decoded() {
     let text = "log.dirs=/data/données";
-    let (utf8, java) = ("/data/données", "/data/donnÃ©es");
+    let utf8 = "/data/données";
+    let java = "/data/donnÃ©es";
     for (there, chosen) in [
         (vec![], utf8),
         (vec![(utf8, DirectoryState::Exists)], utf8),

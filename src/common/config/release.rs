@@ -57,15 +57,17 @@ impl ChangedDefault {
 
     /// The default in a release; `None` for null.
     pub(super) fn in_release(&self, release: Release) -> Option<&'static str> {
-        match release < self.since {
-            true => self.older,
-            false => Some(self.newer),
+        if release < self.since {
+            self.older
+        } else {
+            Some(self.newer)
         }
     }
 
     /// A sentence for the reference, unless the defaults only differ in their spelling.
     pub(super) fn note(&self) -> Option<String> {
-        let (older, level) = (self.older?, self.since.first_level());
+        let older = self.older?;
+        let level = self.since.first_level();
         Some(format!(
             "Below `metadata.version` {level} the default is {older}."
         ))

@@ -128,10 +128,8 @@ mod tests {
     #[test]
     fn the_url_alone_switches_tiered_storage_on() {
         let store = |options: &[_]| config(options).unwrap().remote_store();
-        let (url, switch) = (
-            (URL_OPTION, "S3://b/a/c/"),
-            "remote.log.storage.system.enable",
-        );
+        let url = (URL_OPTION, "S3://b/a/c/");
+        let switch = "remote.log.storage.system.enable";
         assert_eq!(store(&[url]).unwrap().to_string(), "s3://b/a/c");
         assert_eq!(store(&[url, (switch, "false")]), None);
         assert_eq!(store(&[(switch, "true")]), None);

@@ -233,9 +233,10 @@ impl<'a> SaslOptions<'a> {
         if self.modules.iter().any(|module| module.class == class) {
             return Ok(());
         }
-        Err(match self.modules.is_empty() {
-            true => self.missing_entry(),
-            false => self.error(format_args!("its JAAS entry has no module {class}")),
+        Err(if self.modules.is_empty() {
+            self.missing_entry()
+        } else {
+            self.error(format_args!("its JAAS entry has no module {class}"))
         })
     }
 

@@ -119,9 +119,10 @@ impl BrokerConfig {
             }
             _ => return Effect::Unknown,
         };
-        match protects {
-            true => Effect::Protects,
-            false => Effect::Harmless,
+        if protects {
+            Effect::Protects
+        } else {
+            Effect::Harmless
         }
     }
 
@@ -129,7 +130,8 @@ impl BrokerConfig {
     fn has_protection_of(&self, map: &str) -> bool {
         let is_met = |entry: &str| {
             let (name, wanted) = entry.split_once(':')?;
-            let (name, wanted) = (name.trim(), SecurityProtocol::from_name(wanted.trim())?);
+            let name = name.trim();
+            let wanted = SecurityProtocol::from_name(wanted.trim())?;
             Some(
                 wanted == SecurityProtocol::Plaintext
                     || !self.has_listener(name)

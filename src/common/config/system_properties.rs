@@ -51,7 +51,8 @@ pub fn has_unused_words(value: &str) -> bool {
 
 /// Replaces each `${name}` in a value of a JAAS file, as Java does. `None` if one is not set.
 pub(crate) fn expand(text: &str, properties: &RawOptions) -> Option<String> {
-    let (mut expanded, mut rest) = (String::new(), text);
+    let mut expanded = String::new();
+    let mut rest = text;
     while let Some((before, after)) = rest.split_once("${")
         && let Some((name, after)) = after.split_once('}')
     {

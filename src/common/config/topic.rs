@@ -208,9 +208,10 @@ impl TopicConfig {
 
     /// The source of a record's timestamp: the producer or the broker.
     pub fn timestamp_type(&self) -> TimestampType {
-        match self.message_timestamp_type == "LogAppendTime" {
-            true => TimestampType::LogAppendTime,
-            false => TimestampType::CreateTime,
+        if self.message_timestamp_type == "LogAppendTime" {
+            TimestampType::LogAppendTime
+        } else {
+            TimestampType::CreateTime
         }
     }
 
@@ -233,12 +234,12 @@ impl TopicConfig {
                 self.min_compaction_lag_ms, self.max_compaction_lag_ms
             )));
         }
-        match self.remote_storage_enable {
-            true => self.check_tiered(is_tiering_enabled),
-            false if was_tiered && !self.remote_log_delete_on_disable => {
-                Err(ConfigError::invalid_config(KEEPS_REMOTE_DATA))
-            }
-            false => Ok(()),
+        if self.remote_storage_enable {
+            self.check_tiered(is_tiering_enabled)
+        } else if was_tiered && !self.remote_log_delete_on_disable {
+            Err(ConfigError::invalid_config(KEEPS_REMOTE_DATA))
+        } else {
+            Ok(())
         }
     }
 
@@ -278,10 +279,15 @@ impl TopicConfig {
 
     fn check_disabled_copying(&self) -> Result<(), ConfigError> {
         let differs = |local: i64, total: i64| local != -2 && local != total;
-        let name = match self.remote_log_copy_disable {
-            true if differs(self.local_retention_bytes, self.retention_bytes) => "bytes",
-            true if differs(self.local_retention_ms, self.retention_ms) => "ms",
-            true | false => return Ok(()),
+        if !self.remote_log_copy_disable {
+            return Ok(());
+        }
+        let name = if differs(self.local_retention_bytes, self.retention_bytes) {
+            "bytes"
+        } else if differs(self.local_retention_ms, self.retention_ms) {
+            "ms"
+        } else {
+            return Ok(());
         };
         Err(ConfigError::invalid_config(format!(
             "When `remote.log.copy.disable` is set to true, the `local.retention.{name}` and \

@@ -153,10 +153,12 @@ fn parse_double(text: &str) -> Option<f64> {
     let spelled = unsigned == "NaN" || unsigned == "Infinity";
     let digits = text.strip_suffix(['d', 'D', 'f', 'F']).unwrap_or(text);
     let plain = |c: char| c.is_ascii_digit() || matches!(c, '.' | 'e' | 'E' | '+' | '-');
-    match spelled {
-        true => text.parse().ok(),
-        false if digits.chars().all(plain) => digits.parse().ok(),
-        false => None,
+    if spelled {
+        text.parse().ok()
+    } else if digits.chars().all(plain) {
+        digits.parse().ok()
+    } else {
+        None
     }
 }
 

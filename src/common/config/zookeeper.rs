@@ -53,9 +53,10 @@ impl BrokerConfig {
     /// The lines to write in the place of `zookeeper.connect`, for a cluster and for a single broker.
     /// A container gets them as variables.
     pub fn replacement_of_zookeeper(&self, as_variables: bool) -> String {
-        let prefix = match self.bitnami_variables.is_empty() {
-            true => as_variables.then_some("KAFKA_"),
-            false => Some(BITNAMI_PREFIX),
+        let prefix = if self.bitnami_variables.is_empty() {
+            as_variables.then_some("KAFKA_")
+        } else {
+            Some(BITNAMI_PREFIX)
         };
         let spell = |option: &str| match prefix {
             Some(prefix) => format!("{prefix}{}", option.to_uppercase().replace('.', "_")),
@@ -73,11 +74,10 @@ impl BrokerConfig {
         let protocol = self.endpoints.protocol(&self.endpoints.inter_broker);
         let is_open =
             protocol == Some(SecurityProtocol::Plaintext) && self.authorizer_class_name.is_empty();
-        let caution = match is_open {
-            true => "",
-            false => {
-                " The listener CONTROLLER below is open: secure it as docs/secure/security.md shows."
-            }
+        let caution = if is_open {
+            ""
+        } else {
+            " The listener CONTROLLER below is open: secure it as docs/secure/security.md shows."
         };
         format!(
             "For a single broker, remove {connect}.{caution} For a cluster, write these lines in its place, \
@@ -101,7 +101,8 @@ impl BrokerConfig {
             |host: &str| !["", "localhost"].contains(&host) && host.parse::<IpAddr>().is_err();
         let mut own = endpoints.advertised.iter();
         let own = own.find(|it| it.listener == endpoints.inter_broker && is_name(&it.host));
-        let (id, host) = (self.node_id, own.map_or("HOST", |it| &it.host));
+        let id = self.node_id;
+        let host = own.map_or("HOST", |it| &it.host);
         let port = CONTROLLER_PORT;
         let mut options = vec![
             ("process.roles", "broker,controller".to_owned()),

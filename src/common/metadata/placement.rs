@@ -26,12 +26,13 @@ pub fn check_broker_count(
     replicas: usize,
     names_cordoning: bool,
 ) -> Result<(), Refusal> {
-    let (all, some) = match names_cordoning {
-        true => (
+    let (all, some) = if names_cordoning {
+        (
             ", or have all their log directories cordoned",
             " or some brokers have all their log directories cordoned",
-        ),
-        false => ("", ""),
+        )
+    } else {
+        ("", "")
     };
     let message = if brokers.iter().all(|broker| broker.fenced) {
         format!("All brokers are currently fenced{all}.")
@@ -263,7 +264,9 @@ mod tests {
             let rng = RefCell::new(TestRng(seed));
             let below = |bound| rng.borrow_mut().next_u64() % bound;
             let index = |len| random_index(len, &below);
-            let (racks, count, fenced_of_4) = (1 + index(5), 1 + index(12), index(3));
+            let racks = 1 + index(5);
+            let count = 1 + index(12);
+            let fenced_of_4 = index(3);
             let new_broker = |id| {
                 let is_fenced = id > 0 && index(4) < fenced_of_4;
                 broker(id, RACKS[index(racks).min(index(racks))], is_fenced)

@@ -155,7 +155,9 @@ pub fn list_partition_of((topic, index): (TopicId, i32), partitions: usize) -> i
     let (words, _) = topic.0.0.as_chunks::<4>();
     let word = |at: usize| i32::from_be_bytes(words[at]);
     let fields = [word(2) ^ word(3), word(0) ^ word(1), index];
-    let hash = (fields.into_iter()).fold(1_i32, |hash, it| hash.wrapping_mul(31).wrapping_add(it));
+    let hash = fields
+        .into_iter()
+        .fold(1_i32, |hash, it| hash.wrapping_mul(31).wrapping_add(it));
     let positive = (murmur2(&hash.to_be_bytes()) & 0x7fff_ffff).cast_signed();
     positive % i32::try_from(partitions).unwrap_or(i32::MAX).max(1)
 }

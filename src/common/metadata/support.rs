@@ -50,9 +50,10 @@ pub fn check_levels<'a>(
         *level != 0 && !(min..=max).contains(level)
     });
     let lacking: Vec<_> = lacking.map(|(name, it)| (name.to_owned(), it)).collect();
-    match lacking.is_empty() {
-        true => Ok(()),
-        false => Err(Unsupported::Levels(lacking)),
+    if lacking.is_empty() {
+        Ok(())
+    } else {
+        Err(Unsupported::Levels(lacking))
     }
 }
 
@@ -148,9 +149,10 @@ impl Unsupported {
                 format!("metadata records of type {kind} in version {version}")
             }
         };
-        match self.is_too_old() {
-            true => format!("a release before Kafka 3.3: Barnabas {RELEASE} lacks {lacking}"),
-            false => format!("a release after Kafka {release}: Barnabas {RELEASE} lacks {lacking}"),
+        if self.is_too_old() {
+            format!("a release before Kafka 3.3: Barnabas {RELEASE} lacks {lacking}")
+        } else {
+            format!("a release after Kafka {release}: Barnabas {RELEASE} lacks {lacking}")
         }
     }
 
@@ -263,7 +265,8 @@ mod tests {
 
     #[test]
     fn a_level_that_was_lowered_or_aborted_is_no_obstacle() {
-        let (raised, lowered) = (level(SHARE_VERSION, 3), level(SHARE_VERSION, 2));
+        let raised = level(SHARE_VERSION, 3);
+        let lowered = level(SHARE_VERSION, 2);
         assert_eq!(check(&[raised.clone(), lowered]), Ok(()));
         assert_eq!(check(&[level("new", 1), level("new", 0)]), Ok(()));
         let begin = encoded(BeginTransactionRecord::default());

@@ -67,7 +67,9 @@ impl MetadataImage {
     /// Whether a topic has `remote.storage.enable`.
     pub fn is_tiered(&self, topic: &str) -> bool {
         let topic = Resource::topic(topic);
-        (self.configs.options_of(&topic)).is_some_and(|options| topic.is_tiered(options))
+        self.configs
+            .options_of(&topic)
+            .is_some_and(|options| topic.is_tiered(options))
     }
 
     pub fn partition(&self, topic: &str, partition: i32) -> Option<&Arc<Partition>> {

@@ -209,10 +209,8 @@ mod tests {
         with_block_cache(|| {
             let mut blocks = vec![Vec::new(); 61];
             for (step, mark) in (0..20_000_usize).zip((0..61_u8).cycle()) {
-                let (block, len) = (
-                    &mut blocks[usize::from(mark)],
-                    (step * 7919 % 9000) >> (step % 8),
-                );
+                let block = &mut blocks[usize::from(mark)];
+                let len = (step * 7919 % 9000) >> (step % 8);
                 assert_eq!(*block, vec![mark; block.len()]);
                 if step % 3 == 0 {
                     *block = vec![mark; len];

@@ -111,7 +111,8 @@ impl<F: Future> Future for Timeout<F> {
     type Output = Result<F::Output, Elapsed>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let (this, had_budget) = (self.project(), coop::has_budget_remaining());
+        let this = self.project();
+        let had_budget = coop::has_budget_remaining();
         match this.work.poll(cx) {
             Poll::Ready(output) => Poll::Ready(Ok(output)),
             // Work that has not had its turn must not time out.

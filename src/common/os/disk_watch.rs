@@ -108,7 +108,8 @@ impl DiskWatch {
     }
 
     pub fn begin_owned(self: &Arc<Self>) -> OwnedOperation {
-        let (watch, period) = (self.clone(), self.period.load(Relaxed));
+        let watch = self.clone();
+        let period = self.period.load(Relaxed);
         self.begin_in(period);
         OwnedOperation { watch, period }
     }
@@ -252,7 +253,8 @@ impl DiskWatch {
         on_tick: &mut (dyn FnMut(DiskState, DiskState) + Send),
     ) {
         self.has_monitor.store(true, Relaxed);
-        let (mut overdue_ticks, mut slow_ticks) = (0, 0);
+        let mut overdue_ticks = 0;
+        let mut slow_ticks = 0;
         loop {
             let before = self.totals();
             if overdue_ticks == 0 {
@@ -263,11 +265,12 @@ impl DiskWatch {
             overdue_ticks = if is_overdue { overdue_ticks + 1 } else { 0 };
             let after = self.totals();
             let concurrent = before.running.min(after.running);
-            slow_ticks = match is_overdue
+            slow_ticks = if is_overdue
                 || after.begun - before.begun < concurrent * OPERATIONS_PER_TICK_MIN
             {
-                true => SLOW_TICKS_MAX.min(slow_ticks + 2),
-                false => slow_ticks.saturating_sub(1),
+                SLOW_TICKS_MAX.min(slow_ticks + 2)
+            } else {
+                slow_ticks.saturating_sub(1)
             };
             let state = match TICK * overdue_ticks {
                 time if is_overdue && time >= timeouts.stuck => DiskState::Stuck,
@@ -339,7 +342,8 @@ mod tests {
 
     /// The states at all ticks during a story.
     async fn states_during(story: impl AsyncFnOnce(&DiskWatch)) -> Vec<DiskState> {
-        let (watch, mut states) = (DiskWatch::new(), Vec::new());
+        let watch = DiskWatch::new();
+        let mut states = Vec::new();
         let timeouts = DiskTimeouts {
             hanging: 3 * SECOND,
             stuck: 30 * SECOND,
@@ -380,7 +384,8 @@ mod tests {
 
     #[tokio::test]
     async fn long_searches_leave_threads_for_other_reads() {
-        let (watch, end) = (DiskWatch::new(), Arc::new(std::sync::OnceLock::new()));
+        let watch = DiskWatch::new();
+        let end = Arc::new(std::sync::OnceLock::new());
         let searches = (0..THREADS_MAX).map(|_| {
             let end = end.clone();
             watch.search(move || *end.wait())

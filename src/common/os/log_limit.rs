@@ -35,7 +35,8 @@ impl LogLimit {
         let now = clock::now();
         let mut interval = self.0.lock();
         if interval.end.is_none_or(|end| end <= now) {
-            (interval.end, interval.admitted) = (Some(now + INTERVAL), 0);
+            interval.end = Some(now + INTERVAL);
+            interval.admitted = 0;
         }
         if interval.admitted == LINES_MAX {
             interval.omitted += 1;

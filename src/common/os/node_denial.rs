@@ -30,7 +30,8 @@ impl NodeDenialLog {
 
     /// Returns true at most once a minute.
     pub fn is_due(&self) -> bool {
-        let (now, mut logged) = (clock::now(), self.0.lock());
+        let now = clock::now();
+        let mut logged = self.0.lock();
         let is_due = logged.is_none_or(|at| now >= at + INTERVAL);
         if is_due {
             *logged = Some(now);

@@ -188,7 +188,8 @@ mod tests {
     /// Starts a node whose worker answers each question with the id of its node.
     fn start() -> (Arc<NodeThreads>, mpsc::Sender<()>, mpsc::Receiver<NodeId>) {
         let node = NodeThreads::new(NodeId(7), 1);
-        let ((ask, mut questions), (answer, answers)) = (mpsc::channel(1), mpsc::channel(1));
+        let (ask, mut questions) = mpsc::channel(1);
+        let (answer, answers) = mpsc::channel(1);
         let started = tasks::spawn_node_thread(&node, async move {
             let pool = WorkerPool::start("worker").unwrap();
             Tasks::new().spawn_on_worker(pool.reserve_slot(), "answers", async move {

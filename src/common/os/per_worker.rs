@@ -164,7 +164,8 @@ mod tests {
 
     #[test]
     fn a_writer_and_the_readers_of_all_threads_exclude_each_other() {
-        let (lock, last) = (ReadMostly::new(0), worker_count() - 1);
+        let lock = ReadMostly::new(0);
+        let last = worker_count() - 1;
         let written = lock.write();
         assert!(on_worker(last, || lock.try_read().is_none()));
         drop(written);

@@ -22,7 +22,8 @@ pub struct ProcessUsage {
 
 pub fn usage() -> ProcessUsage {
     let read = |path| fs::read_to_string(path).unwrap_or_default();
-    let (status, io) = (read("/proc/self/status"), read("/proc/self/io"));
+    let status = read("/proc/self/status");
+    let io = read("/proc/self/io");
     let kibibytes = |name| field(&status, name).map(|it| it * 1024);
     let cpu = getrusage(UsageWho::RUSAGE_SELF).ok();
     let cpu = cpu.map(|it| (it.user_time() + it.system_time()).num_microseconds());

@@ -30,7 +30,8 @@ impl Default for Spending {
 impl Spending {
     /// Frees some space for the next attempt of the write. Returns false if the reserve is empty.
     pub fn release(&mut self, reserve: &Path) -> bool {
-        let (held, step) = (allocation::allocated_bytes(reserve), self.step);
+        let held = allocation::allocated_bytes(reserve);
+        let step = self.step;
         self.step = STEP_BYTES_MAX.min(2 * step);
         held > 0 && allocation::shrink(reserve, held.saturating_sub(step)).is_ok()
     }
@@ -46,9 +47,10 @@ pub fn refill(disk: Disk, reserve: &Path) {
         && let Some(dir) = reserve.parent()
         && let Ok(space) = disk.space(dir)
     {
-        let size = match allocation::is_in_memory(dir) {
-            true => BYTES_IN_MEMORY,
-            false => BYTES,
+        let size = if allocation::is_in_memory(dir) {
+            BYTES_IN_MEMORY
+        } else {
+            BYTES
         };
         let wanted = size.min(space.total / PARTS).min(held + space.usable / 2);
         if wanted >= held + STEP_BYTES_MIN {

@@ -289,7 +289,8 @@ pub(super) fn record_create_dir(path: &Path) {
 }
 
 pub(super) fn record_rename(from: &Path, to: &Path) {
-    let (from, to) = (from.to_owned(), to.to_owned());
+    let from = from.to_owned();
+    let to = to.to_owned();
     with_operation_log(|log| log.ops.push(Op::Rename(from, to)));
 }
 
@@ -317,9 +318,12 @@ pub(super) fn is_recording() -> bool {
 /// Records a sync of everything in a directory, which a crash may interrupt anywhere. Returns
 /// whether a recording runs, which replaces the real sync.
 pub(super) fn record_tree_sync(root: &Path) -> io::Result<bool> {
-    with_operation_log(|log| match log.take_sync_failure() {
-        true => Err(io::ErrorKind::Other.into()),
-        false => log.sync_tree(root).map(|()| true),
+    with_operation_log(|log| {
+        if log.take_sync_failure() {
+            Err(io::ErrorKind::Other.into())
+        } else {
+            log.sync_tree(root).map(|()| true)
+        }
     })
     .unwrap_or(Ok(false))
 }

@@ -61,7 +61,8 @@ mod tests {
     #[test]
     fn the_waiters_of_all_threads_see_the_signal() {
         let signal = StopSignal::default();
-        let (mut here, mut there) = (signal.wait().boxed(), signal.wait().boxed());
+        let mut here = signal.wait().boxed();
+        let mut there = signal.wait().boxed();
         assert_eq!((&mut here).now_or_never(), None);
         assert_eq!(on_worker(0, || (&mut there).now_or_never()), None);
         signal.set();

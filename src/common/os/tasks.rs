@@ -277,7 +277,8 @@ pub async fn run_on_own_thread<T: Send + 'static>(
     name: &'static str,
     work: impl Future<Output = T> + Send + 'static,
 ) -> io::Result<T> {
-    let (runtime, (mut done, output)) = (Handle::current(), tokio::sync::oneshot::channel());
+    let runtime = Handle::current();
+    let (mut done, output) = tokio::sync::oneshot::channel();
     spawn_thread(name, move || {
         runtime.block_on(node_threads::run_until_crash(async move {
             tokio::select! {

@@ -52,7 +52,8 @@ impl TwoQueues {
             let permit = threads.clone().acquire_owned().await;
             let meter = meter.clone();
             let done = tasks::spawn_blocking(move || {
-                let (_permit, began) = (permit, clock::now());
+                let _permit = permit;
+                let began = clock::now();
                 let output = work(attempt);
                 if let Some(meter) = meter {
                     meter.count(clock::now() - began);

@@ -95,9 +95,10 @@ impl Wake for TaskWaker {
             let own = own.get().filter(|own| !Arc::ptr_eq(own, &self.thread));
             own.map(|own| own.held.lock().push(self.clone())).is_some()
         };
-        match HOLDING.get() != Holding::No && OWN.with(try_hold) {
-            true => HOLDING.set(Holding::Some),
-            false => self.task.wake_by_ref(),
+        if HOLDING.get() != Holding::No && OWN.with(try_hold) {
+            HOLDING.set(Holding::Some)
+        } else {
+            self.task.wake_by_ref()
         }
     }
 }

@@ -225,9 +225,10 @@ impl<'a> Reader<'a> {
             return Err(Malformed::Length);
         }
         let text = text::decode_lossy(self.take_bytes(length)?);
-        match text.len() > self.limits.string_bytes {
-            true => Err(Malformed::Length),
-            false => Ok(Some(text)),
+        if text.len() > self.limits.string_bytes {
+            Err(Malformed::Length)
+        } else {
+            Ok(Some(text))
         }
     }
 }

@@ -202,7 +202,8 @@ fn add_partition(
         .with_last_fetched_epoch(position.last_epoch.map_or(-1, |epoch| epoch.0))
         .with_log_start_offset(position.log_start_offset)
         .with_partition_max_bytes(settings.partition_bytes_max.min(position.bytes_max));
-    let (topics, id) = (&mut request.topics, topic.0.into());
+    let topics = &mut request.topics;
+    let id = topic.0.into();
     match topics.last_mut().filter(|last| last.topic_id == id) {
         Some(last) => last.partitions.push(partition),
         None => {
@@ -213,7 +214,8 @@ fn add_partition(
 }
 
 fn forget_partition(request: &mut FetchRequest, (topic, index): PartitionKey) {
-    let (topics, id) = (&mut request.forgotten_topics_data, topic.0.into());
+    let topics = &mut request.forgotten_topics_data;
+    let id = topic.0.into();
     match topics.last_mut().filter(|last| last.topic_id == id) {
         Some(last) => last.partitions.push(index),
         None => {
@@ -339,7 +341,8 @@ mod tests {
 
     #[test]
     fn the_leader_has_a_removed_partition_until_a_request_forgets_it() {
-        let (mut session, key) = (FollowerSession::default(), |it| (TopicId(Uuid::ONE), it));
+        let mut session = FollowerSession::default();
+        let key = |it| (TopicId(Uuid::ONE), it);
         request(&mut session, &[(0, 5), (1, 5)]);
         respond(&mut session, 9);
         session.set(key(2), session.positions[&key(0)]);

@@ -105,10 +105,11 @@ impl FrameBuffer {
 
     /// Removes leading frames of [`Self::received`], which have this many bytes.
     pub fn discard(&mut self, bytes: usize) {
-        match bytes == self.buffer.len() {
+        if bytes == self.buffer.len() {
             // The next read then fills memory that is still in the processor's cache.
-            true => self.buffer.clear(),
-            false => self.buffer.advance(bytes),
+            self.buffer.clear()
+        } else {
+            self.buffer.advance(bytes)
         }
     }
 

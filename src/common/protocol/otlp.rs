@@ -87,9 +87,10 @@ impl Metric {
             Some(Data::Gauge(data)) => (Some(MetricKind::Gauge), data),
             Some(Data::Sum(data)) => {
                 let sum = SumFields::decode(data.clone())?;
-                let kind = match sum.is_monotonic {
-                    true => MetricKind::Counter,
-                    false => MetricKind::Gauge,
+                let kind = if sum.is_monotonic {
+                    MetricKind::Counter
+                } else {
+                    MetricKind::Gauge
                 };
                 ((sum.temporality == CUMULATIVE).then_some(kind), data)
             }

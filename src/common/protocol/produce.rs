@@ -61,7 +61,8 @@ impl SuccessResponseSizes {
             .responses
             .iter()
             .map(|topic| self.topic_size(topic));
-        let (frame, throttle_time) = (4 + 4 + self.tags_size(), 4 + self.tags_size());
+        let frame = 4 + 4 + self.tags_size();
+        let throttle_time = 4 + self.tags_size();
         frame + self.count_size(response.responses.len()) + topics.sum::<usize>() + throttle_time
     }
 
@@ -171,9 +172,10 @@ impl ResponseWriter {
         if self.version >= RECORD_ERRORS_SINCE {
             self.write_count(0)?;
             // The error message is null.
-            match self.is_flexible() {
-                true => self.out.put_u8(0),
-                false => self.out.put_i16(-1),
+            if self.is_flexible() {
+                self.out.put_u8(0)
+            } else {
+                self.out.put_i16(-1)
             }
         }
         self.write_no_tagged_fields();

@@ -149,7 +149,8 @@ impl RefusedBatches {
             }
             refused.batches_behind += 1;
         }
-        (refused.last_sequence, refused.last_time) = (batch.base_sequence, now);
+        refused.last_sequence = batch.base_sequence;
+        refused.last_time = now;
         self.latest = Some(now);
         Err(refused.behind)
     }

@@ -34,7 +34,8 @@ impl Story {
 
     fn fails(&mut self, sequence: i32, code: ErrorCode) {
         self.batch.base_sequence = sequence;
-        (self.refused).record(self.stream(), &self.batch, code, self.now);
+        self.refused
+            .record(self.stream(), &self.batch, code, self.now);
     }
 
     /// Sends batches to a log that would accept each of them.

@@ -30,7 +30,8 @@ impl ShareFetchFrame {
         response.error_message.write(&mut writer);
         response.acquisition_lock_timeout_ms.write(&mut writer);
         write_len(&mut writer, response.responses.len())?;
-        let (mut records, mut slices) = (records.into_iter(), Vec::new());
+        let mut records = records.into_iter();
+        let mut slices = Vec::new();
         for topic in &response.responses {
             topic.topic_id.write(&mut writer);
             write_len(&mut writer, topic.partitions.len())?;
@@ -69,7 +70,8 @@ fn write_len(writer: &mut Writer<'_>, len: usize) -> anyhow::Result<()> {
 
 /// Places each slice at its position in `bytes`.
 fn insert_slices(bytes: Bytes, slices: Vec<(usize, FileSlice)>) -> Chunks {
-    let (mut chunks, mut done) = (Vec::with_capacity(2 * slices.len() + 1), 0);
+    let mut chunks = Vec::with_capacity(2 * slices.len() + 1);
+    let mut done = 0;
     for (position, slice) in slices {
         chunks.extend([
             Chunk::Bytes(bytes.slice(done..position)),
@@ -102,7 +104,8 @@ mod tests {
         for version in [1, 2].repeat(100) {
             let mut records = Vec::new();
             let mut partition = |rng: &mut TestRng| {
-                let (file, len) = (file.clone(), [0, 1, 126, 127, 16_383][rng.next_below(5)]);
+                let file = file.clone();
+                let len = [0, 1, 126, 127, 16_383][rng.next_below(5)];
                 let position = 0;
                 records.push((len > 0).then_some(FileSlice {
                     file,

@@ -59,7 +59,8 @@ impl<'a> SimpleFetch<'a> {
             expect(&mut fields, -1)?;
         }
         let _max_wait_ms = int32(&mut fields)?;
-        let (min_bytes, max_bytes) = (int32(&mut fields)?, int32(&mut fields)?);
+        let min_bytes = int32(&mut fields)?;
+        let max_bytes = int32(&mut fields)?;
         let [isolation_level @ (0 | 1)] = fields.array()? else {
             return None;
         };
@@ -69,7 +70,8 @@ impl<'a> SimpleFetch<'a> {
         fields.one_element()?;
         let topic = fields.topic(version >= TOPIC_IDS_SINCE)?;
         fields.one_element()?;
-        let (partition, current_leader_epoch) = (int32(&mut fields)?, int32(&mut fields)?);
+        let partition = int32(&mut fields)?;
+        let current_leader_epoch = int32(&mut fields)?;
         let fetch_offset = i64::from_be_bytes(fields.array()?);
         if fields.is_flexible {
             // A last fetched epoch would ask whether the logs diverge.
@@ -125,9 +127,12 @@ impl SimpleFetchResponse {
     /// Encodes the response with its header and the frame size in front.
     pub(crate) fn encode(self, correlation_id: i32, version: i16) -> anyhow::Result<Chunks> {
         let is_flexible = version >= FLEXIBLE_SINCE;
-        let put_length = |out: &mut Vec<u8>, length: i32| match is_flexible {
-            true => varint::put_unsigned(out, length.cast_unsigned().wrapping_add(1)),
-            false => out.put_i32(length),
+        let put_length = |out: &mut Vec<u8>, length: i32| {
+            if is_flexible {
+                varint::put_unsigned(out, length.cast_unsigned().wrapping_add(1))
+            } else {
+                out.put_i32(length)
+            }
         };
         let mut out = Vec::with_capacity(Self::HEAD_LEN_MAX + self.topic_name.len());
         out.put_u32(0);
@@ -139,9 +144,10 @@ impl SimpleFetchResponse {
             out.put_slice(uuid::Uuid::from(self.topic_id.0).as_bytes());
         } else {
             let len = i16::try_from(self.topic_name.len())?;
-            match is_flexible {
-                true => put_length(&mut out, len.into()),
-                false => out.put_i16(len),
+            if is_flexible {
+                put_length(&mut out, len.into())
+            } else {
+                out.put_i16(len)
             }
             out.put_slice(self.topic_name.as_bytes());
         }
@@ -220,7 +226,8 @@ mod tests {
 
     #[test]
     fn the_crate_reads_the_same_fields_from_every_accepted_frame() {
-        let (mut rng, mut accepted) = (TestRng(1), 0);
+        let mut rng = TestRng(1);
+        let mut accepted = 0;
         for version in VERSIONS.cycle().take(20_000) {
             let mut bytes = frame(version, 1, &request_for(&example(version)));
             assert!(SimpleFetch::of_first_frame(&bytes).is_some());
@@ -237,7 +244,8 @@ mod tests {
             let partition = &mut decoded.topics[0].partitions[0];
             decoded.max_bytes = decoded.max_bytes.min(partition.partition_max_bytes);
             partition.partition_max_bytes = decoded.max_bytes;
-            (decoded.max_wait_ms, partition.log_start_offset) = (0, -1);
+            decoded.max_wait_ms = 0;
+            partition.log_start_offset = -1;
             assert_eq!(decoded, request_for(&found), "{bytes:?}");
         }
         assert!((8_000..18_000).contains(&accepted), "{accepted}");

@@ -74,9 +74,10 @@ impl<'a> Fields<'a> {
 
     /// The length of an array or of bytes that are not null.
     pub(super) fn length(&mut self) -> Option<usize> {
-        let length = match self.is_flexible {
-            true => self.compact_length()?,
-            false => i32::from_be_bytes(self.array()?).into(),
+        let length = if self.is_flexible {
+            self.compact_length()?
+        } else {
+            i32::from_be_bytes(self.array()?).into()
         };
         length.try_into().ok()
     }
@@ -86,9 +87,10 @@ impl<'a> Fields<'a> {
     }
 
     pub(super) fn string(&mut self) -> Option<Option<&'a str>> {
-        let length = match self.is_flexible {
-            true => self.compact_length()?,
-            false => i16::from_be_bytes(self.array()?).into(),
+        let length = if self.is_flexible {
+            self.compact_length()?
+        } else {
+            i16::from_be_bytes(self.array()?).into()
         };
         if length == -1 {
             return Some(None);
@@ -99,9 +101,10 @@ impl<'a> Fields<'a> {
     }
 
     pub(super) fn topic(&mut self, has_id: bool) -> Option<RequestedTopic<'a>> {
-        Some(match has_id {
-            true => RequestedTopic::Id(uuid::Uuid::from_bytes(self.array()?)),
-            false => RequestedTopic::Name(self.string()??),
+        Some(if has_id {
+            RequestedTopic::Id(uuid::Uuid::from_bytes(self.array()?))
+        } else {
+            RequestedTopic::Name(self.string()??)
         })
     }
 

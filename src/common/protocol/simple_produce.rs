@@ -202,7 +202,8 @@ mod tests {
 
     #[test]
     fn the_crate_reads_the_same_fields_from_every_accepted_frame() {
-        let (mut rng, mut accepted) = (TestRng(1), 0);
+        let mut rng = TestRng(1);
+        let mut accepted = 0;
         for version in VERSIONS.cycle().take(20_000) {
             let mut bytes = frame(version, 1, &request_for(version, 2, b"records"));
             damage(&mut bytes, &mut rng);

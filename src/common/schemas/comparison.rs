@@ -83,7 +83,8 @@ impl<'a> Comparison<'a> {
         if let Some(first) = text.get_mut(..1) {
             first.make_ascii_uppercase();
         }
-        (self.problems).push(format!("{{errorType:'{rule}', description:'{text}'}}"));
+        self.problems
+            .push(format!("{{errorType:'{rule}', description:'{text}'}}"));
     }
 
     pub(crate) fn fail_at(&mut self, part: &str, rule: &str, description: &str) -> Compared {
@@ -145,7 +146,11 @@ impl<'a> Comparison<'a> {
             std::ptr::from_ref(writer).addr(),
         );
         self.budget.spend(8)?;
-        if (self.failed.get(&pair)).is_some_and(|is_reported| *is_reported || self.is_trial) {
+        if self
+            .failed
+            .get(&pair)
+            .is_some_and(|is_reported| *is_reported || self.is_trial)
+        {
             self.failures += 1;
             return Ok(());
         }

@@ -64,7 +64,8 @@ fn a_value_is_kept_exactly_or_its_field_is_named() {
 
 #[test]
 fn what_is_written_can_be_read_and_written_again() {
-    let (mut random, mut accepted) = (TestRng(75), 0);
+    let mut random = TestRng(75);
+    let mut accepted = 0;
     for (format, text, json, _) in STORIES {
         let schema = schema(*format, text);
         for _ in 0..300 {

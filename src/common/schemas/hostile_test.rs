@@ -17,7 +17,8 @@ fn nested(open: &str, inner: &str, close: &str, depth: usize) -> String {
 
 /// All that a registration does with a schema.
 fn register(format: Format, text: &str, old: &str) -> Result<Vec<String>, Invalid> {
-    let (schema, budget) = (parse(format, text, &[])?, Budget::new());
+    let schema = parse(format, text, &[])?;
+    let budget = Budget::new();
     let again =
         |printed| parse(format, printed, &[]).unwrap_or_else(|why| panic!("{why}: {printed}"));
     assert_eq!(again(schema.canonical()).canonical(), schema.canonical());
@@ -182,7 +183,8 @@ fn a_costly_comparison_ends() {
 
 #[test]
 fn long_tokens_do_not_overflow_the_lexer() {
-    let (spaces, letters) = (" ".repeat(500_000), "a".repeat(500_000));
+    let spaces = " ".repeat(500_000);
+    let letters = "a".repeat(500_000);
     let text =
         format!("{spaces}option java_package = '{letters}'; option (a) = {{ b: '{letters}' }};");
     assert_eq!(register(Protobuf, &text, &text), Ok(Vec::new()));
@@ -237,13 +239,15 @@ fn mutated_schemas_are_refused_or_printed_correctly() {
             r#"package p; message A { optional double d = 1 [default = 1e30, (e).x = { a: [-1.5, <[p.e]: "\1">] }]; map<int32, A> m = 2; oneof o { bytes b = 3 [default = "\1"]; group G = 4 { } } extensions 9 to max; enum E { X = -1; } } extend A { optional A.E e = 9; } service S { rpc R (stream A) returns (A); }"#,
         ),
     ];
-    let (mut random, mut accepted) = (TestRng(52), 0);
+    let mut random = TestRng(52);
+    let mut accepted = 0;
     for (format, sample) in samples {
         assert_eq!(register(format, sample, sample), Ok(Vec::new()));
         for _ in 0..1500 {
             let mut text = sample.to_owned();
             let [at, from] = [(); 2].map(|()| random.next_below(sample.len() - 8));
-            let (removed, copied) = (random.next_below(4), random.next_below(8));
+            let removed = random.next_below(4);
+            let copied = random.next_below(8);
             text.replace_range(at..at + removed, &sample[from..from + copied]);
             accepted += usize::from(register(format, &text, sample).is_ok());
             let data: Vec<_> = (0..12)

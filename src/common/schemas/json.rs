@@ -348,7 +348,8 @@ impl<'a> Parser<'a> {
     }
 
     fn string(&mut self) -> Result<String, Invalid> {
-        let (bytes, mut text) = (self.text.as_bytes(), String::new());
+        let bytes = self.text.as_bytes();
+        let mut text = String::new();
         self.at += 1;
         let mut start = self.at;
         loop {

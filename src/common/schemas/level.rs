@@ -33,7 +33,9 @@ impl Level {
     ];
 
     pub fn parse(name: &str) -> Option<Self> {
-        (Self::ALL.into_iter()).find(|it| it.name().eq_ignore_ascii_case(name))
+        Self::ALL
+            .into_iter()
+            .find(|it| it.name().eq_ignore_ascii_case(name))
     }
 
     pub fn name(self) -> &'static str {

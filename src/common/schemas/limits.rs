@@ -50,9 +50,10 @@ impl Budget {
 
 /// The depth one level further in.
 pub(crate) fn deeper(depth: usize) -> Result<usize, Invalid> {
-    match depth < DEPTH_MAX {
-        true => Ok(depth + 1),
-        false => invalid(format!("it is nested more than {DEPTH_MAX} levels deep")),
+    if depth < DEPTH_MAX {
+        Ok(depth + 1)
+    } else {
+        invalid(format!("it is nested more than {DEPTH_MAX} levels deep"))
     }
 }
 

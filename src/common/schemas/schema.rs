@@ -211,7 +211,8 @@ impl Schema {
 
     /// The reverse of [`Self::decode`]. For Protobuf, `message` chooses another one than the first.
     pub fn encode(&self, text: &str, message: Option<&str>) -> Result<Vec<u8>, Invalid> {
-        let (value, budget) = (Json::parse(text)?, &Budget::new());
+        let value = Json::parse(text)?;
+        let budget = &Budget::new();
         match &self.parsed {
             Parsed::Protobuf(it) => protobuf::encode(it, message, &value, budget),
             _ if message.is_some() => invalid("only a Protobuf schema has messages to choose from"),

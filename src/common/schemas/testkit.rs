@@ -17,7 +17,8 @@ pub(crate) fn parse(
 }
 
 pub(crate) fn problems(new: &Schema, old: &Schema, level: Level) -> Vec<String> {
-    (new.problems_after(old, (level, Policy::Strict), &Budget::new())).unwrap()
+    new.problems_after(old, (level, Policy::Strict), &Budget::new())
+        .unwrap()
 }
 
 /// The names of the rules that `new` breaks as a reader of `old`.

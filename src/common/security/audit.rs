@@ -57,8 +57,10 @@ impl Requester {
 
     /// Logs the changes of one request, after they have taken effect.
     pub fn log(&self, changes: impl IntoIterator<Item = Change>) {
-        let (principal, client_id) = (self.principal.as_str(), self.client_id.as_deref());
-        let (address, api) = (self.address, self.api);
+        let principal = self.principal.as_str();
+        let client_id = self.client_id.as_deref();
+        let address = self.address;
+        let api = self.api;
         let mut changes: Vec<Change> = changes.into_iter().collect();
         changes.sort_by_key(|change| change.action);
         for alike in changes.chunk_by(|change, next| change.action == next.action) {
@@ -85,9 +87,10 @@ impl Requester {
                 .iter()
                 .map(Change::name)
                 .filter(|name| listed.insert(name.clone()));
-            let lists = match alike[0].is_routine {
-                true => vec![Examples::from_iter(names).to_string()],
-                false => complete_lists(names),
+            let lists = if alike[0].is_routine {
+                vec![Examples::from_iter(names).to_string()]
+            } else {
+                complete_lists(names)
             };
             for names in lists {
                 info!(

@@ -89,9 +89,10 @@ impl Authorizer {
             Some(grants) if !grants.has_acls && self.allows_without_acls => return Ok(()),
             Some(_) => Denial::NotAllowed,
         };
-        match self.is_super_user(action.requester.principal) {
-            true => Ok(()),
-            false => Err(denial),
+        if self.is_super_user(action.requester.principal) {
+            Ok(())
+        } else {
+            Err(denial)
         }
     }
 
@@ -132,7 +133,8 @@ impl Authorizer {
     }
 
     fn is_repeated(&self, line: String) -> bool {
-        let (now, mut recent) = (clock::now(), self.node_denials.lock());
+        let now = clock::now();
+        let mut recent = self.node_denials.lock();
         recent.retain(|(logged, _)| now < *logged + NODE_DENIAL_INTERVAL);
         if recent.iter().any(|(_, logged)| *logged == line) {
             return true;

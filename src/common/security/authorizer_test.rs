@@ -58,7 +58,8 @@ fn a_super_user_is_not_subject_to_a_deny() {
 #[test]
 fn only_super_users_are_served_before_the_acls_are_loaded() {
     let mut rules = rules(&[]);
-    (rules.acls, rules.authorizer.allows_without_acls) = (None, true);
+    rules.acls = None;
+    rules.authorizer.allows_without_acls = true;
     assert_eq!(rules.decide("User:root", Read, Topic("t")), Ok(()));
     let decision = rules.decide("User:ann", Read, Topic("t"));
     assert_eq!(decision, Err(Denial::NotLoaded));

@@ -82,7 +82,8 @@ mod tests {
     #[test]
     fn a_client_is_remembered_until_its_last_connection_ends() {
         let clients = Arc::new(ConnectedClients::default());
-        let (first, second) = (clients.connect("ann", "a"), clients.connect("ann", "a"));
+        let first = clients.connect("ann", "a");
+        let second = clients.connect("ann", "a");
         assert!(Arc::ptr_eq(&first, &second));
         let others = (0..1000).map(|n| clients.connect("bob", &n.to_string()));
         let others: Vec<_> = others.collect();

@@ -223,7 +223,8 @@ mod tests {
     #[test]
     fn providers_replace_only_placeholders_they_may_read() {
         let (_scratch, folder) = folder_with_secrets();
-        let (in_variable, in_file) = ("${env:PATH}", format!("x-${{file:{folder}/secrets:a}}"));
+        let in_variable = "${env:PATH}";
+        let in_file = format!("x-${{file:{folder}/secrets:a}}");
         let path = std::env::var("PATH").unwrap();
         assert_eq!(resolve(DECLARATIONS, in_variable).unwrap(), path);
         assert_eq!(resolve(DECLARATIONS, &in_file).unwrap(), "x-two");

@@ -35,7 +35,8 @@ pub fn new_salt() -> Vec<u8> {
 /// bits in base 36. With one form for all, the salt that is invented for an unknown user looks real.
 pub fn salt_from(random: &[u8]) -> Vec<u8> {
     const DIGITS: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
-    let (mut number, mut salt) = (random[..17].to_vec(), Vec::new());
+    let mut number = random[..17].to_vec();
+    let mut salt = Vec::new();
     number[0] &= 0b11;
     while number.iter().any(|byte| *byte != 0) {
         let remainder = number.iter_mut().fold(0, |carry, byte| {

@@ -27,7 +27,8 @@ impl Authorizer {
         action: Action<'_>,
         inherited: Inherited<'_>,
     ) -> Result<(), Denial> {
-        let (requester, bit) = (action.requester, action.operation.bit());
+        let requester = action.requester;
+        let bit = action.operation.bit();
         if self.is_super_user(requester.principal) {
             return Ok(());
         }

@@ -399,9 +399,10 @@ where
             let outcome = self.machine.handle(self.now(), caller, request.event);
             self.append_and_settle(Some(caller), outcome).await?;
             handled += 1;
-            next = match handled < self.limits.events_per_commit {
-                true => queue.try_recv().ok(),
-                false => None,
+            next = if handled < self.limits.events_per_commit {
+                queue.try_recv().ok()
+            } else {
+                None
             };
         }
         self.start_commit();

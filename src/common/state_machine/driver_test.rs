@@ -133,13 +133,10 @@ impl TestJournal {
         if let Some(error) = state.error {
             return Err(error);
         }
-        let count = match is_divisible {
-            true => records.len().min(BATCH_RECORDS),
-            false if records.len() > BATCH_RECORDS => {
-                return Err(NotAppended::Refused(ErrorCode::UnknownServerError));
-            }
-            false => records.len(),
-        };
+        if !is_divisible && records.len() > BATCH_RECORDS {
+            return Err(NotAppended::Refused(ErrorCode::UnknownServerError));
+        }
+        let count = records.len().min(BATCH_RECORDS);
         state.appends.push(records[..count].to_vec());
         Ok(count)
     }

@@ -176,10 +176,8 @@ async fn scram_accepts_users_and_valid_delegation_tokens() {
 
 #[tokio::test]
 async fn the_challenge_of_an_unknown_user_looks_like_that_of_a_known_one() {
-    let (server, stored) = (
-        listener("SCRAM-SHA-256", SCRAM, ""),
-        Stored::with_users(&["ann"], "x"),
-    );
+    let server = listener("SCRAM-SHA-256", SCRAM, "");
+    let stored = Stored::with_users(&["ann"], "x");
     let salt_and_count = async |name: &str| {
         let first = format!("n,,n={name},r=abc");
         let Step::Challenge(bytes) = first_step(&server, &stored, "SCRAM-SHA-256", &first).await
@@ -193,7 +191,8 @@ async fn the_challenge_of_an_unknown_user_looks_like_that_of_a_known_one() {
             .1
             .to_owned()
     };
-    let (known, unknown) = (salt_and_count("ann").await, salt_and_count("bob").await);
+    let known = salt_and_count("ann").await;
+    let unknown = salt_and_count("bob").await;
     assert!(
         [known.as_str(), &unknown]
             .iter()
@@ -205,10 +204,8 @@ async fn the_challenge_of_an_unknown_user_looks_like_that_of_a_known_one() {
 
 #[tokio::test]
 async fn recorded_scram_messages_convince_neither_side_again() {
-    let (server, stored) = (
-        listener("SCRAM-SHA-512", SCRAM, ""),
-        Stored::with_users(&["ann"], "x"),
-    );
+    let server = listener("SCRAM-SHA-512", SCRAM, "");
+    let stored = Stored::with_users(&["ann"], "x");
     let enabled = server.mechanism("SCRAM-SHA-512").unwrap();
     let client = login(
         "SCRAM-SHA-512",
@@ -216,7 +213,8 @@ async fn recorded_scram_messages_convince_neither_side_again() {
         "",
     );
     let (mut client, first) = client.begin().await.unwrap();
-    let (mut original, mut replay) = (enabled.begin(&stored), enabled.begin(&stored));
+    let mut original = enabled.begin(&stored);
+    let mut replay = enabled.begin(&stored);
     let Step::Challenge(challenge) = original.step(&first).await else {
         panic!("no challenge");
     };
@@ -299,10 +297,8 @@ fn fuzzed_messages_log_in_nobody_else() {
         &format!("{PLAIN} user_ann=secret user_root=unknown"),
         "",
     );
-    let (scram, oauth) = (
-        listener("SCRAM-SHA-256", SCRAM, ""),
-        listener("OAUTHBEARER", OAUTH, ""),
-    );
+    let scram = listener("SCRAM-SHA-256", SCRAM, "");
+    let oauth = listener("OAUTHBEARER", OAUTH, "");
     let token = "n,a=ann,\u{1}auth=Bearer eyJhbGciOiJub25lIn0.eyJzdWIiOiJhbm4iLCJleHAiOjllOX0.\u{1}k=v\u{1}\u{1}";
     let proof = format!(",p={}=", "A".repeat(43));
     fuzz::run(20_000, |rng| {

@@ -60,9 +60,12 @@ impl Login {
                 (secret, "username and password in the JAAS entry")
             }
         };
-        let secret = secret.ok_or_else(|| match options.has_jaas_entry() {
-            true => options.error(format_args!("a login needs {needed}")),
-            false => options.missing_entry(),
+        let secret = secret.ok_or_else(|| {
+            if options.has_jaas_entry() {
+                options.error(format_args!("a login needs {needed}"))
+            } else {
+                options.missing_entry()
+            }
         });
         let mechanism = options.mechanism;
         Ok(Self { mechanism, secret })

@@ -37,7 +37,8 @@ impl Passwords {
                 return Err(Rejection::with_open_cause(message).of_user(name));
             }
         }
-        let (given, expected) = (hash(password), self.0.get(name));
+        let given = hash(password);
+        let expected = self.0.get(name);
         let is_equal = verify_slices_are_equal(given.as_ref(), expected.unwrap_or(&given).as_ref());
         let cause = match (expected, is_equal) {
             (None, _) => Some(UNKNOWN_USER),

@@ -56,9 +56,10 @@ impl Challenged {
         now_ms: i64,
     ) -> Result<(Self, Vec<u8>), Rejection> {
         let first = FirstMessage::parse(message).ok_or_else(malformed)?;
-        let found = match first.is_token {
-            true => find_token(&first.name, stored, now_ms),
-            false => find_user(mechanism, &first.name, stored),
+        let found = if first.is_token {
+            find_token(&first.name, stored, now_ms)
+        } else {
+            find_user(mechanism, &first.name, stored)
         };
         let (salt, iterations, expected) =
             found.map_err(|cause| Rejection::because(cause).of_user(&first.name))?;
@@ -222,7 +223,8 @@ pub(super) struct Introduced {
 
 impl Introduced {
     pub(super) fn new(mechanism: Mechanism, name: &str, is_token: bool) -> (Self, Vec<u8>) {
-        let (name, nonce) = (header::escape_name(name), new_nonce());
+        let name = header::escape_name(name);
+        let nonce = new_nonce();
         let extension = if is_token { ",tokenauth=true" } else { "" };
         let without_header = format!("n={name},r={nonce}{extension}");
         let message = format!("{PLAIN_HEADER}{without_header}");
@@ -289,7 +291,8 @@ mod tests {
     /// The example of RFC 7677, section 3.
     #[test]
     fn both_sides_compute_the_messages_of_the_standard() {
-        let (mechanism, own) = (Mechanism::Sha256, "rOprNGfwEbeRWgbNEkqO");
+        let mechanism = Mechanism::Sha256;
+        let own = "rOprNGfwEbeRWgbNEkqO";
         let nonce = format!("{own}%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0");
         let challenge = format!("r={nonce},s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096");
         let client = Introduced {

@@ -69,7 +69,8 @@ impl VerifiedLogins {
     }
 
     pub(super) fn insert(&self, digest: Vec<u8>, identity: Identity) {
-        let (mut logins, now) = (self.logins.lock(), clock::now());
+        let mut logins = self.logins.lock();
+        let now = clock::now();
         logins.retain(|_, it| now < it.expires);
         if logins.len() >= LOGINS_MAX {
             // The order of digests is arbitrary.

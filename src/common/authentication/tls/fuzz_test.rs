@@ -91,12 +91,11 @@ fn fuzz_chains_of_clients() {
 
     let mut accepted = 0;
     fuzz::run(3000, |rng| {
-        let (mut chain, authority) = match rng.chance_one_in(2) {
-            true => (pick(rng, &unsigned).clone(), None),
-            false => {
-                let (chain, authority) = pick(rng, &valid);
-                (chain.clone(), Some(authority))
-            }
+        let (mut chain, authority) = if rng.chance_one_in(2) {
+            (pick(rng, &unsigned).clone(), None)
+        } else {
+            let (chain, authority) = pick(rng, &valid);
+            (chain.clone(), Some(authority))
         };
         let mut newly_issued = None;
         if let Some(authority) = authority.filter(|_| rng.chance_one_in(2)) {
@@ -221,7 +220,8 @@ fn mutate_value(rng: &mut TestRng, encoding: &[u8], donors: &[Vec<u8>]) -> Vec<u
     let mut parts: Vec<&[u8]> = children(value).iter().map(|it| it.encoding).collect();
     if !parts.is_empty() && !rng.chance_one_in(6) {
         // Of two parts the longer one is taken, since it has more values.
-        let (one, other) = (rng.next_below(parts.len()), rng.next_below(parts.len()));
+        let one = rng.next_below(parts.len());
+        let other = rng.next_below(parts.len());
         let at = std::cmp::max_by_key(one, other, |at| parts[*at].len());
         let mutated = mutate_value(rng, parts[at], donors);
         parts[at] = &mutated;

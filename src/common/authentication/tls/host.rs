@@ -29,9 +29,10 @@ pub(super) fn check(certificate: &Certificate<'_>, host: &ServerName<'_>) -> Res
     let names: Vec<_> = names.take(LISTED_NAMES_MAX).collect();
     Err(Distrust::WrongHost {
         host: host.to_str().into_owned(),
-        names: match names.is_empty() {
-            true => "no host".to_owned(),
-            false => names.join(", "),
+        names: if names.is_empty() {
+            "no host".to_owned()
+        } else {
+            names.join(", ")
         },
     })
 }

@@ -47,8 +47,10 @@ pub struct Difference(String);
 
 impl Difference {
     fn new(field: &str, show: fn(&Identity) -> String, (existing, new): &Pair<'_>) -> Self {
-        let (old_alias, new_alias) = (&existing.alias, &new.alias);
-        let (existing, new) = (show(existing), show(new));
+        let old_alias = &existing.alias;
+        let new_alias = &new.alias;
+        let existing = show(existing);
+        let new = show(new);
         Self(format!(
             "existing={{alias={old_alias}, {field}={existing}}}, new={{alias={new_alias}, \
              {field}={new}}}"

@@ -170,7 +170,8 @@ impl ListenerTls {
             loaded.unapplied = Some(options);
             return applied;
         }
-        (loaded.is_from_file, loaded.unapplied) = (false, None);
+        loaded.is_from_file = false;
+        loaded.unapplied = None;
         if loaded.is_closed {
             *self.server_config.write() = Arc::new(loaded.reloader.settings().server_config()?);
             loaded.is_closed = false;
@@ -188,17 +189,19 @@ impl ListenerTls {
         options: TlsOptions,
         is_first: bool,
     ) -> Result<(), TlsError> {
-        let is_same = match is_first {
-            true => options == reloader.settings().options,
-            false => options.has_same_handshake(&reloader.settings().options),
+        let is_same = if is_first {
+            options == reloader.settings().options
+        } else {
+            options.has_same_handshake(&reloader.settings().options)
         };
         reloader.follow(options.clone());
         if is_same {
             return self.refresh(reloader);
         }
-        let mut settings = match is_first {
-            true => Settings::load_for_listener(options)?,
-            false => reloader.read_all(&options)?,
+        let mut settings = if is_first {
+            Settings::load_for_listener(options)?
+        } else {
+            reloader.read_all(&options)?
         };
         if reloader.users == Users::Nodes {
             // Changes are checked against this trust store. Connections report one that is unusable.
@@ -347,9 +350,10 @@ impl TlsListeners {
     pub fn update(&self, config: &BrokerConfig) {
         for tls in self.all() {
             if let Err(why) = tls.update(config) {
-                let consequence = match tls.loaded.lock().is_closed {
-                    true => "so the listener refuses all clients",
-                    false => "the previous ones stay",
+                let consequence = if tls.loaded.lock().is_closed {
+                    "so the listener refuses all clients"
+                } else {
+                    "the previous ones stay"
                 };
                 warn!(
                     listener = tls.listener,
@@ -364,7 +368,8 @@ impl TlsListeners {
         if self.is_empty() || self.is_watched.set(()).is_err() {
             return;
         }
-        let (listeners, group) = (self.clone(), tasks.clone());
+        let listeners = self.clone();
+        let group = tasks.clone();
         tasks.spawn("certificates", async move {
             loop {
                 tokio::select! {

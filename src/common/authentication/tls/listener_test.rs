@@ -92,10 +92,8 @@ fn clients_connect_to_a_key_store_of_java() {
 
 #[test]
 fn certificates_that_java_accepts_authenticate_clients() {
-    let (path, trusted) = (
-        testdata("java.p12"),
-        fs::read_to_string(testdata("root.pem")).unwrap(),
-    );
+    let path = testdata("java.p12");
+    let trusted = fs::read_to_string(testdata("root.pem")).unwrap();
     let trusted = trusted + &fs::read_to_string(testdata("self-signed.pem")).unwrap();
     for protocol in ["TLSv1.2", "TLSv1.3"] {
         let mut options = java_key_store(&path).to_vec();
@@ -323,7 +321,8 @@ fn a_changed_file_is_used_unless_it_is_unsuitable() {
 
 #[test]
 fn changed_options_are_checked_before_they_are_used() {
-    let (java, renewed) = (testdata("java.p12"), testdata("renewed.pem"));
+    let java = testdata("java.p12");
+    let renewed = testdata("renewed.pem");
     let start = java_key_store(&java);
     let listener = load(&start).unwrap();
     let old = presented_certificate(&listener);
@@ -422,7 +421,8 @@ fn all_options_that_were_set_at_run_time_apply_at_the_start_and_later() {
 #[test]
 fn invalid_options_that_require_certificates_close_the_listener() {
     let path = testdata("java.p12");
-    let (valid, client) = (java_key_store(&path), pem_client(None, "root.pem"));
+    let valid = java_key_store(&path);
+    let client = pem_client(None, "root.pem");
     let listener = load(&valid).unwrap();
     for client_auth in ["none", "required"] {
         let stored = [
@@ -444,7 +444,8 @@ fn invalid_options_that_require_certificates_close_the_listener() {
 
 #[test]
 fn the_trust_store_of_the_file_does_not_replace_a_missing_stored_one() {
-    let (path, trusted) = (testdata("java.p12"), testdata("root.pem"));
+    let path = testdata("java.p12");
+    let trusted = testdata("root.pem");
     let with_store = |store| {
         let trust = [
             ("ssl.client.auth", "required"),

@@ -92,9 +92,12 @@ impl MappingRules {
 
 /// A name for the log. Its backslashes stay, since operators copy it into rules.
 fn without_control_characters(name: &str) -> String {
-    let escape = |c: char| match c.is_control() {
-        true => c.escape_default().to_string(),
-        false => c.to_string(),
+    let escape = |c: char| {
+        if c.is_control() {
+            c.escape_default().to_string()
+        } else {
+            c.to_string()
+        }
     };
     name.chars().map(escape).collect()
 }
@@ -183,7 +186,8 @@ impl Replacement {
     /// The new name; `None` if the template has an invalid reference, with which Kafka fails too.
     fn apply(&self, name: &str) -> Option<String> {
         let mut replaced = String::with_capacity(name.len());
-        let (mut copied, mut from) = (0, 0);
+        let mut copied = 0;
+        let mut from = 0;
         // Java also replaces an empty match that begins where the previous match ends, which the
         // iterator of the regex crate skips.
         while let Some(found) = self.pattern.captures_at(name, from) {
@@ -191,16 +195,15 @@ impl Replacement {
             replaced.push_str(name.get(copied..all.start())?);
             expand(&self.template, &self.pattern, &found, &mut replaced)?;
             copied = all.end();
-            from = match all.is_empty() {
-                true => {
-                    all.end()
-                        + name
-                            .get(all.end()..)?
-                            .chars()
-                            .next()
-                            .map_or(1, char::len_utf8)
-                }
-                false => all.end(),
+            from = if all.is_empty() {
+                all.end()
+                    + name
+                        .get(all.end()..)?
+                        .chars()
+                        .next()
+                        .map_or(1, char::len_utf8)
+            } else {
+                all.end()
             };
             if from > name.len() {
                 break;
@@ -382,9 +385,10 @@ mod tests {
         fuzz::run(3000, |rng| {
             let sample = fuzz::pick(rng, &samples);
             // Operators write rules and clients choose names, so a case mutates one of the two.
-            let (rules, name) = match rng.chance_one_in(2) {
-                true => (fuzz::mutate_text(rng, sample[0], WORDS), sample[1].into()),
-                false => (sample[0].into(), fuzz::mutate_text(rng, sample[1], WORDS)),
+            let (rules, name) = if rng.chance_one_in(2) {
+                (fuzz::mutate_text(rng, sample[0], WORDS), sample[1].into())
+            } else {
+                (sample[0].into(), fuzz::mutate_text(rng, sample[1], WORDS))
             };
             // The work grows with the square of a rule's groups, which only its operator can add.
             if rules.len() <= 1000

@@ -77,15 +77,15 @@ pub(super) fn write_oid(text: &mut String, oid: &[u8]) {
         if byte & 0x80 != 0 {
             continue;
         }
-        let _ = match is_first {
+        let _ = if is_first {
             // The first two arcs share one number.
-            true => {
-                let root = (arc / 40).min(2);
-                write!(text, "{root}.{}", arc - root * 40)
-            }
-            false => write!(text, ".{arc}"),
+            let root = (arc / 40).min(2);
+            write!(text, "{root}.{}", arc - root * 40)
+        } else {
+            write!(text, ".{arc}")
         };
-        (arc, is_first) = (0, false);
+        arc = 0;
+        is_first = false;
     }
 }
 

@@ -29,7 +29,8 @@ impl Node {
             options: Vec::new(),
             listeners: TlsListeners::default(),
         };
-        let (keys, trust) = (node.write("keys", keys), node.write("trust", trusted));
+        let keys = node.write("keys", keys);
+        let trust = node.write("trust", trusted);
         let common = [
             ("listeners", "INTERNAL://localhost:1,CONTROLLER://:2"),
             (
@@ -74,7 +75,8 @@ impl Node {
 
     /// Replaces a file, and returns its path.
     fn write(&self, file: &str, names: &str) -> String {
-        let (new, path) = (self.dir.path().join("new"), self.dir.path().join(file));
+        let new = self.dir.path().join("new");
+        let path = self.dir.path().join(file);
         fs::write(&new, testdata::pem(names)).unwrap();
         fs::rename(new, &path).unwrap();
         path.to_str().unwrap().to_owned()
@@ -120,7 +122,8 @@ fn owned(options: &[(&str, &str)]) -> Vec<(String, String)> {
 }
 
 fn client(keys: &str, trusted: &str) -> Arc<rustls::ClientConfig> {
-    let (keys, trusted) = (testdata::pem(keys), testdata::pem(trusted));
+    let keys = testdata::pem(keys);
+    let trusted = testdata::pem(trusted);
     let given = owned(&[
         ("ssl.keystore.type", "PEM"),
         ("ssl.keystore.key", &keys),

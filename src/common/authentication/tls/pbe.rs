@@ -216,7 +216,8 @@ pub(super) fn derive_pkcs12(
             for (byte, add) in part.iter_mut().zip(&addend).rev() {
                 let sum = u16::from(*byte) + u16::from(*add) + carry;
                 let [high, low] = sum.to_be_bytes();
-                (*byte, carry) = (low, high.into());
+                *byte = low;
+                carry = high.into();
             }
         }
     }

@@ -100,9 +100,10 @@ fn is_authentic(
     let mut algorithm = info.sequence()?;
     let expected = info.octets()?;
     let salt = mac.octets()?;
-    let iterations = match mac.is_at_end() {
-        true => 1,
-        false => mac.small_integer()?,
+    let iterations = if mac.is_at_end() {
+        1
+    } else {
+        mac.small_integer()?
     };
     let oid = algorithm.oid()?;
     let (function, key) = if oid == PBMAC1 {

@@ -51,7 +51,8 @@ impl From<TlsError> for Failure {
 pub(super) fn connect(client: &Settings, server: &Settings) -> Result<(), Failure> {
     let mut client = client.clone();
     client.options.checks_host_name = false;
-    let (client, server) = (client.client_config()?, server.server_config()?);
+    let client = client.client_config()?;
+    let server = server.server_config()?;
     let host = ServerName::from(Ipv4Addr::LOCALHOST);
     let connected = handshake(Arc::new(client), Arc::new(server), host);
     connected
@@ -67,14 +68,16 @@ pub(super) fn handshake(
 ) -> Result<(Connection, Connection), (Error, Peer)> {
     let client = ClientConnection::new(client, host).map_err(|error| (error, Peer::Client))?;
     let server = ServerConnection::new(server).map_err(|error| (error, Peer::Server))?;
-    let (mut client, mut server) = (Connection::from(client), Connection::from(server));
+    let mut client = Connection::from(client);
+    let mut server = Connection::from(server);
     for _ in 0..FLIGHTS {
         transfer(&mut client, &mut server).map_err(|error| (error, Peer::Client))?;
         transfer(&mut server, &mut client).map_err(|error| (error, Peer::Server))?;
     }
-    match client.is_handshaking() || server.is_handshaking() {
-        true => Err((Error::HandshakeNotComplete, Peer::Server)),
-        false => Ok((client, server)),
+    if client.is_handshaking() || server.is_handshaking() {
+        Err((Error::HandshakeNotComplete, Peer::Server))
+    } else {
+        Ok((client, server))
     }
 }
 

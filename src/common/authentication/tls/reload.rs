@@ -108,7 +108,8 @@ impl Reloader {
                     if role == StoreRole::Key {
                         settings.warn_if_out_of_date();
                     }
-                    (self.settings, self.client_config) = (settings, None);
+                    self.settings = settings;
+                    self.client_config = None;
                     self.reported[at] = None;
                     has_changed = true;
                 }
@@ -130,10 +131,8 @@ impl Reloader {
 
     /// The settings of a listener for other handshakes, if they may replace the current ones.
     pub(super) fn read_all(&self, options: &TlsOptions) -> Result<Settings, TlsError> {
-        let (old, mut new) = (
-            &self.settings,
-            Settings::load_for_listener(options.clone())?,
-        );
+        let old = &self.settings;
+        let mut new = Settings::load_for_listener(options.clone())?;
         if self.users == Users::Nodes {
             new.load_trust()?;
         }
@@ -145,7 +144,8 @@ impl Reloader {
 
     /// The settings with these stores read anew, if they may replace the current ones.
     fn read(&self, roles: &[StoreRole], options: &TlsOptions) -> Result<Settings, TlsError> {
-        let (old, mut new) = (&self.settings, self.settings.clone());
+        let old = &self.settings;
+        let mut new = self.settings.clone();
         let is_listener = self.users != Users::Outgoing;
         for role in roles {
             match (role, role.store(&old.options), role.store(options)) {

@@ -96,7 +96,8 @@ impl Settings {
             StoreRole::Key => {
                 let keys = contents.map(|it| Keys::new(&it, &self.provider));
                 self.keys = keys.transpose()?.map(Arc::new);
-                (self.options.key_store, self.key_file) = (store.cloned(), file);
+                self.options.key_store = store.cloned();
+                self.key_file = file;
             }
             StoreRole::Trust => {
                 let certificates = match contents {
@@ -104,7 +105,8 @@ impl Settings {
                     None => default_authorities(self.options.client_auth),
                 };
                 self.trust = Some(self.trust_in(certificates)?);
-                (self.options.trust_store, self.trust_file) = (store.cloned(), file);
+                self.options.trust_store = store.cloned();
+                self.trust_file = file;
             }
         }
         Ok(())
@@ -217,9 +219,10 @@ fn cipher_suites() -> &'static [SupportedCipherSuite] {
     let is_ring_faster = is_x86_feature_detected!("vaes") && !is_x86_feature_detected!("avx512f");
     #[cfg(not(target_arch = "x86_64"))]
     let is_ring_faster = false;
-    match is_ring_faster {
-        true => ring::ALL_CIPHER_SUITES,
-        false => aws_lc_rs::ALL_CIPHER_SUITES,
+    if is_ring_faster {
+        ring::ALL_CIPHER_SUITES
+    } else {
+        aws_lc_rs::ALL_CIPHER_SUITES
     }
 }
 
@@ -231,7 +234,8 @@ fn provider(options: &TlsOptions) -> Result<Arc<CryptoProvider>, TlsError> {
         provider.cipher_suites = cipher_suites().to_vec();
         return Ok(Arc::new(provider));
     }
-    let (mut chosen, mut unsupported) = (Vec::new(), Vec::new());
+    let mut chosen = Vec::new();
+    let mut unsupported = Vec::new();
     for name in &options.cipher_suites {
         let known = |suite: &&SupportedCipherSuite| java_name(suite.suite()) == *name;
         match cipher_suites().iter().find(known) {
@@ -265,12 +269,15 @@ fn java_name(suite: CipherSuite) -> String {
 fn protocol_versions(
     options: &TlsOptions,
 ) -> Result<Vec<&'static SupportedProtocolVersion>, TlsError> {
-    let allowed = |name: &str| match options.enabled_protocols.is_empty() {
-        true => name <= options.protocol.as_str() || !options.protocol.starts_with("TLSv1"),
-        false => options
-            .enabled_protocols
-            .iter()
-            .any(|enabled| enabled == name),
+    let allowed = |name: &str| {
+        if options.enabled_protocols.is_empty() {
+            name <= options.protocol.as_str() || !options.protocol.starts_with("TLSv1")
+        } else {
+            options
+                .enabled_protocols
+                .iter()
+                .any(|enabled| enabled == name)
+        }
     };
     let known = [("TLSv1.3", &version::TLS13), ("TLSv1.2", &version::TLS12)];
     let versions: Vec<_> = known
@@ -278,9 +285,10 @@ fn protocol_versions(
         .filter(|(name, _)| allowed(name))
         .map(|(_, version)| version)
         .collect();
-    match versions.is_empty() {
-        true => Err(TlsError::NoProtocol(options.enabled_protocols.join(","))),
-        false => Ok(versions),
+    if versions.is_empty() {
+        Err(TlsError::NoProtocol(options.enabled_protocols.join(",")))
+    } else {
+        Ok(versions)
     }
 }
 

@@ -219,9 +219,10 @@ impl ExtendedKeyUsageValidator for Usage {
         const ANY_USAGE: &[u8] = &[0x55, 0x1d, 0x25, 0];
         let usages = usages.collect::<Result<Vec<_>, _>>()?;
         let has = |id| usages.contains(&KeyPurposeId::new(id));
-        match usages.is_empty() || has(ANY_USAGE) || self.id.is_none_or(has) {
-            true => Ok(()),
-            false => Err(webpki::Error::EmptyEkuExtension),
+        if usages.is_empty() || has(ANY_USAGE) || self.id.is_none_or(has) {
+            Ok(())
+        } else {
+            Err(webpki::Error::EmptyEkuExtension)
         }
     }
 }

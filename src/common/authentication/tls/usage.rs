@@ -42,9 +42,10 @@ fn rsa_modulus_bytes(certificate: &Certificate<'_>) -> Result<Option<usize>, Mal
 
 /// Checks that the owner may sign a handshake, as all supported cipher suites require.
 pub(super) fn check_peer(peer: &Certificate<'_>) -> Result<(), Distrust> {
-    match allows(peer, KeyUsage::digital_signature) {
-        true => Ok(()),
-        false => Err(Distrust::NoDigitalSignature),
+    if allows(peer, KeyUsage::digital_signature) {
+        Ok(())
+    } else {
+        Err(Distrust::NoDigitalSignature)
     }
 }
 

@@ -276,7 +276,8 @@ fn sorted_ids(directories: &[DirectoryId]) -> Vec<DirectoryId> {
 
 fn supported_levels(features: &[FeatureRange]) -> BTreeMap<String, SupportedLevels> {
     let levels = |feature: &FeatureRange| {
-        let (min, max) = (feature.min_supported_version, feature.max_supported_version);
+        let min = feature.min_supported_version;
+        let max = feature.max_supported_version;
         (feature.name.clone(), SupportedLevels { min, max })
     };
     features.iter().map(levels).collect()

@@ -131,7 +131,8 @@ fn assert_covered(part: &Changes, all: &Changes) {
     assert!(part.brokers.is_subset(&all.brokers));
     assert!(part.controllers.is_subset(&all.controllers));
     let flags = |it: &Changes| {
-        let (features, quotas) = (it.features, it.quotas);
+        let features = it.features;
+        let quotas = it.quotas;
         [
             features,
             quotas,
@@ -236,7 +237,8 @@ fn random_record(rng: &mut TestRng, image: &MetadataImage) -> Option<Record> {
         }
         15 => {
             let broker = random_broker(rng, image)?;
-            let (id, epoch) = (broker.id, broker.epoch);
+            let id = broker.id;
+            let epoch = broker.epoch;
             match rng.next_below(3) {
                 0 => FenceBrokerRecord { id, epoch }.into(),
                 1 => UnfenceBrokerRecord { id, epoch }.into(),
@@ -291,32 +293,31 @@ fn random_record(rng: &mut TestRng, image: &MetadataImage) -> Option<Record> {
             entry.into()
         }
         21 => {
-            let (name, mechanism) = (name.to_owned(), 1);
-            match rng.chance_one_in(2) {
-                true => RemoveUserScramCredentialRecord { name, mechanism }.into(),
-                false => {
-                    let credential = UserScramCredentialRecord {
-                        name,
-                        mechanism,
-                        iterations: small(rng),
-                        ..UserScramCredentialRecord::default()
-                    };
-                    credential.into()
-                }
+            let name = name.to_owned();
+            let mechanism = 1;
+            if rng.chance_one_in(2) {
+                RemoveUserScramCredentialRecord { name, mechanism }.into()
+            } else {
+                let credential = UserScramCredentialRecord {
+                    name,
+                    mechanism,
+                    iterations: small(rng),
+                    ..UserScramCredentialRecord::default()
+                };
+                credential.into()
             }
         }
         22 => {
             let token_id = name.to_owned();
-            match rng.chance_one_in(2) {
-                true => RemoveDelegationTokenRecord { token_id }.into(),
-                false => {
-                    let token = DelegationTokenRecord {
-                        token_id,
-                        max_timestamp: small(rng).into(),
-                        ..DelegationTokenRecord::default()
-                    };
-                    token.into()
-                }
+            if rng.chance_one_in(2) {
+                RemoveDelegationTokenRecord { token_id }.into()
+            } else {
+                let token = DelegationTokenRecord {
+                    token_id,
+                    max_timestamp: small(rng).into(),
+                    ..DelegationTokenRecord::default()
+                };
+                token.into()
             }
         }
         _ => NoOpRecord::default().into(),
@@ -357,7 +358,8 @@ fn records_and_snapshots_tell_subscribers_the_same() {
 #[test]
 fn a_topic_that_a_snapshot_replaces_is_removed_and_created() {
     let topic = |n: u8| {
-        let (name, topic_id) = ("t".into(), TopicId(Uuid([n; 16])));
+        let name = "t".into();
+        let topic_id = TopicId(Uuid([n; 16]));
         Record::from(TopicRecord { name, topic_id })
     };
     let option = ConfigRecord {

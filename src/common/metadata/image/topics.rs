@@ -155,7 +155,8 @@ impl Topics {
         &mut self,
         record: &PartitionChangeRecord,
     ) -> Result<(), ReplayError> {
-        let (topic, index) = (record.topic_id, record.partition_id);
+        let topic = record.topic_id;
+        let index = record.partition_id;
         let partition = self.topic_mut(topic)?.partitions.get_mut(&index);
         let partition = partition.ok_or(ReplayError::UnknownPartition(topic, index))?;
         *partition = Arc::new(partition.after_change(record)?);

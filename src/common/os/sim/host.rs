@@ -156,9 +156,10 @@ fn copy_dir(from: &Path, to: &Path) -> io::Result<()> {
     for entry in std::fs::read_dir(from)? {
         let entry = entry?;
         let copy = to.join(entry.file_name());
-        match entry.file_type()?.is_dir() {
-            true => copy_dir(&entry.path(), &copy)?,
-            false => drop(std::fs::copy(entry.path(), copy)?),
+        if entry.file_type()?.is_dir() {
+            copy_dir(&entry.path(), &copy)?;
+        } else {
+            std::fs::copy(entry.path(), copy)?;
         }
     }
     Ok(())

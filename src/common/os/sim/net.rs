@@ -103,12 +103,11 @@ pub fn end_connections_to(from: IpAddr, to: SocketAddr) {
         for socket in network.sockets.values_mut() {
             let route = socket.route;
             if is_outgoing(route.from, route.to) || is_outgoing(route.to, route.from) {
-                match network.proxied.contains(&(route.socket / 2)) {
-                    true => {
-                        socket.outgoing = None;
-                        socket.receive(Packet::End);
-                    }
-                    false => socket.receive(Packet::Reset),
+                if network.proxied.contains(&(route.socket / 2)) {
+                    socket.outgoing = None;
+                    socket.receive(Packet::End);
+                } else {
+                    socket.receive(Packet::Reset)
                 }
             }
         }

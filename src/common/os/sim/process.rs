@@ -187,7 +187,8 @@ impl<T> Drop for Task<T> {
 }
 
 fn count_poll() {
-    let (now, (last, count)) = (super::elapsed(), POLLS.get());
+    let now = super::elapsed();
+    let (last, count) = POLLS.get();
     let count = if now == last { count + 1 } else { 0 };
     POLLS.set((now, count));
     assert!(count < POLLS_PER_INSTANT_MAX, "tasks are in a busy loop");

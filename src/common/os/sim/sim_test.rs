@@ -83,7 +83,8 @@ fn a_frozen_process_gets_connections_and_responds_when_it_resumes() {
 #[test]
 fn a_cut_holds_back_one_direction_until_it_is_repaired() {
     with_echo_server(async |server, mut stream| {
-        let (from, to) = (server.host.ip(), stream.local_addr().unwrap().ip());
+        let from = server.host.ip();
+        let to = stream.local_addr().unwrap().ip();
         set_link(from, to, Link::CUT);
         stream.write_u16(0x0102).await.unwrap();
         stream.shutdown().await.unwrap();
@@ -97,7 +98,8 @@ fn a_cut_holds_back_one_direction_until_it_is_repaired() {
 #[test]
 fn a_detour_affects_only_new_connections() {
     with_echo_server(async |_, mut stream| {
-        let (client, server) = (stream.local_addr().unwrap(), stream.peer_addr().unwrap());
+        let client = stream.local_addr().unwrap();
+        let server = stream.peer_addr().unwrap();
         set_detour(client.ip(), server, Some(Detour::Refused));
         assert_eq!(connect().await.err(), Some(ErrorKind::ConnectionRefused));
         stream.write_u8(1).await.unwrap();
@@ -114,7 +116,8 @@ fn a_detour_affects_only_new_connections() {
 #[test]
 fn a_proxy_closes_its_connections_in_order() {
     with_echo_server(async |_, mut direct| {
-        let (client, server) = (direct.local_addr().unwrap(), direct.peer_addr().unwrap());
+        let client = direct.local_addr().unwrap();
+        let server = direct.peer_addr().unwrap();
         set_detour(client.ip(), server, Some(Detour::Proxy));
         let mut proxied = connect().await.unwrap();
         end_connections_to(client.ip(), server);
@@ -129,7 +132,8 @@ fn a_proxy_closes_its_connections_in_order() {
 #[test]
 fn a_stall_delays_only_present_connections() {
     with_echo_server(async |_, mut stream| {
-        let (client, server) = (stream.local_addr().unwrap(), stream.peer_addr().unwrap());
+        let client = stream.local_addr().unwrap();
+        let server = stream.peer_addr().unwrap();
         stall_connections(client.ip(), server, Duration::from_secs(25));
         stream.write_u8(1).await.unwrap();
         assert_eq!(soon(stream.read_u8()).await, Err(ErrorKind::TimedOut));

@@ -55,7 +55,8 @@ pub(crate) fn is_cached(file: &impl AsFd, position: u64, len: usize) -> bool {
         return false;
     };
     let mut states = vec![0_u8; count];
-    let (protection, flags) = (libc::PROT_READ, libc::MAP_SHARED);
+    let protection = libc::PROT_READ;
+    let flags = libc::MAP_SHARED;
     let descriptor = file.as_fd().as_raw_fd();
     // SAFETY: a mapping at an address of the kernel's choice affects no other memory. Nothing reads
     // it, so it may reach beyond the end of the file.

@@ -35,7 +35,8 @@ on_each_system! {
         let dir = TempDir::new();
         let (file, content) = file_with(&dir, 1_000_000);
         let (sender, mut receiver) = connected_sockets();
-        let (mut position, end) = (4097, 900_001);
+        let mut position = 4097;
+        let end = 900_001;
         let mut received = Vec::new();
         let mut was_full = false;
         while position < end {

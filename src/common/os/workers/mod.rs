@@ -292,7 +292,8 @@ impl Worker {
         let runtime = Unstarted::new()?;
         let thread = WorkerThread::new(self.index, runtime.handle(), &state.thread.load);
         self.start_thread(thread.clone(), runtime)?;
-        (state.busy_time_of_former_threads, state.seen_poll) = (state.busy_time(), None);
+        state.busy_time_of_former_threads = state.busy_time();
+        state.seen_poll = None;
         let former = std::mem::replace(&mut state.thread, thread);
         drop(state);
         debug!(
@@ -325,11 +326,13 @@ impl Worker {
                 return;
             }
             let thread = self.thread();
-            let (id, runtime) = (thread.id, thread.runtime.clone());
+            let id = thread.id;
+            let runtime = thread.runtime.clone();
             let has_moved = std::mem::replace(&mut state.runtime, id) != id;
             drop(state);
             if has_moved {
-                let (task, mut waker) = (task.clone(), None);
+                let task = task.clone();
+                let mut waker = None;
                 runtime.spawn(poll_fn(move |cx| {
                     let waker =
                         waker.get_or_insert_with(|| thread.wake_ups.waker(cx.waker().clone()));
@@ -374,7 +377,8 @@ impl Drop for Unstarted {
 impl WorkerState {
     /// The time since a call first saw the thread in its current poll.
     fn time_in_poll(&mut self) -> Duration {
-        let (poll, now) = (self.thread.polls.load(Ordering::Relaxed), clock::now());
+        let poll = self.thread.polls.load(Ordering::Relaxed);
+        let now = clock::now();
         self.seen_poll.take_if(|(seen, _)| *seen != poll);
         if poll.is_multiple_of(2) {
             return Duration::ZERO;
@@ -479,7 +483,8 @@ mod tests {
     #[tokio::test]
     async fn a_new_connection_joins_the_first_worker_only_after_a_period() {
         let pool = WorkerPool::start("worker").unwrap();
-        let (last, began) = (pool.workers.last().unwrap(), clock::now());
+        let last = pool.workers.last().unwrap();
+        let began = clock::now();
         let (end, has_ended) = oneshot::channel();
         last.spawn_here(Box::pin(async move {
             while Worker::current().unwrap().index != 0 {
@@ -569,7 +574,8 @@ mod tests {
         let worker = pool.next_worker();
         let (mut client, mut server) = connected_sockets().await;
         let (release, released) = std::sync::mpsc::channel::<()>();
-        let ((block, has_blocked), (end, has_ended)) = (oneshot::channel(), oneshot::channel());
+        let (block, has_blocked) = oneshot::channel();
+        let (end, has_ended) = oneshot::channel();
         worker.spawn(Box::pin(async move {
             let (byte, ()) = tokio::join!(server.read_u8(), clock::sleep(BLOCKED_AFTER));
             server.write_u8(byte.unwrap() + 1).await.unwrap();

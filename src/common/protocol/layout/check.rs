@@ -87,9 +87,10 @@ impl Costs {
     }
 
     fn check_limit(&self) -> Checked {
-        match self.estimate.bytes > self.bytes_max {
-            true => Err(BadRequest::TooCostly),
-            false => Ok(()),
+        if self.estimate.bytes > self.bytes_max {
+            Err(BadRequest::TooCostly)
+        } else {
+            Ok(())
         }
     }
 }
@@ -123,9 +124,10 @@ impl Visitor for Costs {
     }
 
     fn tagged_field(&mut self, is_known: bool) {
-        match is_known {
-            true => self.estimate.has_known_tags = true,
-            false => self.add(TAGGED_FIELD_BYTES),
+        if is_known {
+            self.estimate.has_known_tags = true;
+        } else {
+            self.add(TAGGED_FIELD_BYTES)
         }
     }
 }
@@ -143,9 +145,10 @@ impl Repeats {
         self.has_counted_element = true;
         let count = self.counts.entry(entry).or_default();
         *count += 1;
-        match *count > self.most {
-            true => Err(BadRequest::Repeats),
-            false => Ok(()),
+        if *count > self.most {
+            Err(BadRequest::Repeats)
+        } else {
+            Ok(())
         }
     }
 }
@@ -157,9 +160,10 @@ impl Visitor for Repeats {
     }
 
     fn end_of_element(&mut self, scope: Scope) -> Checked {
-        match self.has_counted_element {
-            true => Ok(()),
-            false => self.count(scope),
+        if self.has_counted_element {
+            Ok(())
+        } else {
+            self.count(scope)
         }
     }
 
@@ -200,9 +204,10 @@ impl Visitor for Repair<'_> {
         };
         let left = self.uncopied.len();
         out.extend_from_slice(&self.uncopied[..left - start]);
-        match self.is_flexible {
-            true => varint::put_unsigned(out, u32::from(length.unsigned_abs()) + 1),
-            false => out.put_i16(length),
+        if self.is_flexible {
+            varint::put_unsigned(out, u32::from(length.unsigned_abs()) + 1)
+        } else {
+            out.put_i16(length)
         }
         out.extend_from_slice(text.as_bytes());
         self.uncopied = &self.uncopied[left - end..];

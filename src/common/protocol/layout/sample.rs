@@ -78,11 +78,11 @@ impl Writer<'_> {
     }
 
     fn length(&mut self, length: usize, classic_bytes: usize) {
-        match self.is_flexible {
-            true => self.varint(length + 1),
-            false => self
-                .out
-                .extend(&(length as u64).to_be_bytes()[8 - classic_bytes..]),
+        if self.is_flexible {
+            self.varint(length + 1)
+        } else {
+            self.out
+                .extend(&(length as u64).to_be_bytes()[8 - classic_bytes..])
         }
     }
 

@@ -150,7 +150,8 @@ impl<'a, V: Visitor> Walk<'a, V> {
             return Err(BadRequest::TooManyTags);
         }
         for _ in 0..count {
-            let (tag, size) = (self.varint()?, self.varint()?);
+            let tag = self.varint()?;
+            let size = self.varint()?;
             let known = layout.tagged.iter().find(|it| it.0 == tag);
             self.visitor.tagged_field(known.is_some());
             match known {
@@ -164,7 +165,8 @@ impl<'a, V: Visitor> Walk<'a, V> {
 
     #[inline]
     fn text(&mut self) -> Checked<&'a [u8]> {
-        let (start, length) = (self.rest.len(), self.length::<2>()?);
+        let start = self.rest.len();
+        let length = self.length::<2>()?;
         if length > STRING_BYTES_MAX {
             return Err(BadRequest::LongString);
         }

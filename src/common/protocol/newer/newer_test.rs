@@ -186,7 +186,8 @@ fn truncated_messages_are_refused_and_mutated_ones_cause_no_panic() {
             .into_iter()
             .filter(|it| !it.with_values.is_empty())
         {
-            let (bytes, version) = (sample.with_values, sample.version);
+            let bytes = sample.with_values;
+            let version = sample.version;
             for end in 0..bytes.len() {
                 assert!(decode_body::<M>(&bytes.slice(..end), version).is_err());
             }

@@ -80,7 +80,8 @@ mod tests {
     #[test]
     fn a_checksum_can_be_updated_after_a_change_at_the_beginning() {
         let rest: Vec<u8> = (0..70_000_u32).map(|n| (n * 31 % 251) as u8).collect();
-        let (before, after) = (b"a head of some length", b"and another of it....");
+        let before = b"a head of some length";
+        let after = b"and another of it....";
         for len in [0, 1, 2, 3, 8, 61, 4096, 65_535, 70_000] {
             let rest = &rest[..len];
             let whole = |head: &[u8]| crc32c_append(crc32c(head), rest);

@@ -61,9 +61,10 @@ fn damaged_messages_are_refused_or_read() {
     for codec in [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4] {
         for magic in [0, 1] {
             let inner = |offset| message((offset, magic, 0), 5, Some(b"key"), Some(&[b'v'; 90]));
-            let good = match codec == Codec::None {
-                true => inner(7),
-                false => wrapper((9, magic), codec, &[inner(0), inner(1), inner(9)].concat()),
+            let good = if codec == Codec::None {
+                inner(7)
+            } else {
+                wrapper((9, magic), codec, &[inner(0), inner(1), inner(9)].concat())
             };
             for _ in 0..2000 {
                 let mut bytes = good.clone();

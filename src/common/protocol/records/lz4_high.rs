@@ -29,9 +29,10 @@ pub(super) fn compress(input: &[u8], level: u32) -> Vec<u8> {
     let mut out = FRAME_HEADER.to_vec();
     for block in input.chunks(BLOCK_BYTES) {
         let packed = compress_block(block, attempts);
-        let (bytes, flag) = match packed.len() < block.len() {
-            true => (&packed[..], 0),
-            false => (block, UNCOMPRESSED_FLAG),
+        let (bytes, flag) = if packed.len() < block.len() {
+            (&packed[..], 0)
+        } else {
+            (block, UNCOMPRESSED_FLAG)
         };
         let len = u32::try_from(bytes.len()).expect("a block has 64 KiB at most");
         out.extend((len | flag).to_le_bytes());
@@ -45,7 +46,8 @@ fn compress_block(input: &[u8], attempts: usize) -> Vec<u8> {
     let mut out = Vec::with_capacity(input.len());
     let mut matches = MatchFinder::new(input, attempts);
     let last_start = input.len().saturating_sub(MATCH_TO_END_MIN);
-    let (mut at, mut literals_from) = (0, 0);
+    let mut at = 0;
+    let mut literals_from = 0;
     while at < last_start {
         let Some(mut found) = matches.longest_match(at) else {
             at += 1;

@@ -36,7 +36,8 @@ pub(super) struct Lz4Reader<'a> {
 impl<'a> Lz4Reader<'a> {
     pub(super) fn new(bytes: &'a [u8]) -> io::Result<Self> {
         let mut rest = bytes;
-        let (magic, [flags, block_size]) = (take(&mut rest)?, take(&mut rest)?);
+        let magic = take(&mut rest)?;
+        let [flags, block_size] = take(&mut rest)?;
         let fixed_flags = flags & !(BLOCK_CHECKSUM | CONTENT_SIZE | CONTENT_CHECKSUM);
         if magic != MAGIC || fixed_flags != VERSION_1_INDEPENDENT {
             return Err(invalid("does not have version 1 and independent blocks"));
@@ -112,9 +113,10 @@ impl<'a> Lz4Reader<'a> {
     }
 
     fn check(&mut self, hash: u32) -> io::Result<()> {
-        match take(&mut self.rest)? == hash.to_le_bytes() {
-            true => Ok(()),
-            false => Err(wrong_checksum()),
+        if take(&mut self.rest)? == hash.to_le_bytes() {
+            Ok(())
+        } else {
+            Err(wrong_checksum())
         }
     }
 }
@@ -132,7 +134,8 @@ impl Read for Lz4Reader<'_> {
 
 /// Corrects the header checksum of a frame. Old clients computed it over too many bytes (KAFKA-3160).
 pub(super) fn fix_header_checksum(frame: &[u8]) -> io::Result<Vec<u8>> {
-    let ((at, checksum), mut mended) = (header_checksum(frame)?, frame.to_vec());
+    let (at, checksum) = header_checksum(frame)?;
+    let mut mended = frame.to_vec();
     *mended.get_mut(at).ok_or_else(incomplete)? = checksum;
     Ok(mended)
 }

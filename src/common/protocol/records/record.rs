@@ -318,7 +318,8 @@ impl RecordSource for StreamSource<'_> {
             }
             count -= seen;
             self.consumed_bytes += self.end as u64;
-            (self.start, self.end) = (0, 0);
+            self.start = 0;
+            self.end = 0;
             if self.ended {
                 return Err(BadRecord::CutShort { index });
             }

@@ -19,7 +19,8 @@ fn a_file_as_people_save_it_is_the_same_schema() {
 
 #[test]
 fn a_reference_is_printed_as_its_name_and_equals_the_written_out_schema() {
-    let (budget, text) = (Budget::new(), record(r#"{"name":"to","type":"Address"}"#));
+    let budget = Budget::new();
+    let text = record(r#"{"name":"to","type":"Address"}"#);
     let referring = parse(Avro, &text, &[("shop.Address", ADDRESS)]).unwrap();
     assert_eq!(referring.canonical(), text);
     let resolved = referring.formatted("resolved", &budget).unwrap().unwrap();

@@ -35,7 +35,8 @@ impl<'a> Pair<'a> {
     }
 
     fn types(self, it: &mut Comparison<'_>, reader: &'a Type, writer: &'a Type) -> Compared {
-        let (readers, writers) = (&self.reader.types, &self.writer.types);
+        let readers = &self.reader.types;
+        let writers = &self.writer.types;
         it.budget.spend(1)?;
         match (&reader.kind, &writer.kind) {
             (_, Kind::Union(branches)) => {
@@ -58,9 +59,11 @@ impl<'a> Pair<'a> {
                 self.named(it, read, written)
             }
             _ => {
-                let (read, written) = (reader.keyword(), writer.keyword());
+                let read = reader.keyword();
+                let written = writer.keyword();
                 if read != written && !is_promoted(written, read) {
-                    let (read, written) = (read.to_uppercase(), written.to_uppercase());
+                    let read = read.to_uppercase();
+                    let written = written.to_uppercase();
                     let detail = format_args!(
                         "reader type: {read} not compatible with writer type: {written}"
                     );
@@ -166,8 +169,8 @@ impl<'a> Pair<'a> {
                     field: Some(name),
                     ..self
                 };
-                let (reader, writer) =
-                    (&self.reader.types[field.of], &self.writer.types[written.of]);
+                let reader = &self.reader.types[field.of];
+                let writer = &self.writer.types[written.of];
                 return it.at(&"type", |it| inner.types(it, reader, writer));
             }
             (Some(_), Some(_)) => {

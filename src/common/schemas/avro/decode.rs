@@ -48,9 +48,10 @@ fn too_short() -> Invalid {
 impl<'a> Decoder<'a> {
     fn write(&mut self, text: impl Display) -> Result<(), Invalid> {
         let _ = write!(self.out, "{text}");
-        match self.out.len() > self.out_bytes_max {
-            true => invalid("it is too large as JSON"),
-            false => Ok(()),
+        if self.out.len() > self.out_bytes_max {
+            invalid("it is too large as JSON")
+        } else {
+            Ok(())
         }
     }
 
@@ -71,7 +72,8 @@ impl<'a> Decoder<'a> {
     }
 
     fn value(&mut self, id: TypeId, depth: usize) -> Result<(), Invalid> {
-        let (of, depth) = (&self.avro.types[id], deeper(depth)?);
+        let of = &self.avro.types[id];
+        let depth = deeper(depth)?;
         match &of.kind {
             Kind::Primitive(name) => self.primitive(of, name),
             Kind::Array(items) => self.blocks(['[', ']'], &|it| it.value(*items, depth)),
@@ -185,9 +187,7 @@ fn decimal(of: &Type, bytes: &[u8]) -> Option<String> {
     let number = i128::from_be_bytes(wide);
     let digits = format!("{:0>1$}", number.unsigned_abs(), scale + 1);
     let (whole, fraction) = digits.split_at(digits.len() - scale);
-    let (sign, point) = (
-        if number < 0 { "-" } else { "" },
-        if scale > 0 { "." } else { "" },
-    );
+    let sign = if number < 0 { "-" } else { "" };
+    let point = if scale > 0 { "." } else { "" };
     Some(format!("{sign}{whole}{point}{fraction}"))
 }

@@ -56,7 +56,8 @@ impl Encoder<'_> {
         if let Json::String(text) | Json::Number(text) = value {
             self.budget.spend(text.len() / 64)?;
         }
-        let (of, depth) = (&self.avro.types[id], deeper(depth)?);
+        let of = &self.avro.types[id];
+        let depth = deeper(depth)?;
         match (&of.kind, value) {
             (Kind::Primitive(name), _) => return self.primitive(of, name, value),
             (Kind::Union(branches), _) => return self.union(branches, value, depth),
@@ -110,7 +111,8 @@ impl Encoder<'_> {
             }
         }
         for (name, field) in fields {
-            let (given, was_in_default) = (members.get(name), self.is_in_default);
+            let given = members.get(name);
+            let was_in_default = self.is_in_default;
             let Some(value) = given.or(field.default.as_ref()) else {
                 return in_field(name, mismatch("is missing, and has no default"));
             };
@@ -156,7 +158,8 @@ impl Encoder<'_> {
             );
         }
         candidates.sort_by_key(|it| it.0);
-        let (mut chosen, mut failures) = (None, Vec::new());
+        let mut chosen = None;
+        let mut failures = Vec::new();
         for (rank, index, value) in candidates {
             // Two records or enums can have the same form and opposite meanings.
             if chosen.is_some_and(|(best, _)| {
@@ -164,7 +167,8 @@ impl Encoder<'_> {
             }) {
                 break;
             }
-            let (start, name) = (self.out.len(), types[index].full_name());
+            let start = self.out.len();
+            let name = types[index].full_name();
             self.count(index);
             match (self.value(branches[index], value, depth), chosen) {
                 (Ok(()), None) => chosen = Some((rank, name)),
@@ -302,10 +306,8 @@ fn float<T: std::str::FromStr + Copy>(value: &Json, is_finite: fn(T) -> bool) ->
 /// A decimal is never rounded.
 fn decimal(of: &Type, value: &Json, size: Option<usize>) -> Fit<Vec<u8>> {
     let attribute = |name| of.properties.get(name).and_then(Json::as_number::<u32>);
-    let (scale, precision) = (
-        attribute("scale").unwrap_or(0),
-        attribute("precision").unwrap_or(38).min(38),
-    );
+    let scale = attribute("scale").unwrap_or(0);
+    let precision = attribute("precision").unwrap_or(38).min(38);
     if let Json::Number(text) | Json::String(text) = value
         && let Some(number) =
             unscaled(text, scale).filter(|it| it.unsigned_abs() < 10_u128.pow(precision))

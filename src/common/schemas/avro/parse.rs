@@ -65,7 +65,9 @@ impl Parser<'_> {
         if let Some((name, _)) = self.awaited.first() {
             return invalid(format!("the type {} is not defined", shortened(name)));
         }
-        (self.avro.types[first..].iter()).try_for_each(|it| self.check(it))?;
+        self.avro.types[first..]
+            .iter()
+            .try_for_each(|it| self.check(it))?;
         Ok(root)
     }
 
@@ -108,7 +110,9 @@ impl Parser<'_> {
             return Ok(self.add(kind, Object::default()));
         }
         let full = self.name(name, namespace)?.0;
-        let known = (self.defined.get(&full))
+        let known = self
+            .defined
+            .get(&full)
             .or_else(|| self.defined.get(name))
             .or_else(|| self.awaited.get(&full));
         if let Some(id) = known {
@@ -128,7 +132,9 @@ impl Parser<'_> {
 
     fn check_identifier(&self, name: &str) -> Result<(), Invalid> {
         let is_valid = name.starts_with(|it: char| !it.is_ascii_digit())
-            && (name.bytes()).all(|it| it.is_ascii_alphanumeric() || it == b'_');
+            && name
+                .bytes()
+                .all(|it| it.is_ascii_alphanumeric() || it == b'_');
         if !is_valid && self.age == Age::New {
             return invalid(format!(
                 "the name \"{}\" must consist of letters, digits and _, and not begin with a digit",
@@ -143,7 +149,9 @@ impl Parser<'_> {
             text_at(json, "name")?,
             json.text_at("namespace").unwrap_or(outer),
         )?;
-        (name.0.split('.')).try_for_each(|it| self.check_identifier(it))?;
+        name.0
+            .split('.')
+            .try_for_each(|it| self.check_identifier(it))?;
         if primitive(&name.0).is_some() {
             return invalid(format!("the name {} is that of a primitive type", name.0));
         }
@@ -184,9 +192,10 @@ impl Parser<'_> {
             let is_same = first
                 .named()
                 .is_some_and(|it| self.is_same_body(&it.body, &body));
-            return match is_same && first.properties == properties {
-                true => Ok(id),
-                false => invalid(format!("the type {} is defined twice", shortened(&full))),
+            return if is_same && first.properties == properties {
+                Ok(id)
+            } else {
+                invalid(format!("the type {} is defined twice", shortened(&full)))
             };
         }
         let doc = json.text_at("doc").map(str::to_owned);
@@ -247,7 +256,7 @@ impl Parser<'_> {
     fn field(&self, json: &Json, of: TypeId) -> Result<Field, Invalid> {
         let attribute = |key| json.as_object().and_then(|it| it.get(key));
         let order = attribute("order").map_or(Some(ORDERS[0]), |order| {
-            (ORDERS.into_iter()).find(|it| {
+            ORDERS.into_iter().find(|it| {
                 order
                     .as_str()
                     .is_some_and(|order| order.eq_ignore_ascii_case(it))
@@ -291,7 +300,8 @@ impl Parser<'_> {
     }
 
     fn is_same_type(&self, first: TypeId, second: TypeId) -> bool {
-        let (one, other) = (&self.avro.types[first], &self.avro.types[second]);
+        let one = &self.avro.types[first];
+        let other = &self.avro.types[second];
         let is_same_kind = || match (&one.kind, &other.kind) {
             (Kind::Primitive(one), Kind::Primitive(other)) => one == other,
             (Kind::Array(one), Kind::Array(other)) | (Kind::Map(one), Kind::Map(other)) => {
@@ -347,7 +357,8 @@ impl Parser<'_> {
 
     fn is_value_of(&self, of: TypeId, value: &Json, depth: usize) -> Result<bool, Invalid> {
         self.budget.spend(1)?;
-        let (of, depth) = (&self.avro.types[of], deeper(depth)?);
+        let of = &self.avro.types[of];
+        let depth = deeper(depth)?;
         let parts: Vec<(TypeId, Option<&Json>)> = match (&of.kind, value) {
             (Kind::Union(branches), _) => {
                 for branch in branches {
@@ -411,16 +422,19 @@ fn mistake(json: &Json, what: &str) -> Invalid {
 }
 
 fn member<'a>(json: &'a Json, key: &str) -> Result<&'a Json, Invalid> {
-    (json.get(key)).ok_or_else(|| mistake(json, &format!("\"{key}\" is missing")))
+    json.get(key)
+        .ok_or_else(|| mistake(json, &format!("\"{key}\" is missing")))
 }
 
 fn text_at<'a>(json: &'a Json, key: &str) -> Result<&'a str, Invalid> {
-    (member(json, key)?.as_str())
+    member(json, key)?
+        .as_str()
         .ok_or_else(|| mistake(json, &format!("\"{key}\" is not a string")))
 }
 
 fn array_at<'a>(json: &'a Json, key: &str) -> Result<&'a [Json], Invalid> {
-    (member(json, key)?.as_array())
+    member(json, key)?
+        .as_array()
         .ok_or_else(|| mistake(json, &format!("\"{key}\" is not an array")))
 }
 
@@ -433,7 +447,9 @@ fn aliases_of(json: &Json) -> Result<IndexSet<String>, Invalid> {
     }
     let aliases = array_at(json, "aliases")?.iter();
     let aliases = aliases.map(|it| it.as_str().map(str::to_owned));
-    (aliases.collect::<Option<_>>()).ok_or_else(|| mistake(json, "an alias is not a string"))
+    aliases
+        .collect::<Option<_>>()
+        .ok_or_else(|| mistake(json, "an alias is not a string"))
 }
 
 fn other_attributes(json: &Json, defined: &[&str]) -> Object {

@@ -42,7 +42,8 @@ struct Printer<'a> {
 impl Printer<'_> {
     /// `depth` is that of the JSON, so that the result can be parsed again.
     fn any(&mut self, id: TypeId, namespace: &str, depth: usize) -> Result<Json, Invalid> {
-        let (it, mut object) = (&self.avro.types[id], Object::default());
+        let it = &self.avro.types[id];
+        let mut object = Object::default();
         self.budget.spend_on(it.full_name())?;
         put(&mut object, "type", it.keyword());
         match &it.kind {
@@ -172,8 +173,9 @@ fn put(object: &mut Object, key: &str, value: impl Into<Json>) {
 fn relative<'a>(name: &'a Name, namespace: &str) -> &'a str {
     const COMPLEX: [&str; 6] = ["record", "enum", "array", "map", "union", "fixed"];
     let is_keyword = PRIMITIVES.contains(&name.short()) || COMPLEX.contains(&name.short());
-    match name.namespace() == namespace && !is_keyword {
-        true => name.short(),
-        false => &name.0,
+    if name.namespace() == namespace && !is_keyword {
+        name.short()
+    } else {
+        &name.0
     }
 }

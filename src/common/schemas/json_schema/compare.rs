@@ -47,10 +47,8 @@ fn resolved(parts: &[Part], id: PartId) -> &Part {
 
 impl Pair<'_> {
     pub(super) fn parts(self, it: &mut Comparison<'_>, read: PartId, written: PartId) -> Compared {
-        let (reader, writer) = (
-            resolved(self.readers, read),
-            resolved(self.writers, written),
-        );
+        let reader = resolved(self.readers, read);
+        let writer = resolved(self.writers, written);
         it.once((reader, writer), |it| {
             // A type with further conditions, such as an enum of strings, may become one of several alternatives.
             if self.is_recent
@@ -126,13 +124,14 @@ impl Pair<'_> {
                     writers: self.readers,
                     ..self
                 };
-                match it.would_pass(|it| reverse.parts(it, *written, *read))? {
-                    true => Ok(()),
-                    false => it.fail_at(
+                if it.would_pass(|it| reverse.parts(it, *written, *read))? {
+                    Ok(())
+                } else {
+                    it.fail_at(
                         "not",
                         "NOT_TYPE_EXTENDED",
                         "At PATH, READER excludes more than WRITER",
-                    ),
+                    )
                 }
             }
             _ => scalars(it, reader, writer),
@@ -209,10 +208,13 @@ fn largest_matching(
     rights: usize,
     budget: &Budget,
 ) -> Result<usize, Invalid> {
-    let (mut left_of, mut right_of) = (vec![None; rights], vec![None; candidates.len()]);
+    let mut left_of = vec![None; rights];
+    let mut right_of = vec![None; candidates.len()];
     for start in 0..candidates.len() {
         budget.spend(rights)?;
-        let (mut came_from, mut open, mut free) = (vec![None; rights], vec![start], None);
+        let mut came_from = vec![None; rights];
+        let mut open = vec![start];
+        let mut free = None;
         while free.is_none()
             && let Some(left) = open.pop()
         {
@@ -275,9 +277,10 @@ fn scalars(it: &mut Comparison<'_>, reader: &Kind, writer: &Kind) -> Compared {
         }
         (Kind::Const(read), Kind::Const(written)) => {
             it.budget.spend_on(read)?;
-            match read == written {
-                true => Ok(()),
-                false => it.fail_at("const", "ENUM_ARRAY_CHANGED", DIFFERENT),
+            if read == written {
+                Ok(())
+            } else {
+                it.fail_at("const", "ENUM_ARRAY_CHANGED", DIFFERENT)
             }
         }
         (Kind::Enum(read), Kind::Enum(written)) => {

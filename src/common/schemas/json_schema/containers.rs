@@ -70,10 +70,8 @@ impl Pair<'_> {
         writer: &ObjectRules,
         members: Members,
     ) -> Compared {
-        let (is_required, has_default) = (
-            reader.required.contains(name),
-            self.readers[read].has_default,
-        );
+        let is_required = reader.required.contains(name);
+        let has_default = self.readers[read].has_default;
         let is_needed = is_required && !has_default;
         if let Some(written) = writer.properties.get(name) {
             if is_needed && !writer.required.contains(name) {

@@ -68,7 +68,8 @@ impl<'a> Documents<'a> {
             None => draft,
         };
         address.set_fragment(None);
-        let (key, base) = (address.to_string(), Rc::new(address));
+        let key = address.to_string();
+        let base = Rc::new(address);
         let place = self.enter(&Place { json, base, draft }, json)?;
         self.places.entry(key).or_insert_with(|| place.clone());
         self.index(&place)?;
@@ -155,8 +156,10 @@ impl<'a> Documents<'a> {
         let mut place = document.clone();
         for key in pointer.split('/') {
             let item = || place.json.as_array()?.get(key.parse::<usize>().ok()?);
-            let Some(json) =
-                (place.json.get(&key.replace("~1", "/").replace("~0", "~"))).or_else(item)
+            let Some(json) = place
+                .json
+                .get(&key.replace("~1", "/").replace("~0", "~"))
+                .or_else(item)
             else {
                 return Ok(None);
             };

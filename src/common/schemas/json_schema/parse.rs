@@ -79,10 +79,12 @@ pub(crate) fn parse(
 
 fn shorten_references(parts: &mut [Part], budget: &Budget) -> Result<(), Invalid> {
     for id in 0..parts.len() {
-        let (mut target, mut steps) = (id, 0);
+        let mut target = id;
+        let mut steps = 0;
         while let Kind::Reference(next) = parts[target].kind {
             budget.spend(1)?;
-            (target, steps) = (next, steps + 1);
+            target = next;
+            steps = steps + 1;
             if steps > parts.len() {
                 return invalid("a $ref is circular: it leads to nothing but itself");
             }
@@ -175,7 +177,8 @@ impl<'a> Parser<'a> {
     }
 
     fn kinds(&mut self, place: &Place<'a>, members: &'a Object) -> Result<Vec<Kind>, Invalid> {
-        let (json, mut kinds) = (place.json, Vec::new());
+        let json = place.json;
+        let mut kinds = Vec::new();
         if let Some(target) = typed(json, "$ref", "a string", Json::as_str)? {
             kinds.push(self.reference(place, target)?);
             // In these drafts, the keywords beside a reference have no effect.

@@ -67,7 +67,8 @@ impl<'a> Validator<'a> {
     }
 
     fn keywords(&mut self, place: &Place<'a>, value: &Json) -> Fit<Evaluated> {
-        let (schema, mut seen) = (place.json, Evaluated::new());
+        let schema = place.json;
+        let mut seen = Evaluated::new();
         if *schema == Json::Bool(false) {
             return mismatch("is not allowed by the schema");
         }
@@ -164,7 +165,8 @@ impl<'a> Validator<'a> {
             let Some(members) = schema.get(keyword) else {
                 continue;
             };
-            let (mut fitting, mut failures) = (0, Vec::new());
+            let mut fitting = 0;
+            let mut failures = Vec::new();
             for member in children(members) {
                 match self.attempt(place, member, value)? {
                     Ok(evaluated) => {
@@ -290,7 +292,8 @@ impl<'a> Validator<'a> {
             (_, Some(Json::Array(tuple))) => (&tuple[..], schema.get("additionalItems")),
             (_, rest) => (&[][..], rest),
         };
-        let (mut contained, mut distinct) = (0, BTreeSet::new());
+        let mut contained = 0;
+        let mut distinct = BTreeSet::new();
         for (index, item) in items.iter().enumerate() {
             if let Some(wanted) = schema.get("contains")
                 && self.attempt(place, wanted, item)?.is_ok()
@@ -374,7 +377,8 @@ impl<'a> Validator<'a> {
 
 /// Rewrites what JavaScript reads as plain characters: `\<`, `\>`, and the hyphen in `[\w-.]`.
 fn portable(pattern: &str) -> String {
-    let (mut out, mut rest) = (String::new(), pattern.chars().peekable());
+    let mut out = String::new();
+    let mut rest = pattern.chars().peekable();
     while let Some(sign) = rest.next() {
         match rest.next_if(|_| sign == '\\') {
             Some(plain @ ('<' | '>')) => out.push(plain),

@@ -11,7 +11,8 @@ use super::link::Protobuf;
 use crate::comparison::{Compared, Comparison};
 
 pub(crate) fn compare(it: &mut Comparison<'_>, reader: &Protobuf, writer: &Protobuf) -> Compared {
-    let (reader, writer) = (&reader.linked, &writer.linked);
+    let reader = &reader.linked;
+    let writer = &writer.linked;
     it.begin_path("#");
     if reader.package_name() != writer.package_name() {
         let detail = format_args!(
@@ -95,7 +96,8 @@ fn moves_into(
     let written = oneof
         .fields()
         .filter_map(|it| writer.get_field(it.number()));
-    let (mut plain, mut oneofs) = (0, BTreeSet::new());
+    let mut plain = 0;
+    let mut oneofs = BTreeSet::new();
     for field in written {
         match oneof_of(&field) {
             Some(origin) => drop(oneofs.insert(origin.path().last().copied())),
@@ -203,7 +205,8 @@ fn label_of(field: &FieldDescriptor) -> Option<Cardinality> {
 fn fields(it: &mut Comparison<'_>, reader: &FieldDescriptor, writer: &FieldDescriptor) -> Compared {
     const OTHER_TYPE: &str =
         "The field 'DETAIL' at PATH has a type in READER that cannot read its type in WRITER";
-    let (encoding, name) = (encoding_of(reader), &reader.name());
+    let encoding = encoding_of(reader);
+    let name = &reader.name();
     match (reader.kind(), writer.kind()) {
         (Kind::Message(_), _) | (_, Kind::Message(_)) if encoding != encoding_of(writer) => {
             it.fail("FIELD_KIND_CHANGED", OTHER_TYPE, name);

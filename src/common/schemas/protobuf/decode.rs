@@ -92,10 +92,8 @@ fn find(
     counts: fn(&DescriptorProto) -> bool,
 ) -> Option<MessageDescriptor> {
     let (first, rest) = path.split_first()?;
-    let (mut written, mut linked) = (
-        schema.written.message_type.get(*first)?,
-        schema.linked.messages().nth(*first)?,
-    );
+    let mut written = schema.written.message_type.get(*first)?;
+    let mut linked = schema.linked.messages().nth(*first)?;
     for index in rest {
         let child = written
             .nested_type
@@ -112,9 +110,10 @@ struct Bounded(Vec<u8>, usize);
 
 impl io::Write for Bounded {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        match self.0.len() > self.1 {
-            true => Err(io::Error::other("it is too large as JSON")),
-            false => self.0.write(bytes),
+        if self.0.len() > self.1 {
+            Err(io::Error::other("it is too large as JSON"))
+        } else {
+            self.0.write(bytes)
         }
     }
 
@@ -128,9 +127,10 @@ struct Depth(usize);
 impl Formatter for Depth {
     fn begin_object<W: ?Sized + io::Write>(&mut self, out: &mut W) -> io::Result<()> {
         self.0 += 1;
-        match self.0 > DEPTH_MAX {
-            true => Err(io::Error::other("it is nested too deeply")),
-            false => out.write_all(b"{"),
+        if self.0 > DEPTH_MAX {
+            Err(io::Error::other("it is nested too deeply"))
+        } else {
+            out.write_all(b"{")
         }
     }
 

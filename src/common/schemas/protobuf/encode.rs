@@ -59,7 +59,8 @@ impl Protobuf {
         fn add(messages: &[DescriptorProto], scope: &str, path: &[usize], all: &mut Vec<Located>) {
             let counted = messages.iter().filter(|it| !is_map_entry(it)).enumerate();
             for (index, it) in counted.filter(|it| !is_entry(it.1)) {
-                let (name, path) = (format!("{scope}.{}", it.name()), [path, &[index]].concat());
+                let name = format!("{scope}.{}", it.name());
+                let path = [path, &[index]].concat();
                 all.push((name.trim_start_matches('.').to_owned(), path.clone()));
                 add(&it.nested_type, &name, &path, all);
             }
@@ -82,10 +83,8 @@ impl Protobuf {
             .into_iter()
             .find(|it| is_named(&it.0))
             .ok_or_else(|| {
-                let (name, all) = (
-                    shortened(name.unwrap_or_default()),
-                    shortened(&self.message_names().join(", ")),
-                );
+                let name = shortened(name.unwrap_or_default());
+                let all = shortened(&self.message_names().join(", "));
                 Invalid(format!("the schema has no message {name}, but [{all}]"))
             })
     }

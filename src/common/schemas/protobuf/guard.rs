@@ -15,12 +15,14 @@ const RANGES_WITH_OPTIONS_MAX: usize = 8;
 pub(super) fn check_text(text: &str, budget: &Budget) -> Result<String, Invalid> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     budget.spend_on(text)?;
-    let (mut out, mut seen) = (String::with_capacity(text.len()), Seen::default());
+    let mut out = String::with_capacity(text.len());
+    let mut seen = Seen::default();
     while out.len() < text.len() {
         let rest = &text[out.len()..];
-        let comment = match rest.starts_with('#') {
-            true => Some(rest.find('\n').unwrap_or(rest.len())),
-            false => comment_length(rest),
+        let comment = if rest.starts_with('#') {
+            Some(rest.find('\n').unwrap_or(rest.len()))
+        } else {
+            comment_length(rest)
         };
         if let Some(length) = comment {
             out.extend(
@@ -31,9 +33,10 @@ pub(super) fn check_text(text: &str, budget: &Budget) -> Result<String, Invalid>
             continue;
         }
         let token = &rest[..token_length(rest)];
-        let excess = match rest.starts_with("/*") {
-            true => Some("a comment has no end"),
-            false => seen.count(token),
+        let excess = if rest.starts_with("/*") {
+            Some("a comment has no end")
+        } else {
+            seen.count(token)
         };
         if let Some(excess) = excess {
             return invalid(format!("{excess} at {}", position(text, out.len())));

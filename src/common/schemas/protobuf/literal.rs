@@ -26,7 +26,9 @@ impl Literal {
             let tokens = Vec::from_iter(tokens(text).filter(|it| !it.trim().is_empty()));
             return Parser(tokens.into_iter().peekable()).message(None, 0);
         }
-        let word = (option.identifier_value.clone())
+        let word = option
+            .identifier_value
+            .clone()
             .or_else(|| option.positive_int_value.map(|it| it.to_string()))
             .or_else(|| option.negative_int_value.map(|it| it.to_string()))
             .or_else(|| option.double_value.map(float));
@@ -83,7 +85,9 @@ pub(super) fn quoted(bytes: &[u8]) -> String {
 
 /// Java's serializer prints the default of a field of the type `bytes` without quotes.
 pub(super) fn with_quoted_defaults(text: &str) -> String {
-    let (mut out, mut last, mut is_bytes) = (String::new(), [""; 3], false);
+    let mut out = String::new();
+    let mut last = [""; 3];
+    let mut is_bytes = false;
     for token in tokens(text) {
         let is_bare = is_bytes && matches!(last, ["[" | ",", "default", "="]) && is_word(token);
         let quote = if is_bare { "\"" } else { "" };
@@ -176,7 +180,8 @@ fn is_name(text: &str) -> bool {
 
 /// Reads the escapes that protox and prost-reflect write.
 fn unquoted(token: &str) -> Option<Vec<u8>> {
-    let (mut rest, mut bytes) = (token[1..].strip_suffix('"')?, Vec::new());
+    let mut rest = token[1..].strip_suffix('"')?;
+    let mut bytes = Vec::new();
     while let Some((plain, escape)) = rest.split_once('\\') {
         let (byte, length) = match escape.bytes().next()? {
             b'n' => (b'\n', 1),

@@ -52,7 +52,8 @@ pub(super) fn separate_json_names(message: &mut DescriptorProto) {
 /// The linker refuses names that differ only in case and underscores, such as `_id` and `id`. All but one
 /// get a suffix, and keep their names in JSON.
 pub(super) fn separate_field_names(message: &mut DescriptorProto) {
-    let (mut names, mut letters) = (HashSet::new(), HashSet::new());
+    let mut names = HashSet::new();
+    let mut letters = HashSet::new();
     let mut fields = Vec::from_iter(&mut message.field);
     // A name without underscores is also that in JSON, so input can still use it.
     fields.sort_by_key(|it| !it.name().contains('_'));

@@ -99,7 +99,8 @@ pub(super) fn resolved(
     written: &FileDescriptorProto,
     linked: &FileDescriptorProto,
 ) -> FileDescriptorProto {
-    let (mut file, mut names) = (written.clone(), Vec::new());
+    let mut file = written.clone();
+    let mut names = Vec::new();
     for_each_type_name(&mut linked.clone(), &mut |it| {
         names.push(std::mem::take(it))
     });

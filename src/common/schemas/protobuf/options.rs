@@ -128,7 +128,8 @@ impl Resolver<'_> {
         message: Option<&MessageDescriptor>,
         written: Fields,
     ) -> Result<Fields, Invalid> {
-        let (mut defined, mut fields) = (BTreeMap::new(), Vec::new());
+        let mut defined = BTreeMap::new();
+        let mut fields = Vec::new();
         for (name, value) in written {
             match self.find(message, &name)? {
                 Some((name, it)) => defined

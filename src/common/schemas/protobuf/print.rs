@@ -99,9 +99,10 @@ impl<'a> Scope<'a> {
                     .eq_ignore_ascii_case(&field.name().replace('_', ""))
             })
         };
-        match is_map_entry(message) {
-            true => (field.label() == Label::Repeated && is_same_name("Entry")).then_some(message),
-            false => (field.r#type == Some(Type::Group.into())).then_some(message),
+        if is_map_entry(message) {
+            (field.label() == Label::Repeated && is_same_name("Entry")).then_some(message)
+        } else {
+            (field.r#type == Some(Type::Group.into())).then_some(message)
         }
     }
 }
@@ -139,10 +140,10 @@ impl Printer {
     fn messages(&self, scope: &mut Scope<'_>, until_implied: bool) -> String {
         let mut out = String::new();
         while let Some(message) = scope.unprinted.split_off_first() {
-            match scope.implied.contains_key(message.name()) {
-                true if until_implied => break,
-                true => {}
-                false => out += &self.message(&format!("message {}", message.name()), message),
+            if !scope.implied.contains_key(message.name()) {
+                out += &self.message(&format!("message {}", message.name()), message);
+            } else if until_implied {
+                break;
             }
         }
         out
@@ -368,9 +369,12 @@ fn default_of(field: &FieldDescriptorProto) -> Option<String> {
 }
 
 pub(super) fn option_name(option: &UninterpretedOption) -> String {
-    let parts = option.name.iter().map(|it| match it.is_extension {
-        true => format!("({})", it.name_part),
-        false => it.name_part.clone(),
+    let parts = option.name.iter().map(|it| {
+        if it.is_extension {
+            format!("({})", it.name_part)
+        } else {
+            it.name_part.clone()
+        }
     });
     parts.collect::<Vec<_>>().join(".")
 }

@@ -54,7 +54,8 @@ fn a_descriptor_in_base64_is_the_same_schema_with_full_names() {
         .formatted("serialized", &budget)
         .unwrap()
         .unwrap();
-    let (from_text, from_binary) = (schema(ORDER), schema(&serialized));
+    let from_text = schema(ORDER);
+    let from_binary = schema(&serialized);
     assert_eq!(from_binary.essence(&budget), from_text.essence(&budget));
     assert_eq!(
         from_binary.decode(b"\0\x10\x07"),
@@ -144,7 +145,8 @@ fn fields_are_compared_by_number() {
             "{old} {new}"
         );
     }
-    let (required, empty) = ("message A { required int32 a = 1; }", "message A {}");
+    let required = "message A { required int32 a = 1; }";
+    let empty = "message A {}";
     assert_eq!(
         broken_rules(Protobuf, empty, required),
         "REQUIRED_FIELD_ADDED"

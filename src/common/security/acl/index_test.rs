@@ -92,9 +92,12 @@ impl Model {
         let (allows, denies): (Vec<_>, Vec<_>) = relevant.partition(|it| is_allow(it));
         let is_literal = |acl: &Acl| acl.pattern_type == PatternType::LITERAL;
         let is_wildcard = |acl: &Acl| is_literal(acl) && acl.resource_name == "*";
-        let covers = |deny: &Acl, allow: &Acl| match is_literal(deny) {
-            true => is_wildcard(deny) || deny.has_same_pattern(allow),
-            false => !is_wildcard(allow) && allow.resource_name.starts_with(&deny.resource_name),
+        let covers = |deny: &Acl, allow: &Acl| {
+            if is_literal(deny) {
+                is_wildcard(deny) || deny.has_same_pattern(allow)
+            } else {
+                !is_wildcard(allow) && allow.resource_name.starts_with(&deny.resource_name)
+            }
         };
         let is_covered = |allow: &&Acl| denies.iter().any(|deny| covers(deny, allow));
         self.allows(who, Operation::Write, Resource::Topic("hardcode"))
@@ -171,11 +174,13 @@ fn compare(rng: &mut TestRng, index: &AclIndex, model: &Model) -> bool {
 
 #[test]
 fn the_index_decides_like_a_search_of_all_acls() {
-    let (mut questions, mut allowed) = (0, 0);
+    let mut questions = 0;
+    let mut allowed = 0;
     for seed in 0..30 {
         println!("seed {seed}");
         let rng = &mut TestRng(seed);
-        let (mut index, mut model) = (AclIndex::default(), Model::default());
+        let mut index = AclIndex::default();
+        let mut model = Model::default();
         let ids = pick(rng, &[4, 20, 60]);
         for step in 0..80 {
             let before = (index.clone(), model.clone());
@@ -231,7 +236,8 @@ fn a_remembered_result_is_not_taken_for_that_of_a_similar_question() {
 
 #[test]
 fn a_stored_range_matches_only_while_ranges_are_not_ignored() {
-    let (mut index, principal) = (AclIndex::default(), Principal::user("a".to_owned()));
+    let mut index = AclIndex::default();
+    let principal = Principal::user("a".to_owned());
     index.insert(
         Uuid::ONE,
         Acl::parse("ALLOW User:a 10.0.0.0/8 READ TOPIC LITERAL t"),

@@ -31,9 +31,10 @@ impl Network {
     /// Parses the host of an ACL; `None` if it is not meant as a range. An error has the reason.
     pub fn of_host(host: &str) -> Option<Result<Self, String>> {
         let (address, len) = host.split_once('/')?;
-        Some(match host.contains(':') {
-            true => parse_v6(host, address, len),
-            false => parse_v4(host, address, len),
+        Some(if host.contains(':') {
+            parse_v6(host, address, len)
+        } else {
+            parse_v4(host, address, len)
         })
     }
 
@@ -63,7 +64,9 @@ fn parse_v4(host: &str, address: &str, len: &str) -> Result<Network, String> {
 }
 
 fn parse_v6(host: &str, address: &str, len: &str) -> Result<Network, String> {
-    let len: i32 = (len.parse()).map_err(|_| unparsable(host, " - invalid prefix length"))?;
+    let len: i32 = len
+        .parse()
+        .map_err(|_| unparsable(host, " - invalid prefix length"))?;
     let len = u8::try_from(len).ok().filter(|len| *len <= 128);
     let len = len.ok_or_else(|| unparsable(host, " - prefix length must be between 0 and 128"))?;
     let bare = address

@@ -36,13 +36,15 @@ struct Slot {
 
 /// What the ACLs of a resource say about a client.
 pub(crate) fn grants(acls: &AclIndex, requester: Requester<'_>, resource: Resource<'_>) -> Grants {
-    let (version, host) = (acls.version(), requester.host);
+    let version = acls.version();
+    let host = requester.host;
     if version == 0 {
         return Grants::default();
     }
     let (resource_type, name) = resource.type_and_name();
     let user = requester.principal.name();
-    let (user_len, text_len) = (user.len(), user.len() + name.len());
+    let user_len = user.len();
+    let text_len = user.len() + name.len();
     if text_len > TEXT_BYTES || requester.principal.kind() != "User" {
         return acls.grants(requester, resource);
     }
@@ -60,8 +62,11 @@ pub(crate) fn grants(acls: &AclIndex, requester: Requester<'_>, resource: Resour
             && slot.text[user_len..text_len] == *name.as_bytes();
         if !is_hit {
             slot.grants = acls.grants(requester, resource);
-            (slot.version, slot.host, slot.resource_type) = (version, host, resource_type);
-            (slot.user_len, slot.text_len) = (user_len, text_len);
+            slot.version = version;
+            slot.host = host;
+            slot.resource_type = resource_type;
+            slot.user_len = user_len;
+            slot.text_len = text_len;
             slot.text[..user_len].copy_from_slice(user.as_bytes());
             slot.text[user_len..text_len].copy_from_slice(name.as_bytes());
         }

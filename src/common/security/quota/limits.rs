@@ -186,8 +186,9 @@ pub fn parse_address(name: &str) -> Option<IpAddr> {
 
 /// Kafka stores NaN and infinity, and throttles no client with them.
 fn usable(value: f64) -> f64 {
-    match value > 0.0 {
-        true => value.min(UNLIMITED),
-        false => UNLIMITED,
+    if value > 0.0 {
+        value.min(UNLIMITED)
+    } else {
+        UNLIMITED
     }
 }

@@ -59,9 +59,10 @@ impl MutationQuota {
         if is_refused || !quota.is_strict {
             *quota.throttled_until.lock() = Some(now + delay);
         }
-        match is_refused {
-            true => Err(ErrorCode::ThrottlingQuotaExceeded.into()),
-            false => Ok(()),
+        if is_refused {
+            Err(ErrorCode::ThrottlingQuotaExceeded.into())
+        } else {
+            Ok(())
         }
     }
 

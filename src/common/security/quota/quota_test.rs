@@ -60,7 +60,8 @@ impl Story {
         connections: usize,
         request: impl Fn(&ClientQuotas, Instant) -> (usize, Duration),
     ) -> [f64; 2] {
-        let (client, mut next) = (self.client("ann", "c"), vec![self.now; connections]);
+        let client = self.client("ann", "c");
+        let mut next = vec![self.now; connections];
         let mut by_minute = [0.0; 3];
         loop {
             let due = next.iter_mut().min().unwrap();
@@ -88,7 +89,8 @@ fn every_declared_quota_has_a_kind() {
 
 #[test]
 fn the_most_specific_entity_applies_and_decides_who_shares_a_rate() {
-    let (ann, app) = (Given("ann"), Given("app"));
+    let ann = Given("ann");
+    let app = Given("app");
     // The last two columns say whether another user and another client id have the same rate.
     let by_precedence = [
         (ann, app, [false, false]),
@@ -200,7 +202,8 @@ fn request_time_is_a_percentage_of_one_thread_and_delays_for_one_sample_at_most(
 #[test]
 fn a_strict_mutation_quota_refuses_topics_until_the_bucket_has_tokens() {
     let story = Story::with_default(MUTATIONS, 2.0);
-    let (now, quota) = (story.now, story.client("ann", "c").mutation_quota(true));
+    let now = story.now;
+    let quota = story.client("ann", "c").mutation_quota(true);
     quota.take(now, 22).unwrap();
     quota.take(now, 8).unwrap();
     assert_eq!(quota.delay(now), secs(0));
@@ -215,7 +218,8 @@ fn a_strict_mutation_quota_refuses_topics_until_the_bucket_has_tokens() {
 fn a_permissive_mutation_quota_only_delays() {
     let mut story = Story::new(&[("controller.quota.window.num", "1")]);
     story.limits.set(DEFAULT, Omitted, MUTATIONS, Some(2.0));
-    let (now, quota) = (story.now, story.client("ann", "c").mutation_quota(false));
+    let now = story.now;
+    let quota = story.client("ann", "c").mutation_quota(false);
     quota.take(now, 10).unwrap();
     assert_eq!(quota.delay(now), secs(4));
     quota.take(now, 10).unwrap();
@@ -265,7 +269,9 @@ fn invented_client_ids_neither_fill_the_memory_nor_affect_others() {
 
 #[test]
 fn refused_connections_do_not_count() {
-    let (rates, start, window) = (AddressRates::default(), clock::now(), Window::new(11, 1));
+    let rates = AddressRates::default();
+    let start = clock::now();
+    let window = Window::new(11, 1);
     let admit = |ms, address: &str| {
         let now = start + Duration::from_millis(ms);
         rates.admit(now, address.parse().unwrap(), 4.0, window)

@@ -46,9 +46,10 @@ impl TokenCheck {
         let wants_signatures = handler_is("OAuthBearerValidatorCallbackHandler")
             || is_named("sasl.oauthbearer.jwt.validator.class", "BrokerJwtValidator");
         let wants_unsecured = handler_is("OAuthBearerUnsecuredValidatorCallbackHandler");
-        let keys = match wants_unsecured {
-            true => None,
-            false => Endpoint::of(options, KEYS_OPTION)?,
+        let keys = if wants_unsecured {
+            None
+        } else {
+            Endpoint::of(options, KEYS_OPTION)?
         };
         if let Some(keys) = keys {
             return Ok(Self(Rules::Signed(SignedTokens::load(keys, options)?)));
@@ -228,9 +229,10 @@ fn may_take_tokens(config: &BrokerConfig, listener: &str, option: &str) -> bool 
             .iter()
             .any(|it| it == SaslMechanism::OAuthBearer.name())
     };
-    let is_plausible = match is_known {
-        true => config.for_listener(listener, None).is_ok_and(has_mechanism),
-        false => !config.roles.broker && option != KEYS_OPTION,
+    let is_plausible = if is_known {
+        config.for_listener(listener, None).is_ok_and(has_mechanism)
+    } else {
+        !config.roles.broker && option != KEYS_OPTION
     };
     is_plausible
         && endpoints

@@ -53,14 +53,18 @@ fn request_form(options: &SaslOptions<'_>) -> Result<Request, ConfigError> {
     })?;
     let is_encoded = options.text("sasl.oauthbearer.header.urlencode");
     let is_encoded = is_encoded.is_some_and(|it| it.eq_ignore_ascii_case("true"));
-    let credentials = match is_encoded {
-        true => format!("{}:{}", url_encode(id), url_encode(secret)),
-        false => format!("{id}:{secret}"),
+    let credentials = if is_encoded {
+        format!("{}:{}", url_encode(id), url_encode(secret))
+    } else {
+        format!("{id}:{secret}")
     };
-    let scope = value("scope", "scope").map(|scope| match is_encoded {
-        true => format!("&scope={}", url_encode(scope)),
-        // As in Kafka, further fields can follow the scope, such as the `audience` of Auth0.
-        false => format!("&scope={}", scope.replace(' ', "+")),
+    let scope = value("scope", "scope").map(|scope| {
+        if is_encoded {
+            format!("&scope={}", url_encode(scope))
+        } else {
+            // As in Kafka, further fields can follow the scope, such as the `audience` of Auth0.
+            format!("&scope={}", scope.replace(' ', "+"))
+        }
     });
     Ok(Request {
         authorization: Some(format!("Basic {}", STANDARD.encode(credentials))),

@@ -196,7 +196,8 @@ fn client_builder(
 
 /// As in Java, a redirect never changes between HTTP and HTTPS.
 fn redirect(attempt: Attempt<'_>, has_credentials: bool) -> Action {
-    let (previous, next) = (attempt.previous(), attempt.url());
+    let previous = attempt.previous();
+    let next = attempt.url();
     if previous.len() > REDIRECTS_MAX {
         attempt.error("the server redirects too often")
     } else if previous.iter().any(|it| it.scheme() != next.scheme()) {
@@ -319,7 +320,8 @@ mod tests {
             ..SocketOptions::default()
         };
         let listen = || net::listen(([127, 0, 0, 1], 0).into(), sockets).unwrap();
-        let (silent, working) = (listen(), listen());
+        let silent = listen();
+        let working = listen();
         // The first of many addresses has a short share of a long time.
         let mut addresses = [working.local_addr().unwrap(); 200];
         addresses[0] = silent.local_addr().unwrap();

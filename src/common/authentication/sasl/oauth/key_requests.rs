@@ -41,7 +41,8 @@ mod tests {
 
     #[test]
     fn a_period_has_one_request_for_each_of_a_few_ids() {
-        let (mut requests, start) = (KeyRequests::default(), barnabas_os::clock::now());
+        let mut requests = KeyRequests::default();
+        let start = barnabas_os::clock::now();
         for now in [start, start + PERIOD] {
             for id in 0..REQUESTS_MAX {
                 assert_eq!(requests.admit(&id.to_string(), now), Admission::Granted);

@@ -133,7 +133,8 @@ impl KeySource {
     }
 
     pub(super) async fn keep_current(self: Arc<Self>) {
-        let (mut backoff, mut known) = (Backoff::doubling(self.backoff_min), None::<Bytes>);
+        let mut backoff = Backoff::doubling(self.backoff_min);
+        let mut known = None::<Bytes>;
         loop {
             let began = clock::now();
             let read = self.read().await.and_then(|Document { body, max_age }| {
@@ -184,9 +185,11 @@ impl KeySource {
 
     fn record_attempt(&self, began: Instant, has_succeeded: bool) {
         let mut status = self.status.lock();
-        match has_succeeded {
-            true => (status.read_at, status.failures) = (Some(began), 0),
-            false => status.failures += 1,
+        if has_succeeded {
+            status.read_at = Some(began);
+            status.failures = 0;
+        } else {
+            status.failures += 1
         }
         self.state.send_modify(|it| it.attempted = Some(began));
     }

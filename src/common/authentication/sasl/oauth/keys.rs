@@ -96,7 +96,8 @@ impl KeySet {
 
     /// Only keys of this set count: those that the header of a token names or contains do not.
     pub(super) fn verify(&self, jwt: &Jwt<'_>, algorithm: Algorithm) -> Result<(), InvalidToken> {
-        let (id, name) = (jwt.header.kid.as_deref(), jwt.header.alg.as_deref());
+        let id = jwt.header.kid.as_deref();
+        let name = jwt.header.alg.as_deref();
         let fitting = self.0.iter().filter(|it| {
             id.is_none_or(|id| it.id.as_deref() == Some(id))
                 && it.algorithm.as_deref().is_none_or(|own| Some(own) == name)
@@ -152,7 +153,8 @@ impl Material {
             return Self::parse_point(json);
         }
         if json["kty"] == "RSA" {
-            let (modulus, exponent) = (parse_number(&json["n"])?, parse_number(&json["e"])?);
+            let modulus = parse_number(&json["n"])?;
+            let exponent = parse_number(&json["e"])?;
             let key = DecodingKey::from_rsa_raw_components(&modulus, &exponent);
             return Some(Self::Other(key));
         }
@@ -177,7 +179,8 @@ impl Material {
 
     /// Whether the signature is right; `None` if the key is not one for the algorithm.
     fn verify(&self, jwt: &Jwt<'_>, algorithm: Algorithm) -> Option<bool> {
-        let (signature, signed) = (jwt.signature.trim_end_matches('='), jwt.signed.as_bytes());
+        let signature = jwt.signature.trim_end_matches('=');
+        let signed = jwt.signed.as_bytes();
         match (self, algorithm) {
             (Self::Point(own, point), Algorithm::Ecdsa(curve)) if own.name == curve.name => {
                 let key = UnparsedPublicKey::new(curve.verification, point);
@@ -208,8 +211,10 @@ mod tests {
         let modulus = pair.public_key().modulus();
         let modulus = modulus.big_endian_without_leading_zero();
         let signed = format!("{}.a", BASE64.encode(r#"{"alg":"RS256"}"#));
-        let (mut bytes, padding) = ([0; 256], &signature::RSA_PKCS1_SHA256);
-        (pair.sign(padding, &SystemRandom::new(), signed.as_bytes(), &mut bytes)).unwrap();
+        let mut bytes = [0; 256];
+        let padding = &signature::RSA_PKCS1_SHA256;
+        pair.sign(padding, &SystemRandom::new(), signed.as_bytes(), &mut bytes)
+            .unwrap();
         let token = format!("{signed}.{}", BASE64.encode(bytes));
         for (name, value, is_accepted) in [
             ("n", &*STANDARD.encode([&[0], modulus].concat()), true),
@@ -238,7 +243,8 @@ mod tests {
             let mut pairs = std::iter::repeat_with(|| EcdsaKeyPair::generate(signing).unwrap());
             let pair = pairs.find(|it| it.public_key().as_ref()[1] == 0).unwrap();
             let (x, y) = pair.public_key().as_ref()[1..].split_at(curve.coordinate_bytes);
-            let (x, y) = (BASE64.encode(&x[1..]), BASE64.encode([&[0], y].concat()));
+            let x = BASE64.encode(&x[1..]);
+            let y = BASE64.encode([&[0], y].concat());
             let key =
                 json!({"kty": "EC", "crv": curve.name, "alg": curve.algorithm, "x": x, "y": y});
             let keys = KeySet::parse(json!({"keys": [key]}).to_string().as_bytes(), false).unwrap();

@@ -24,9 +24,10 @@ impl Proxies {
         let default_port = if scheme == "https" { "443" } else { "80" };
         let port = get(&format!("{scheme}.proxyPort")).map_or(default_port, String::as_str);
         let proxy = get(&format!("{scheme}.proxyHost")).and_then(|host| {
-            let url = match host.contains(':') && !host.starts_with('[') {
-                true => format!("http://[{host}]:{port}"),
-                false => format!("http://{host}:{port}"),
+            let url = if host.contains(':') && !host.starts_with('[') {
+                format!("http://[{host}]:{port}")
+            } else {
+                format!("http://{host}:{port}")
             };
             let parsed = Url::parse(&url);
             parsed

@@ -84,7 +84,8 @@ impl RenewedToken {
 
     /// The thread of the first login may end, or wait for a disk, so the task gets its own.
     fn start_renewals(&self) {
-        let (renewer, tasks) = (self.renewer.clone(), self.tasks.clone());
+        let renewer = self.renewer.clone();
+        let tasks = self.tasks.clone();
         let work = async move {
             tasks.until_stopped(renewer.keep_current()).await;
         };
@@ -101,9 +102,10 @@ impl Drop for RenewedToken {
 
 impl State {
     fn outcome(&self) -> Option<Result<String, Arc<HttpError>>> {
-        match clock::wall_ms() < self.usable_until_ms {
-            true => Some(Ok(self.token.clone())),
-            false => self.failure.clone().map(Err),
+        if clock::wall_ms() < self.usable_until_ms {
+            Some(Ok(self.token.clone()))
+        } else {
+            self.failure.clone().map(Err)
         }
     }
 }
@@ -130,7 +132,8 @@ impl Renewer {
     }
 
     async fn request_until_issued(&self) -> (String, i64) {
-        let (began, mut backoff) = (clock::now(), Backoff::doubling(self.backoff_min));
+        let began = clock::now();
+        let mut backoff = Backoff::doubling(self.backoff_min);
         loop {
             let error = match self.grant.request_token().await {
                 Ok(issued) => return issued,

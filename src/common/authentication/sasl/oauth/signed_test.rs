@@ -33,7 +33,8 @@ impl Signer {
 
     fn key_set(&self) -> String {
         let (x, y) = self.key.public_key().as_ref()[1..].split_at(32);
-        let (x, y) = (BASE64.encode(x), BASE64.encode(y));
+        let x = BASE64.encode(x);
+        let y = BASE64.encode(y);
         let own = json!({"kty": "EC", "crv": "P-256", "kid": self.id, "x": x, "y": y});
         let symmetric = json!({"kty": "oct", "kid": "shared", "k": BASE64.encode([7; 32])});
         json!({"keys": [{"kty": "unknown"}, symmetric, own]}).to_string()
@@ -229,7 +230,8 @@ async fn a_waiver_that_is_set_to_false_needs_the_expectation() {
 
 #[tokio::test]
 async fn a_token_cannot_choose_how_it_is_verified() {
-    let (signer, none) = (Signer::new("one"), json!({}));
+    let signer = Signer::new("one");
+    let none = json!({});
     let issuer = Issuer::start(Some(signer.key_set()));
     let server = issuer.listener(AUDIENCES);
     wait_for_outcome(
@@ -283,7 +285,9 @@ async fn a_token_cannot_choose_how_it_is_verified() {
 
 #[tokio::test]
 async fn keys_rotate_and_outlast_an_outage_of_the_issuer() {
-    let (old, new, none) = (Signer::new("old"), Signer::new("new"), json!({}));
+    let old = Signer::new("old");
+    let new = Signer::new("new");
+    let none = json!({});
     let issuer = Issuer::start(None);
     let backoff = "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms=100";
     let server = issuer.listener(&format!("{AUDIENCES}\n{backoff}"));
@@ -311,7 +315,8 @@ async fn keys_rotate_and_outlast_an_outage_of_the_issuer() {
     *issuer.body.lock() = Some(new.key_set());
     wait_for_outcome(&server, &new.token(&none), "User:ann").await;
 
-    let (before, began) = (issuer.requests.lock().len(), clock::now());
+    let before = issuer.requests.lock().len();
+    let began = clock::now();
     let token = old.token(&none);
     let flood = futures_util::future::join_all((0..200).map(|_| outcome(&server, &token))).await;
     assert!(flood.iter().all(|it| it.contains("no key")));
@@ -376,9 +381,10 @@ fn no_fuzzed_token_has_a_valid_signature_for_other_claims() {
     fuzz::run(3000, |rng| {
         let mut parts: Vec<String> = token.split('.').map(str::to_owned).collect();
         let part = &mut parts[rng.next_below(3)];
-        *part = match rng.chance_one_in(4) {
-            true => fuzz::mutate_text(rng, part, &[".", "="]),
-            false => BASE64.encode(fuzz::mutate(rng, &BASE64.decode(&part).unwrap(), &WORDS)),
+        *part = if rng.chance_one_in(4) {
+            fuzz::mutate_text(rng, part, &[".", "="])
+        } else {
+            BASE64.encode(fuzz::mutate(rng, &BASE64.decode(&part).unwrap(), &WORDS))
         };
         let changed = parts.join(".");
         if let Some(jwt) = Jwt::parse(&changed)

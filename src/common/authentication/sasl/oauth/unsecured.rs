@@ -37,9 +37,10 @@ impl UnsecuredTokens {
     }
 
     pub(super) fn verify(jwt: &Jwt<'_>) -> Result<(), InvalidToken> {
-        match jwt.header.alg.as_deref() == Some("none") && jwt.signature.is_empty() {
-            true => Ok(()),
-            false => Err(InvalidToken::UnexpectedSignature),
+        if jwt.header.alg.as_deref() == Some("none") && jwt.signature.is_empty() {
+            Ok(())
+        } else {
+            Err(InvalidToken::UnexpectedSignature)
         }
     }
 
@@ -103,7 +104,8 @@ impl UnsecuredIssuer {
     }
 
     pub(super) fn token(&self, now_ms: i64) -> String {
-        let (mut claims, now) = (self.claims.clone(), now_ms as f64 / 1000.0);
+        let mut claims = self.claims.clone();
+        let now = now_ms as f64 / 1000.0;
         claims.insert("iat".to_owned(), now.floor().into());
         claims.insert(
             "exp".to_owned(),
