@@ -80,7 +80,8 @@ async fn what_a_response_omits_has_failed() {
         .respond(&AlterPartitionReassignmentsResponse::default())
         .respond(&coordinator(1))
         .respond(&DeleteGroupsResponse::default());
-    let (mut admin, partition) = (Admin::new(script), ("t".to_owned(), 0));
+    let mut admin = Admin::new(script);
+    let partition = ("t".to_owned(), 0);
     assert!(admin.delete_topics(&["t".to_owned()]).await.unwrap()[0].is_err());
     let moved = admin.reassign(&[(partition.clone(), None)], true).await;
     assert!(moved.unwrap()[&partition].is_err());

@@ -44,7 +44,8 @@ impl<T: Transport> Admin<T> {
         if ids.is_empty() {
             return Ok(Vec::new());
         }
-        let (role, request) = (Role::Coordinator, fetch_request(ids));
+        let role = Role::Coordinator;
+        let request = fetch_request(ids);
         let called = self.call_as(role, coordinator, &request, NEWEST_WITH_NAMES, |_| 0);
         let groups = called.await?.groups;
         let results = groups

@@ -46,7 +46,8 @@ impl<T: Transport> Admin<T> {
                 }
             }
             for (broker, partitions) in by_broker {
-                let (target, request) = (Target::Broker(broker), request(&partitions));
+                let target = Target::Broker(broker);
+                let request = request(&partitions);
                 let mut received = match self.transport.send(target, &request, i16::MAX).await {
                     Ok(response) => results_of(response),
                     Err(error) if error.is_unreachable() => {

@@ -117,7 +117,8 @@ mod tests {
         let offsets = ListOffsetsResponse::default().with_topics(vec![topic]);
         for goal in [Goal::Earliest, Goal::Timestamp(1)] {
             let mut admin = Admin::new(Script::default().respond(&metadata).respond(&offsets));
-            let (partitions, current) = ([("t".to_owned(), 0)], BTreeMap::new());
+            let partitions = [("t".to_owned(), 0)];
+            let current = BTreeMap::new();
             let plan = admin.plan_reset(&partitions, &current, goal).await;
             assert_eq!(plan.unwrap().unwrap()[0].1.offset, 7);
         }

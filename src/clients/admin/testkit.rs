@@ -20,7 +20,8 @@ pub struct Script {
 
 impl Script {
     pub fn respond<R: Encodable + Message>(mut self, response: &R) -> Self {
-        let (mut bytes, version) = (BytesMut::new(), R::VERSIONS.max);
+        let mut bytes = BytesMut::new();
+        let version = R::VERSIONS.max;
         let encoded = response.encode(&mut bytes, version);
         encoded.expect("the response fits its newest version");
         self.responses.push_back(Some((bytes.freeze(), version)));

@@ -190,7 +190,8 @@ fn producers(response: DescribeProducersResponse, replica: Option<i32>) -> Resul
     for topic in response.topics {
         let name = topic.name.as_str();
         for partition in topic.partitions {
-            let (index, code) = (partition.partition_index, partition.error_code);
+            let index = partition.partition_index;
+            let code = partition.error_code;
             let reason = match (ErrorCode::from_code(code), replica) {
                 (Some(ErrorCode::NotLeaderOrFollower), Some(id)) => format!("on brokerId {id}"),
                 (Some(ErrorCode::TopicAuthorizationFailed), _) => {

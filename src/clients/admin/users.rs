@@ -106,7 +106,8 @@ impl<T: Transport> Admin<T> {
 fn alter_request(changes: &[CredentialChange]) -> AlterUserScramCredentialsRequest {
     let mut request = AlterUserScramCredentialsRequest::default();
     for change in changes {
-        let (name, mechanism) = (string(&change.user), change.mechanism as i8);
+        let name = string(&change.user);
+        let mechanism = change.mechanism as i8;
         match &change.password {
             None => {
                 let deletion = ScramCredentialDeletion::default().with_name(name);

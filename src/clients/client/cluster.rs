@@ -190,14 +190,15 @@ impl Cluster {
                 .call_once(Target::Broker(asked), &request, i16::MAX)
                 .await
             {
-                Ok(response) => match self.learn_controllers(&response)? {
-                    true => return Ok(()),
-                    false => {
+                Ok(response) => {
+                    if self.learn_controllers(&response)? {
+                        return Ok(());
+                    } else {
                         // This controller may be cut off from the others.
                         self.avoid(asked);
                         ClientError::NoController
                     }
-                },
+                }
                 Err(error) if error.is_retriable() => error,
                 Err(error) => return Err(error),
             };
@@ -345,7 +346,8 @@ impl Cluster {
             let mut last_error = ClientError::UnknownBroker { node_id };
             let is_only_server = node_id == BOOTSTRAP_ID && addresses.len() == 1;
             for (host, port) in addresses {
-                let (id, limit) = (&options.client_id, options.request_timeout);
+                let id = &options.client_id;
+                let limit = options.request_timeout;
                 match Connection::open((&host, port), &options.security, id, limit).await {
                     Ok(connection) => return Ok(connection),
                     Err(error) => {
@@ -529,9 +531,10 @@ async fn resolvable_addresses(
             }
         }
     }
-    match resolvable.is_empty() {
-        true => Err(error),
-        false => Ok(resolvable),
+    if resolvable.is_empty() {
+        Err(error)
+    } else {
+        Ok(resolvable)
     }
 }
 

@@ -241,7 +241,8 @@ impl Connection {
             return Ok(());
         };
         for request in requests {
-            let (mut call, body) = (Call::new(request), self.receive().await?);
+            let mut call = Call::new(request);
+            let body = self.receive().await?;
             let decoded = call.decode(body, version, correlation_id);
             decoded.map_err(|error| self.malformed(&error.to_string()))?;
             responses.push(call.into_response());
@@ -349,15 +350,16 @@ impl Connection {
             let enabled: Vec<&str> = response.mechanisms.iter().map(StrBytes::as_str).collect();
             let enabled = enabled.join(", ");
             // These are the words of Kafka's clients.
-            let message = match code == ErrorCode::UnsupportedSaslMechanism {
-                true => format!(
+            let message = if code == ErrorCode::UnsupportedSaslMechanism {
+                format!(
                     "Client SASL mechanism '{name}' not enabled in the server, enabled mechanisms \
                      are [{enabled}]"
-                ),
-                false => format!(
+                )
+            } else {
+                format!(
                     "Unexpected handshake request with client mechanism {name}, enabled mechanisms \
                      are [{enabled}]"
-                ),
+                )
             };
             return Err(failed(self, code, message));
         }
@@ -463,9 +465,10 @@ impl Connection {
             _ => source,
         };
         // With TLS 1.3, a broker rejects the certificate of a client after the handshake.
-        match is_tls_error(&source) {
-            true => ClientError::TlsFailed { address, source },
-            false => ClientError::Disconnected { address, source },
+        if is_tls_error(&source) {
+            ClientError::TlsFailed { address, source }
+        } else {
+            ClientError::Disconnected { address, source }
         }
     }
 }
@@ -504,12 +507,13 @@ async fn connect(
 
 /// Adds the usual cause to the error of a connection that the other side has closed.
 fn explain_end(error: io::Error, hint: &str) -> io::Error {
-    match error.kind() == io::ErrorKind::UnexpectedEof {
-        true => io::Error::new(
+    if error.kind() == io::ErrorKind::UnexpectedEof {
+        io::Error::new(
             error.kind(),
             SecurityMismatch(format!("the other side has closed it; {hint}")),
-        ),
-        false => error,
+        )
+    } else {
+        error
     }
 }
 
@@ -540,8 +544,9 @@ async fn read_frame(stream: &mut dyn Stream) -> io::Result<Bytes> {
     let mut frame = BytesMut::with_capacity(size.min(RESERVED_BYTES));
     let mut rest = stream.take(size as u64);
     while frame.len() < size && rest.read_buf(&mut frame).await? > 0 {}
-    match frame.len() == size {
-        true => Ok(frame.freeze()),
-        false => Err(io::ErrorKind::UnexpectedEof.into()),
+    if frame.len() == size {
+        Ok(frame.freeze())
+    } else {
+        Err(io::ErrorKind::UnexpectedEof.into())
     }
 }

@@ -170,7 +170,8 @@ impl ControllerChannel {
             address: "the controller of this node".into(),
             reason,
         };
-        let (version, mut bytes) = (call.versions().max, BytesMut::new());
+        let version = call.versions().max;
+        let mut bytes = BytesMut::new();
         let client_id = StrBytes::from_string(self.route.node_id.to_string());
         call.encode(version, 0, client_id, &mut bytes)
             .map_err(|error| failed(error.to_string()))?;
@@ -220,7 +221,8 @@ impl ControllerChannel {
             return Ok(connection);
         }
         let HostAndPort { host, port } = &location.address;
-        let (connector, client_id) = (&self.route.connector, self.route.node_id.to_string());
+        let connector = &self.route.connector;
+        let client_id = self.route.node_id.to_string();
         connector.connect(host, *port, &client_id, timeout).await
     }
 }

@@ -89,7 +89,9 @@ impl Plan {
     }
 
     fn compare_layout(&mut self, topic: &Arc<Topic>, existing: &ExistingTopic) {
-        let (name, from, replicas) = (&topic.name, existing.partitions, existing.replicas);
+        let name = &topic.name;
+        let from = existing.partitions;
+        let replicas = existing.replicas;
         match topic.partitions {
             Some(to) if to > from => self.changes.push(Change::AddPartitions {
                 topic: topic.clone(),
@@ -140,7 +142,9 @@ impl Plan {
         for (name, new) in declared {
             let old = existing.get(name);
             if old.is_none_or(|old| normalize_option(owner, name, old).as_ref() != Ok(new)) {
-                let (name, old, new) = (name.clone(), old.cloned(), new.clone());
+                let name = name.clone();
+                let old = old.cloned();
+                let new = new.clone();
                 values.push(NewValue { name, old, new });
             }
         }
@@ -160,7 +164,8 @@ impl Plan {
             let stored = match (password, stored) {
                 (None, None) => continue,
                 (None, Some(_)) => {
-                    let (user, mechanism) = (&user.name, mechanism.name());
+                    let user = &user.name;
+                    let mechanism = mechanism.name();
                     self.keep(&format!("user {user} also has a password for {mechanism}"));
                     continue;
                 }
@@ -291,7 +296,8 @@ impl fmt::Display for Change {
                     StoredPassword::Different => ("change", ""),
                     StoredPassword::Unknown => ("rewrite", " (it cannot be compared)"),
                 };
-                let (user, mechanism) = (&user.name, mechanism.name());
+                let user = &user.name;
+                let mechanism = mechanism.name();
                 format!("{verb} password of {user} for {mechanism}{remark}")
             }
             Self::SetQuotas(quota, values) => {
@@ -331,13 +337,15 @@ fn entity_text(entity: &QuotaEntity) -> String {
 }
 
 fn acl_text(acl: &Acl) -> String {
-    let prefix = match acl.pattern_type == PatternType::PREFIXED {
-        true => "prefix ",
-        false => "",
+    let prefix = if acl.pattern_type == PatternType::PREFIXED {
+        "prefix "
+    } else {
+        ""
     };
-    let host = match acl.host == WILDCARD {
-        true => String::new(),
-        false => format!(" from {}", acl.host),
+    let host = if acl.host == WILDCARD {
+        String::new()
+    } else {
+        format!(" from {}", acl.host)
     };
     format!(
         "{} {} {} on {} {prefix}{}{host}",

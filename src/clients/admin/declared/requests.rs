@@ -51,7 +51,8 @@ impl Failure {
 
     /// Names the line, the change and the cause.
     pub fn describe(&self, resources: &Resources) -> String {
-        let (place, cause) = (resources.place(self.change.line()), &self.refusal);
+        let place = resources.place(self.change.line());
+        let cause = &self.refusal;
         let message = printable(cause.message_or_default());
         format!("{place}: cannot {}: {}: {message}", self.change, cause.code)
     }
@@ -207,9 +208,12 @@ async fn send_batch(
         }
         Api::CreateAcls => admin.create_acls(&entries.acls).await,
     };
-    separate(called).map_err(|error| match error.is_unreachable() {
-        true => Refusal::new(ErrorCode::NetworkException, error.to_string()),
-        false => Refusal::new(ErrorCode::InvalidRequest, error.to_string()),
+    separate(called).map_err(|error| {
+        if error.is_unreachable() {
+            Refusal::new(ErrorCode::NetworkException, error.to_string())
+        } else {
+            Refusal::new(ErrorCode::InvalidRequest, error.to_string())
+        }
     })?
 }
 

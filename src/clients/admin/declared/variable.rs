@@ -40,7 +40,9 @@ fn parse(list: &str, separators: &str, node: &BrokerConfig) -> (Resources, Vec<S
         separators
     };
     let entries = list.split(|it| separators.contains(it)).map(str::trim);
-    let (mut topics, mut names, mut mistakes) = (Vec::new(), HashMap::new(), Vec::new());
+    let mut topics = Vec::new();
+    let mut names = HashMap::new();
+    let mut mistakes = Vec::new();
     for entry in entries.filter(|entry| !entry.is_empty()) {
         let new = parse_entry(entry, node).and_then(|topic| {
             let key = colliding_metric_name(&topic.name).unwrap_or_else(|| topic.name.clone());

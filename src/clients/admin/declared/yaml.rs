@@ -109,7 +109,8 @@ impl<'a, T: Input> Reader<'a, T> {
     /// Reads a node inside `depth` collections. Returns `None` for the bounds of a collection or
     /// a document.
     fn next_node(&mut self, depth: usize) -> Result<Option<Rc<Node>>, Fatal> {
-        let ((event, line), before) = (self.next_event(depth)?, self.size);
+        let (event, line) = self.next_event(depth)?;
+        let before = self.size;
         let (value, height, anchor) = match event {
             Event::Alias(anchor) => return self.alias(anchor, line, depth).map(Some),
             Event::Scalar(text, style, anchor, tag) => {
@@ -216,7 +217,8 @@ impl<'a, T: Input> Reader<'a, T> {
     /// Reads the rest of a collection, and returns its nodes and its height.
     fn children(&mut self, line: usize, depth: usize) -> Result<(Vec<Rc<Node>>, usize), Fatal> {
         check_depth(depth + 1, line)?;
-        let (mut children, mut height) = (Vec::new(), 0);
+        let mut children = Vec::new();
+        let mut height = 0;
         while let Some(child) = self.next_node(depth + 1)? {
             height = height.max(child.height);
             children.push(child);
@@ -226,7 +228,9 @@ impl<'a, T: Input> Reader<'a, T> {
 
     /// Pairs keys with values. The keys of a mapping take precedence over those that `<<` adds.
     fn entries(&mut self, nodes: &[Rc<Node>]) -> Vec<Entry> {
-        let (mut entries, mut merged, mut lines) = (Vec::new(), Vec::new(), HashMap::new());
+        let mut entries = Vec::new();
+        let mut merged = Vec::new();
+        let mut lines = HashMap::new();
         for [key, node] in nodes.as_chunks().0 {
             let line = key.line;
             let (Value::Text(key) | Value::Null(key)) = &key.value else {
@@ -239,7 +243,8 @@ impl<'a, T: Input> Reader<'a, T> {
             } else if &**key == "<<" {
                 merged = self.merged_entries(line, node);
             } else {
-                let (key, node) = (key.clone(), node.clone());
+                let key = key.clone();
+                let node = node.clone();
                 entries.push(Entry { line, key, node });
             }
         }
@@ -280,9 +285,10 @@ impl<'a, T: Input> Reader<'a, T> {
 }
 
 fn check_depth(depth: usize, line: usize) -> Result<(), Fatal> {
-    match depth <= DEPTH_MAX {
-        true => Ok(()),
-        false => Err((line, too_deep())),
+    if depth <= DEPTH_MAX {
+        Ok(())
+    } else {
+        Err((line, too_deep()))
     }
 }
 
@@ -301,7 +307,8 @@ fn check_tag(tag: Option<&Tag>, line: usize) -> Result<(), Fatal> {
 }
 
 fn syntax_error(error: &ScanError, text: &str) -> Fatal {
-    let (line, mut column) = (error.marker().line(), error.marker().col() + 1);
+    let line = error.marker().line();
+    let mut column = error.marker().col() + 1;
     if line == 1 && is_json(text) {
         column = column.saturating_sub(JSON_PREFIX.len());
     }

@@ -184,7 +184,8 @@ impl Search<'_> {
     /// A positive number if the step is worth its copies.
     fn merit(&self, step: Step) -> i64 {
         let bytes = |it: Move| self.placement.partitions[it.partition].bytes;
-        let (there, back) = (bytes(step.there), step.back.map_or(0, bytes));
+        let there = bytes(step.there);
+        let back = step.back.map_or(0, bytes);
         let gain = (there - back).min(self.gap() - (there - back));
         // A difference that one huge partition causes is no reason to shuffle all the tiny ones.
         let replicas = i64::try_from(self.placement.brokers[self.from].replicas).unwrap_or(1);

@@ -84,7 +84,8 @@ fn check_replicas(layout: &Layout, change: &Change) -> Result<(), String> {
             Some(_) => {}
         }
     }
-    let (topic, factor) = (&layout.topics[partition.topic], change.replicas.len());
+    let topic = &layout.topics[partition.topic];
+    let factor = change.replicas.len();
     if factor == 0 {
         return refuse("names no broker".to_owned());
     }
@@ -139,7 +140,8 @@ fn check_free_space(layout: &Layout, plan: &[Change]) -> Result<(), String> {
     for (id, bytes) in growth {
         let free = layout.brokers.get(&id).and_then(|it| it.free_bytes);
         if let Some(free) = free.filter(|free| bytes > *free) {
-            let (bytes, free) = (short_bytes(bytes), short_bytes(free));
+            let bytes = short_bytes(bytes);
+            let free = short_bytes(free);
             return Err(format!(
                 "broker {id} would grow by {bytes}, but has only {free} free"
             ));

@@ -44,7 +44,8 @@ pub(super) fn even_out(placement: &mut Placement) {
 /// The position of the best partition to move: one that adds no copy to the plan, then one whose
 /// topic is most uneven, then one whose size evens out the bytes as well.
 fn choose(placement: &Placement, movable: &[usize], from: usize, to: usize) -> Option<usize> {
-    let (source, target) = (&placement.brokers[from], &placement.brokers[to]);
+    let source = &placement.brokers[from];
+    let target = &placement.brokers[to];
     let surplus = i64::try_from(source.replicas - target.replicas).unwrap_or(i64::MAX);
     let ideal_bytes = (source.bytes - target.bytes) / surplus;
     let mut candidates = Vec::with_capacity(CANDIDATES);
@@ -74,6 +75,7 @@ fn choose(placement: &Placement, movable: &[usize], from: usize, to: usize) -> O
 /// Whether no replica of the broker `from` may go to the rack of the broker `to`.
 fn is_rack_closed(placement: &Placement, movable: &[usize], from: usize, to: usize) -> bool {
     placement.brokers[from].rack != placement.brokers[to].rack
-        && (movable.iter())
+        && movable
+            .iter()
             .all(|it| placement.in_rack_of(*it, to) >= placement.in_rack_of(*it, from))
 }

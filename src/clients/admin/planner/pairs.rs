@@ -50,7 +50,8 @@ impl Pairs {
 /// seed to seed, so a step need not look at all partitions of a broker.
 pub(super) fn scattered(len: usize, seed: usize) -> impl Iterator<Item = usize> {
     const PRIME: usize = 2_654_435_761;
-    let (stride, first) = (PRIME % len.max(1), seed.wrapping_mul(PRIME) / 64);
+    let stride = PRIME % len.max(1);
+    let first = seed.wrapping_mul(PRIME) / 64;
     (0..len).map(move |at| (first + at * stride) % len)
 }
 

@@ -123,7 +123,8 @@ impl Placement {
     }
 
     pub(super) fn add(&mut self, partition: usize, broker: usize) {
-        let (replicas, load) = (&mut self.partitions[partition], &mut self.brokers[broker]);
+        let replicas = &mut self.partitions[partition];
+        let load = &mut self.brokers[broker];
         replicas.brokers.push(broker);
         load.replicas += 1;
         load.bytes += replicas.bytes;
@@ -131,7 +132,8 @@ impl Placement {
     }
 
     pub(super) fn remove(&mut self, partition: usize, broker: usize) {
-        let (replicas, load) = (&mut self.partitions[partition], &mut self.brokers[broker]);
+        let replicas = &mut self.partitions[partition];
+        let load = &mut self.brokers[broker];
         replicas.brokers.retain(|it| *it != broker);
         load.replicas -= 1;
         load.bytes -= replicas.bytes;

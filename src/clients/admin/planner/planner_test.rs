@@ -39,11 +39,10 @@ fn copies(layout: &Layout, plan: &[Change]) -> i64 {
 /// The copies that any plan needs to leave the numbers of replicas within one of each other.
 fn fewest_copies(layout: &Layout) -> i64 {
     let [replicas, ..] = loads(layout, &Goal::default());
-    let (sum, brokers) = (
-        replicas.iter().sum::<i64>(),
-        i64::try_from(replicas.len()).unwrap(),
-    );
-    let (floor, ceiling) = (sum / brokers, (sum + brokers - 1) / brokers);
+    let sum = replicas.iter().sum::<i64>();
+    let brokers = i64::try_from(replicas.len()).unwrap();
+    let floor = sum / brokers;
+    let ceiling = (sum + brokers - 1) / brokers;
     let surplus: i64 = replicas.iter().map(|it| (it - ceiling).max(0)).sum();
     surplus.max(replicas.iter().map(|it| (floor - it).max(0)).sum())
 }
@@ -184,7 +183,9 @@ fn a_dead_broker_is_drained_and_gets_nothing() {
 fn a_running_move_is_taken_over_unless_its_target_is_dead() {
     let mut cluster = layout("...", &[("t", GB, &[2])]);
     let partition = &mut cluster.partitions[0];
-    (partition.leader, partition.adding, partition.removing) = (1, vec![2], vec![1]);
+    partition.leader = 1;
+    partition.adding = vec![2];
+    partition.removing = vec![1];
     let to = |id| {
         Ok(vec![Change {
             partition: 0,
@@ -200,7 +201,9 @@ fn a_running_move_is_taken_over_unless_its_target_is_dead() {
 fn what_cannot_be_done_is_refused_with_the_reason() {
     let cluster = || layout("aabc", &[("t", GB, &[1, 3, 4])]);
     let refusal = |cluster: &Layout, goal| plan(cluster, &goal).unwrap_err();
-    let (mut strict, mut dead, mut full) = (cluster(), cluster(), cluster());
+    let mut strict = cluster();
+    let mut dead = cluster();
+    let mut full = cluster();
     strict.topics[0].min_insync_replicas = 2;
     dead.brokers.get_mut(&3).unwrap().is_up = false;
     full.brokers.get_mut(&2).unwrap().free_bytes = Some(5e8);
@@ -254,7 +257,8 @@ fn skewed_size(rng: &mut TestRng) -> i64 {
 fn random_layout(rng: &mut TestRng, racks: &str, used: usize, topics: usize) -> Layout {
     let mut cluster = layout(racks, &[]);
     for topic in 0..topics {
-        let (factor, size) = (1 + rng.next_below(used.min(4)), skewed_size(rng));
+        let factor = 1 + rng.next_below(used.min(4));
+        let size = skewed_size(rng);
         for _ in 0..=rng.next_below(20) {
             let mut ids: Vec<i32> = (1..).take(used).collect();
             let replicas = (0..factor)
@@ -276,11 +280,13 @@ fn plans_for_random_clusters_keep_their_promises() {
     let mut planned_seeds = 0;
     for seed in 0..400 {
         let rng = &mut TestRng(seed);
-        let (brokers, rack_count) = (1 + rng.next_below(10), 1 + rng.next_below(4));
+        let brokers = 1 + rng.next_below(10);
+        let rack_count = 1 + rng.next_below(4);
         let racks: String = (0..brokers)
             .map(|_| ['.', 'a', 'b', 'c'][rng.next_below(rack_count)])
             .collect();
-        let (used, topics) = (1 + rng.next_below(brokers), rng.next_below(10));
+        let used = 1 + rng.next_below(brokers);
+        let topics = rng.next_below(10);
         let cluster = random_layout(rng, &racks, used, topics);
         let mut goal = Goal {
             allows_fewer_racks: true,
@@ -324,7 +330,8 @@ fn check_promises(seed: u64, cluster: &Layout, goal: &Goal, planned: &[Change]) 
         let kept = old.replicas.iter().filter(|id| !goal.drain.contains(id));
         needed_copies += factor.saturating_sub(kept.count());
         if goal.moves_any_replica() {
-            let (old, new) = (rack_counts(cluster, old), rack_counts(cluster, new));
+            let old = rack_counts(cluster, old);
+            let new = rack_counts(cluster, new);
             assert!(
                 new <= old && new.len() == factor.min(racks.len()),
                 "seed {seed}"
@@ -362,7 +369,8 @@ fn striped_layout(rng: &mut TestRng, racks: &str, used: usize, partitions: usize
         let name = format!("t{:06}", cluster.topics.len());
         let count =
             [1, 3, 6, 12, 50, 200][rng.next_below(6)].min(partitions - cluster.partitions.len());
-        let (first, size) = (rng.next_below(used), skewed_size(rng));
+        let first = rng.next_below(used);
+        let size = skewed_size(rng);
         for at in first..first + count {
             let ids = (at..at + 3).map(|it| i32::try_from(it % used + 1).unwrap());
             let hot = if rng.chance_one_in(100) { 20 } else { 1 };
@@ -376,11 +384,13 @@ fn striped_layout(rng: &mut TestRng, racks: &str, used: usize, partitions: usize
 fn new_brokers_cost_no_more_copies_than_the_lower_bound() {
     for seed in 0..20 {
         let rng = &mut TestRng(seed);
-        let (used, added) = (3 + rng.next_below(8), 1 + rng.next_below(4));
+        let used = 3 + rng.next_below(8);
+        let added = 1 + rng.next_below(4);
         let mut cluster = striped_layout(rng, &".".repeat(used + added), used, 300);
         cluster.partitions.iter_mut().for_each(|it| it.bytes = GB);
         let planned = plan(&cluster, &Goal::default()).unwrap();
-        let (copies, bound) = (copies(&cluster, &planned), fewest_copies(&cluster));
+        let copies = copies(&cluster, &planned);
+        let bound = fewest_copies(&cluster);
         // The lower bound ignores that a broker gets only a part of the surplus in whole replicas.
         assert!(
             (bound..=bound + 4).contains(&copies),
@@ -403,7 +413,8 @@ fn skewed_sizes_are_evened_out_with_few_further_copies() {
         let cluster = striped_layout(&mut TestRng(seed), &"abc".repeat(4), 9, 600);
         let planned = plan(&cluster, &Goal::default()).unwrap();
         assert_within_five_percent(&after(&cluster, &planned), &format!("seed {seed}"));
-        let (copies, bound) = (copies(&cluster, &planned), fewest_copies(&cluster));
+        let copies = copies(&cluster, &planned);
+        let bound = fewest_copies(&cluster);
         assert!(
             copies * 100 <= bound * 120,
             "seed {seed}: {copies} for {bound}"
@@ -415,7 +426,8 @@ fn skewed_sizes_are_evened_out_with_few_further_copies() {
 fn a_hundred_brokers_with_200_000_partitions_end_within_five_percent() {
     let cluster = striped_layout(&mut TestRng(1), &"abcd".repeat(25), 88, 200_000);
     let planned = plan(&cluster, &Goal::default()).unwrap();
-    let (copies, bound) = (copies(&cluster, &planned), fewest_copies(&cluster));
+    let copies = copies(&cluster, &planned);
+    let bound = fewest_copies(&cluster);
     let result = after(&cluster, &planned);
     let ranges = loads(&result, &Goal::default()).map(|it| range(&it));
     println!("{copies} copies for a lower bound of {bound}, ranges {ranges:?}");

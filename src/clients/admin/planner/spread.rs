@@ -110,9 +110,7 @@ fn fullness(
     broker: usize,
     added: isize,
 ) -> (isize, usize, isize, i64) {
-    let (excess, load) = (
-        placement.topic_excess(partition, broker),
-        &placement.brokers[broker],
-    );
+    let excess = placement.topic_excess(partition, broker);
+    let load = &placement.brokers[broker];
     ((excess + added).max(0), load.replicas, excess, load.bytes)
 }

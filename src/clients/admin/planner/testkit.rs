@@ -47,7 +47,8 @@ pub fn after(layout: &Layout, plan: &[Change]) -> Layout {
         let partition = &mut layout.partitions[change.partition];
         partition.replicas.clone_from(&change.replicas);
         partition.leader = change.replicas[0];
-        (partition.adding, partition.removing) = (Vec::new(), Vec::new());
+        partition.adding = Vec::new();
+        partition.removing = Vec::new();
     }
     layout
 }

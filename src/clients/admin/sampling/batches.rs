@@ -72,7 +72,8 @@ impl BatchesQuery {
         for (name, topic) in later.topics.iter().filter(|(name, _)| is_selected(name)) {
             let old = earlier.topics.get(name).filter(|old| old.id == topic.id);
             let ranges = topic.partitions.iter().filter_map(|(index, partition)| {
-                let (from, to) = (old?.partitions.get(index)?.offsets?, partition.offsets?);
+                let from = old?.partitions.get(index)?.offsets?;
+                let to = partition.offsets?;
                 let range = Range {
                     topic: name.clone(),
                     index: *index,

@@ -132,7 +132,9 @@ mod tests {
 
     #[test]
     fn what_is_unknown_never_becomes_a_plain_number() {
-        let (zero, two, unknown) = (Figure::exact(0.0), Figure::exact(2.0), Figure::UNKNOWN);
+        let zero = Figure::exact(0.0);
+        let two = Figure::exact(2.0);
+        let unknown = Figure::UNKNOWN;
         let cases = [
             (two + two, "4"),
             (two + unknown, ">2"),

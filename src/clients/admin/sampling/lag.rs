@@ -61,8 +61,10 @@ impl<'a> LagSums<'a> {
 
     /// The lag in one topic; `None` if the group does not read it.
     pub fn in_topic(&self, group: &Group, name: &str) -> Option<LagSum> {
-        let (positions, topic) = (group.positions_in(name)?, self.sample.topics.get(name)?);
-        let (mut records, mut uncommitted) = (Figure::exact(0.0), self.filled[name]);
+        let positions = group.positions_in(name)?;
+        let topic = self.sample.topics.get(name)?;
+        let mut records = Figure::exact(0.0);
+        let mut uncommitted = self.filled[name];
         for at in positions.iter().filter(|it| it.offset.is_some()) {
             if let Some(partition) = topic.partitions.get(&at.index) {
                 records = records + distance(group, partition, at, committed_offset);

@@ -95,7 +95,8 @@ impl LayoutReader {
             self.configs.clear();
             self.configs_expire_at = Some(clock::now() + OPTIONS_LIFETIME);
         }
-        let (mut ids, mut resources) = (Vec::new(), Vec::new());
+        let mut ids = Vec::new();
+        let mut resources = Vec::new();
         for (name, topic) in &sample.topics {
             if !self.configs.contains_key(&topic.id) {
                 ids.push(topic.id);

@@ -46,7 +46,8 @@ impl Connector {
 
     pub(super) async fn open(&self, (host, port): &Address) -> Result<Client, ClientError> {
         let options = &self.options;
-        let (id, limit) = (&options.client_id, options.request_timeout);
+        let id = &options.client_id;
+        let limit = options.request_timeout;
         Box::pin(Connection::open(
             (host, *port),
             &options.security,
@@ -128,7 +129,8 @@ impl Link {
         error: &ClientError,
     ) -> String {
         let (outcome, attempt) = oneshot::channel();
-        let (own, address) = (connector.clone(), self.address.clone());
+        let own = connector.clone();
+        let address = self.address.clone();
         connector.tasks.spawn_until_stopped("sampling", async move {
             let asked = ask_on(None, &own, &address, &query).await;
             // The link is gone if its broker has left the cluster.

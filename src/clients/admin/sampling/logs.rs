@@ -53,9 +53,10 @@ impl Query for LogsQuery {
             .list_offsets_at(Target::Any, &self.partitions, LATEST)
             .await?;
         let read_at = clock::now();
-        let dirs = match self.omits_sizes {
-            true => Err(ErrorCode::ClusterAuthorizationFailed.into()),
-            false => separate(client.describe_log_dirs(Target::Any, None).await)?,
+        let dirs = if self.omits_sizes {
+            Err(ErrorCode::ClusterAuthorizationFailed.into())
+        } else {
+            separate(client.describe_log_dirs(Target::Any, None).await)?
         };
         // The starts come last, so that they reveal each deletion that has reduced the sizes.
         let starts = client

@@ -103,7 +103,8 @@ impl Sampler {
         let (source, mut sample) = layout.map_err(|error| printable(&error.with_advice()))?;
         self.forwarding.take_if(|link| *link.address() != source);
         let forwarding = self.forwarding.get_or_insert_with(|| Link::new(source));
-        let (connector, omits_cluster) = (&self.connector, self.omissions.cluster);
+        let connector = &self.connector;
+        let omits_cluster = self.omissions.cluster;
         let mut queries = LogsQuery::by_leader(&sample);
         let groups_max = groups_max.div_ceil(self.brokers.len().max(1));
         let answers = self.brokers.iter_mut().map(|(id, links)| {
@@ -117,9 +118,10 @@ impl Sampler {
             Box::pin(async move { (*id, join(logs, groups).await) })
         });
         let reassignments = Box::pin(async {
-            match omits_cluster {
-                true => Ok(Err(ErrorCode::ClusterAuthorizationFailed.into())),
-                false => forwarding.ask(connector, ReassignmentsQuery).await,
+            if omits_cluster {
+                Ok(Err(ErrorCode::ClusterAuthorizationFailed.into()))
+            } else {
+                forwarding.ask(connector, ReassignmentsQuery).await
             }
         });
         let (answers, reassignments) = join(join_all(answers), reassignments).await;

@@ -110,7 +110,8 @@ impl Story {
         let topics = self.cluster.topics.values_mut();
         let partitions = topics.flat_map(|it| it.partitions.values_mut());
         for partition in partitions.filter(|it| it.leader == Some(id)) {
-            (partition.offsets, partition.size) = (None, None);
+            partition.offsets = None;
+            partition.size = None;
         }
         self
     }

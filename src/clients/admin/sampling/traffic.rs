@@ -45,8 +45,9 @@ pub fn between(earlier: &Sample, later: &Sample, before: &Traffic) -> Traffic {
     let topics = later.topics.iter().map(|(name, topic)| {
         // A topic with another id was deleted and created again.
         let old = earlier.topics.get(name).filter(|old| old.id == topic.id);
-        let shrinks =
-            (topic.config).is_some_and(|it| it.is_compacted || it.local_retention.is_some());
+        let shrinks = topic
+            .config
+            .is_some_and(|it| it.is_compacted || it.local_retention.is_some());
         let before = before.get(name);
         let partitions = topic.partitions.iter().map(|(index, new)| {
             let last = before
@@ -69,7 +70,8 @@ fn written(
     last: PartitionTraffic,
     shrinks: bool,
 ) -> Option<PartitionTraffic> {
-    let (from, to) = (old.offsets?, new.offsets?);
+    let from = old.offsets?;
+    let to = new.offsets?;
     // The end falls after an unclean election.
     let records = Some((to.end - from.end) as f64).filter(|it| *it >= 0.0)?;
     let seconds = Figure::exact(to.read_at.duration_since(from.read_at).as_secs_f64());
@@ -187,7 +189,8 @@ mod tests {
         second(&mut story, &mut last, |_| {});
         let elect = |story: &mut Story| {
             let partition = story.partition("t", 0);
-            (partition.leader, partition.size) = (Some(2), Some(1e9));
+            partition.leader = Some(2);
+            partition.size = Some(1e9);
         };
         assert_eq!(second(&mut story, &mut last, elect), "10 ~1000");
     }

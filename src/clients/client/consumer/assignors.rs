@@ -130,7 +130,8 @@ fn with_few_moves(members: &[Member], partitions: &[PartitionKey]) -> Owners {
                     .replace(idlest)
                     .into_iter()
                     .for_each(|it| loads[it] -= 1);
-                (loads[idlest], has_changed) = (loads[idlest] + 1, true);
+                loads[idlest] = loads[idlest] + 1;
+                has_changed = true;
             }
         }
         if std::mem::replace(&mut may_move, true) && !has_changed {

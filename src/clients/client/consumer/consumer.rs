@@ -136,11 +136,14 @@ impl Position {
     }
 
     fn forget_source(&mut self) {
-        (self.leader, self.preferred_replica) = (-1, None);
+        self.leader = -1;
+        self.preferred_replica = None;
     }
 
     fn seek(&mut self, offset: Option<i64>) {
-        (self.offset, self.fetched_epoch, self.consumed_epoch) = (offset, -1, None);
+        self.offset = offset;
+        self.fetched_epoch = -1;
+        self.consumed_epoch = None;
         self.was_in_range = offset.is_some();
     }
 
@@ -357,7 +360,8 @@ impl Consumer {
                         self.overtaken.insert(key);
                     }
                     position.seek(None);
-                    (position.end_offset, self.has_missed_topic) = (None, true);
+                    position.end_offset = None;
+                    self.has_missed_topic = true;
                 }
                 position.leader = partition.leader_id.0;
                 position.leader_epoch = partition.leader_epoch;
@@ -583,9 +587,12 @@ impl Consumer {
         for topic in response.responses {
             // From version 13 on, a response has only the id of a topic.
             let mut all = self.partitions.iter();
-            let is_named = |key: &PartitionKey, id| match topic.topic.is_empty() {
-                true => id == topic.topic_id,
-                false => key.0 == topic.topic.as_str(),
+            let is_named = |key: &PartitionKey, id| {
+                if topic.topic.is_empty() {
+                    id == topic.topic_id
+                } else {
+                    key.0 == topic.topic.as_str()
+                }
             };
             let Some(((name, _), _)) = all.find(|(key, it)| is_named(key, it.topic_id)) else {
                 continue;
@@ -603,7 +610,8 @@ impl Consumer {
             }
         }
         if !self.needs_lookup() {
-            (self.backoff, self.next_lookup) = (BACKOFF, clock::now());
+            self.backoff = BACKOFF;
+            self.next_lookup = clock::now();
         }
         Ok(())
     }
@@ -684,12 +692,13 @@ impl Consumer {
 }
 
 fn refused((topic, partition): PartitionKey, code: ErrorCode) -> ConsumerError {
-    match code == ErrorCode::TopicAuthorizationFailed {
-        true => ConsumerError::Unauthorized(topic),
-        false => ConsumerError::Refused {
+    if code == ErrorCode::TopicAuthorizationFailed {
+        ConsumerError::Unauthorized(topic)
+    } else {
+        ConsumerError::Refused {
             topic,
             partition,
             code,
-        },
+        }
     }
 }

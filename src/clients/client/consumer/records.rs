@@ -86,7 +86,8 @@ pub(crate) fn decode_all(
     key: PartitionKey,
     bytes: &Bytes,
 ) -> Result<VecDeque<ReceivedRecord>, ConsumerError> {
-    let (mut next, mut records) = (0, VecDeque::new());
+    let mut next = 0;
+    let mut records = VecDeque::new();
     match decode(
         &key,
         bytes,
@@ -169,7 +170,8 @@ pub(crate) fn visit_batch(
     match batch {
         AnyBatch::Current(batch) => {
             batch.check_crc().map_err(|bad| bad.to_string())?;
-            let (header, is_aborted) = (&batch.header, transactions.contains(batch));
+            let header = &batch.header;
+            let is_aborted = transactions.contains(batch);
             let records = Records::decompress(batch, decompressed_bytes_max);
             for record in records.map_err(|bad| bad.to_string())?.iter() {
                 let record = record.map_err(|bad| bad.to_string())?;

@@ -62,7 +62,8 @@ pub fn search(
     searched: &mut Searched,
     visit: &mut dyn FnMut(&RecordView<'_>) -> Step,
 ) {
-    let (mut unpacked, mut last_yield) = (0, 0);
+    let mut unpacked = 0;
+    let mut last_yield = 0;
     let aborted = &mut AbortedTransactions::new(fetched.aborted.iter().copied());
     for batch in AnyBatches::new(&fetched.batches) {
         let batch = match batch {
@@ -74,7 +75,8 @@ pub fn search(
                 return;
             }
         };
-        let (end, mut goes_on) = (batch.last_offset().saturating_add(1), true);
+        let end = batch.last_offset().saturating_add(1);
+        let mut goes_on = true;
         searched.bytes += batch.bytes().len() as u64;
         let visited = visit_batch(&batch, aborted, DECOMPRESSED_BYTES_MAX, |record| {
             unpacked += record.size() as u64 + 16;
@@ -129,9 +131,11 @@ mod tests {
 
     #[test]
     fn a_search_that_stops_at_each_record_finds_each_once() {
-        let (mut found, mut offsets) = (Vec::new(), 1..11);
+        let mut found = Vec::new();
+        let mut offsets = 1..11;
         while !offsets.is_empty() {
-            let (fetched, searched) = (&fetched(batches()), &mut Searched::default());
+            let fetched = &fetched(batches());
+            let searched = &mut Searched::default();
             search(fetched, &mut offsets, searched, &mut |_| Step::Repeat);
             search(fetched, &mut offsets, searched, &mut |it| {
                 found.push(it.offset);
@@ -145,7 +149,8 @@ mod tests {
     fn a_batch_that_unpacks_to_too_much_is_skipped_and_named() {
         let mut huge = BatchBuilder::new(5).compression(Compression::from(Codec::Lz4));
         huge.append(0, None, Some(&vec![0; 25 << 20]), &[]);
-        let (mut offsets, mut searched) = (5..9, Searched::default());
+        let mut offsets = 5..9;
+        let mut searched = Searched::default();
         search(
             &fetched(huge.build().unwrap()),
             &mut offsets,

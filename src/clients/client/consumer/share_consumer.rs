@@ -92,7 +92,8 @@ pub struct ShareConsumer {
 
 impl ShareConsumer {
     pub fn new(options: ShareOptions) -> Self {
-        let (group_id, topic) = (options.group_id.clone(), options.topic.clone());
+        let group_id = options.group_id.clone();
+        let topic = options.topic.clone();
         Self {
             member: ShareMember::new(group_id, topic, options.rack.clone()),
             options,

@@ -57,7 +57,8 @@ impl ShareSession {
     ) -> Vec<ReceivedRecord> {
         let mut ranges: Vec<_> = acquired.iter().collect();
         ranges.sort_by_key(|range| range.first_offset);
-        let (mut fetched, mut selected) = (fetched.into_iter().peekable(), Vec::new());
+        let mut fetched = fetched.into_iter().peekable();
+        let mut selected = Vec::new();
         for range in ranges {
             let mut next = range.first_offset;
             while let Some(mut record) = fetched.next_if(|it| it.offset <= range.last_offset) {

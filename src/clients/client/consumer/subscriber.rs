@@ -85,7 +85,8 @@ impl Subscriber {
     }
 
     async fn step(&mut self) -> Result<Step, ConsumerError> {
-        let (cluster, consumer) = (&mut self.cluster, &mut self.consumer);
+        let cluster = &mut self.cluster;
+        let consumer = &mut self.consumer;
         let mut until = clock::now() + BACKOFF_MAX;
         if let Some(group) = &mut self.group {
             if !group
@@ -206,10 +207,8 @@ impl Group {
             return Ok(());
         };
         let committed = self.member.committed_offsets(cluster, assigned).await?;
-        let (former, current) = (
-            std::mem::take(&mut self.former),
-            consumer.consumed_offsets(),
-        );
+        let former = std::mem::take(&mut self.former);
+        let current = consumer.consumed_offsets();
         for key in assigned {
             let offset = |offsets: &BTreeMap<_, NextOffset>| offsets.get(key).map(|it| it.offset);
             // A partition that this member has read before goes on at its position, also after a lost
@@ -224,7 +223,8 @@ impl Group {
                 None => consumer.assign(key.clone(), committed.get(key).copied()),
             }
         }
-        (self.committed, self.assigned) = (committed, None);
+        self.committed = committed;
+        self.assigned = None;
         Ok(())
     }
 

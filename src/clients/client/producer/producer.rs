@@ -82,7 +82,8 @@ impl Producer {
         {
             return failed(outcome);
         }
-        let (size, limit) = (record.size_upper_bound(), self.options.record_bytes_max);
+        let size = record.size_upper_bound();
+        let limit = self.options.record_bytes_max;
         if size > limit {
             let message = format!(
                 "The message is {size} bytes when serialized which is larger than {limit}, which is \
@@ -132,8 +133,10 @@ impl Producer {
 
     /// Waits until the topic has partitions; the broker may create it. Returns the error otherwise.
     async fn wait_for_topic(&mut self) -> Result<Option<Outcome>, ClientError> {
-        let (limit, mut backoff) = (self.options.max_block, self.backoff());
-        let (deadline, is_first) = (clock::now() + limit, self.partitions.is_empty());
+        let limit = self.options.max_block;
+        let mut backoff = self.backoff();
+        let deadline = clock::now() + limit;
+        let is_first = self.partitions.is_empty();
         loop {
             let code = self.update_metadata(deadline).await?;
             // The former partitions serve until a flush finds others.
@@ -206,8 +209,10 @@ impl Producer {
 
     /// Writes all batches. Returns those that were given up; a transaction is then aborted.
     pub async fn flush(&mut self) -> Result<Vec<FailedBatch>, ClientError> {
-        (self.buffered_bytes, self.has_full_partition) = (0, false);
-        let (mut failed, mut backoff) = (Vec::new(), self.backoff());
+        self.buffered_bytes = 0;
+        self.has_full_partition = false;
+        let mut failed = Vec::new();
+        let mut backoff = self.backoff();
         let deadline = clock::now() + self.options.delivery_timeout;
         while self.partitions.iter().any(|it| !it.1.is_empty()) {
             let must_wait = match until(deadline, self.provide_identities()).await? {
@@ -224,7 +229,8 @@ impl Producer {
             }
             if let (Some(transactions), Some(first)) = (&mut self.transactions, failed.first()) {
                 transactions.end(&mut self.cluster, false).await?;
-                let (code, message) = (first.error, first.message.clone());
+                let code = first.error;
+                let message = first.message.clone();
                 let message = message.unwrap_or_else(|| code.message().to_owned());
                 return Err(ClientError::Refused { code, message });
             }
@@ -241,7 +247,8 @@ impl Producer {
     }
 
     fn expire_batches(&mut self, failed: &mut Vec<FailedBatch>) {
-        let (topic, ms) = (&self.topic, self.options.delivery_timeout.as_millis());
+        let topic = &self.topic;
+        let ms = self.options.delivery_timeout.as_millis();
         for (index, (_, queue)) in self
             .partitions
             .iter_mut()
@@ -348,9 +355,10 @@ impl Producer {
                 must_wait = true;
                 continue;
             };
-            let without_response = match self.options.acks == 0 && connection.is_some() {
-                true => ErrorCode::None,
-                false => ErrorCode::NetworkException,
+            let without_response = if self.options.acks == 0 && connection.is_some() {
+                ErrorCode::None
+            } else {
+                ErrorCode::NetworkException
             };
             self.connections.extend(connection.map(|it| (leader, it)));
             for (index, batches) in partitions {

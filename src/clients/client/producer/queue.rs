@@ -85,7 +85,8 @@ impl Queue {
             .map(|(key, value)| (key.as_bytes(), value.as_deref()))
             .collect();
         let batch = self.batches.back_mut().expect("a batch was added");
-        let (key, value) = (record.key.as_deref(), record.value.as_deref());
+        let key = record.key.as_deref();
+        let value = record.value.as_deref();
         batch.builder.append(now_ms, key, value, &headers);
         !is_open(batch)
     }
@@ -95,9 +96,10 @@ impl Queue {
         &mut self,
         options: &ProducerOptions,
     ) -> std::io::Result<Vec<Bytes>> {
-        let count = match self.identity.is_some() && !self.is_known {
-            true => 1,
-            false => options.in_flight_max,
+        let count = if self.identity.is_some() && !self.is_known {
+            1
+        } else {
+            options.in_flight_max
         };
         let mut encoded = Vec::new();
         for batch in self.batches.iter_mut().take(count) {
@@ -130,7 +132,8 @@ impl Queue {
             batch.may_be_stored |= may_have_stored(*code);
         }
         // The batches before `place` are kept for another attempt.
-        let (mut place, mut must_wait) = (0, false);
+        let mut place = 0;
+        let mut must_wait = false;
         for (code, message) in outcomes {
             let Some(batch) = self.batches.get_mut(place) else {
                 break;
@@ -149,7 +152,8 @@ impl Queue {
             batch.failures += 1;
             let may_repeat = batch.failures <= options.retries;
             if is_retriable(code) && may_repeat {
-                (place, must_wait) = (place + 1, true);
+                place = place + 1;
+                must_wait = true;
                 continue;
             }
             let has_lost_sequence = matches!(
@@ -212,7 +216,8 @@ impl Queue {
     }
 
     fn forget_identity(&mut self) {
-        (self.identity, self.is_known) = (None, false);
+        self.identity = None;
+        self.is_known = false;
         self.number_from(0);
     }
 
@@ -231,13 +236,15 @@ fn split(sent: &QueuedBatch, options: &ProducerOptions) -> Option<[BatchBuilder;
     let half = Some(sent.builder.records_count() / 2).filter(|it| *it > 0)?;
     let batch = Batch::parse(&sent.encoded.as_ref()?.1).ok()?;
     let records = Records::decompress(&batch, u64::MAX).ok()?;
-    let (mut first, mut second) = (new_batch(options), new_batch(options));
+    let mut first = new_batch(options);
+    let mut second = new_batch(options);
     for (record, position) in records.iter().zip(0..) {
         let record = record.ok()?;
         let timestamp = batch.header.record_timestamp(record.timestamp_delta);
-        match position < half {
-            true => first.append_record(position, timestamp, &record),
-            false => second.append_record(position - half, timestamp, &record),
+        if position < half {
+            first.append_record(position, timestamp, &record)
+        } else {
+            second.append_record(position - half, timestamp, &record)
         }
     }
     Some([first, second])

@@ -49,10 +49,8 @@ fn read_item(item: &Node, principal: &str, mistakes: &mut Mistakes) -> Option<Ve
     ]
     .concat();
     let fields = Fields::new(entries, "an ACL", &known, mistakes);
-    let (is_prefixed, denies) = (
-        fields.flag("prefixed", mistakes),
-        fields.flag("deny", mistakes),
-    );
+    let is_prefixed = fields.flag("prefixed", mistakes);
+    let denies = fields.flag("deny", mistakes);
     let host = match fields.text("host", mistakes) {
         Some((line, host)) => mistakes.check(line, parse_host(host)),
         None => Some(WILDCARD.to_owned()),
@@ -73,20 +71,23 @@ fn read_item(item: &Node, principal: &str, mistakes: &mut Mistakes) -> Option<Ve
         return None;
     };
     let operations = read_operations(operations, field, resource, mistakes)?;
-    let (name, host) = (name?, host?);
+    let name = name?;
+    let host = host?;
     let acls = operations.into_iter().map(|operation| Acl {
         resource_type: resource.type_and_name().0,
         resource_name: name.to_owned(),
-        pattern_type: match is_prefixed {
-            true => PatternType::PREFIXED,
-            false => PatternType::LITERAL,
+        pattern_type: if is_prefixed {
+            PatternType::PREFIXED
+        } else {
+            PatternType::LITERAL
         },
         principal: principal.to_owned(),
         host: host.clone(),
         operation,
-        permission: match denies {
-            true => Permission::DENY,
-            false => Permission::ALLOW,
+        permission: if denies {
+            Permission::DENY
+        } else {
+            Permission::ALLOW
         },
     });
     Some(acls.collect())

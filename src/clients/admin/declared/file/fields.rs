@@ -23,9 +23,10 @@ impl<'a> Fields<'a> {
         for entry in entries.iter().filter(|it| !known.contains(&&*it.key)) {
             // A comma in a password or a missing space before it turns the password into a key.
             let may_be_secret = known.contains(&"password") || entry.key.contains("password");
-            let field = match may_be_secret {
-                true => "a field".to_owned(),
-                false => format!("the field '{:.80}'", entry.key),
+            let field = if may_be_secret {
+                "a field".to_owned()
+            } else {
+                format!("the field '{:.80}'", entry.key)
             };
             let known = known.join(", ");
             mistakes.add(

@@ -100,9 +100,10 @@ fn parse(text: &str, path: &Path, node: Option<LocalNode<'_>>) -> Result<Resourc
         mistakes.add(*line, message);
     }
     let messages = std::mem::take(mistakes).into_messages(&resources.source);
-    match messages.is_empty() {
-        true => Ok(resources),
-        false => Err(messages),
+    if messages.is_empty() {
+        Ok(resources)
+    } else {
+        Err(messages)
     }
 }
 

@@ -18,7 +18,8 @@ const CLIENT_PARTS: &[(&str, &str)] = &[("user", USER), ("client_id", CLIENT_ID)
 const IP_PARTS: &[(&str, &str)] = &[("ip", IP)];
 
 pub(super) fn read(quotas: &Entry, mistakes: &mut Mistakes) -> Vec<Arc<Quota>> {
-    let (mut all, mut lines) = (Vec::new(), BTreeMap::new());
+    let mut all = Vec::new();
+    let mut lines = BTreeMap::new();
     for item in fields::items(quotas, mistakes) {
         let Some(quota) = read_quota(item, mistakes) else {
             continue;
@@ -33,11 +34,13 @@ pub(super) fn read(quotas: &Entry, mistakes: &mut Mistakes) -> Vec<Arc<Quota>> {
 
 fn read_quota(item: &Node, mistakes: &mut Mistakes) -> Option<Quota> {
     let entries = fields::entries(item, item.line, "a quota", mistakes);
-    let (owner, parts, keys) = match entries.iter().any(|entry| &*entry.key == "ip") {
-        true => ("a quota with ip", IP_PARTS, IP_QUOTA_KEYS),
-        false => ("a quota without ip", CLIENT_PARTS, CLIENT_QUOTA_KEYS),
+    let (owner, parts, keys) = if entries.iter().any(|entry| &*entry.key == "ip") {
+        ("a quota with ip", IP_PARTS, IP_QUOTA_KEYS)
+    } else {
+        ("a quota without ip", CLIENT_PARTS, CLIENT_QUOTA_KEYS)
     };
-    let (part_names, key_names) = (parts.iter().map(|it| it.0), keys.iter().map(|it| it.name));
+    let part_names = parts.iter().map(|it| it.0);
+    let key_names = keys.iter().map(|it| it.name);
     let known = Vec::from_iter(part_names.clone().chain(key_names.clone()));
     let fields = Fields::new(entries, owner, &known, mistakes);
     let is_given = |name| fields.get(name).is_some();

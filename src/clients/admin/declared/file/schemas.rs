@@ -21,7 +21,8 @@ pub(super) fn read(
     mistakes: &mut Mistakes,
 ) -> Vec<Subject> {
     let entries = fields::entries(&schemas.node, schemas.line, "schemas", mistakes);
-    let (mut subjects, mut bytes) = (Vec::new(), 0);
+    let mut subjects = Vec::new();
+    let mut bytes = 0;
     for (at, entry) in entries.iter().enumerate() {
         let subject = read_subject(entry, read_file, mistakes);
         let is_later = |name: &str| entries[at..].iter().any(|it| &*it.key == name);

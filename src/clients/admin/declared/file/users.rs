@@ -23,7 +23,8 @@ pub(super) fn read(
     read_file: ReadFile<'_>,
     mistakes: &mut Mistakes,
 ) -> Vec<Arc<User>> {
-    let (mut all, mut acl_count) = (Vec::new(), 0);
+    let mut all = Vec::new();
+    let mut acl_count = 0;
     for entry in fields::entries(&users.node, users.line, "users", mistakes) {
         let Some(user) = read_user(entry, read_file, mistakes) else {
             continue;

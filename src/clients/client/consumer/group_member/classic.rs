@@ -62,10 +62,12 @@ impl GroupMember {
         if !self.check_classic(joined.error_code)? {
             return Ok(None);
         }
-        (self.id, self.epoch) = (joined.member_id.clone(), None);
-        let assignments = match joined.leader == joined.member_id && !joined.skip_assignment {
-            true => assign(cluster, &joined).await?,
-            false => Vec::new(),
+        self.id = joined.member_id.clone();
+        self.epoch = None;
+        let assignments = if joined.leader == joined.member_id && !joined.skip_assignment {
+            assign(cluster, &joined).await?
+        } else {
+            Vec::new()
         };
         let request = SyncGroupRequest::default()
             .with_group_id(self.group_id())
@@ -83,7 +85,8 @@ impl GroupMember {
         if !self.check_classic(synced.error_code)? {
             return Ok(None);
         }
-        (self.epoch, self.must_rebalance) = (Some(joined.generation_id), false);
+        self.epoch = Some(joined.generation_id);
+        self.must_rebalance = false;
         self.schedule_heartbeat();
         let assignment = Assignment::decode(&synced.assignment).unwrap_or_default();
         Ok(Some(keys_of(&assignment.assigned_partitions)))

@@ -67,7 +67,8 @@ impl GroupMember {
         if self.epoch.is_none() {
             self.send_consumer_heartbeat(cluster).await?;
         }
-        let (mut owned, mut keys) = (Vec::new(), BTreeSet::new());
+        let mut owned = Vec::new();
+        let mut keys = BTreeSet::new();
         for (id, partitions) in &self.target {
             match self.topics.iter().find(|(_, topic)| topic.0 == *id) {
                 Some((name, _)) => {
@@ -78,7 +79,9 @@ impl GroupMember {
                 None => self.next_metadata_check = clock::now() + RETRY_INTERVAL,
             }
         }
-        (self.owned, self.must_rebalance, self.next_heartbeat) = (owned, false, clock::now());
+        self.owned = owned;
+        self.must_rebalance = false;
+        self.next_heartbeat = clock::now();
         Ok(Some(keys))
     }
 

@@ -132,9 +132,10 @@ impl GroupMember {
                 .subscription
                 .existing_topics(cluster, options.creates_topics);
             let topics = topics.await?;
-            let interval = match topics.is_empty() || self.has_unnamed_topic() {
-                true => RETRY_INTERVAL,
-                false => options.metadata_max_age.max(RETRY_INTERVAL / 5),
+            let interval = if topics.is_empty() || self.has_unnamed_topic() {
+                RETRY_INTERVAL
+            } else {
+                options.metadata_max_age.max(RETRY_INTERVAL / 5)
             };
             self.next_metadata_check = clock::now() + interval;
             self.must_rebalance |= topics != self.topics;
@@ -167,8 +168,10 @@ impl GroupMember {
 
     /// Records that the coordinator no longer counts this member.
     fn lose_membership(&mut self) {
-        (self.epoch, self.must_rebalance) = (None, true);
-        (self.target, self.owned) = (Vec::new(), Vec::new());
+        self.epoch = None;
+        self.must_rebalance = true;
+        self.target = Vec::new();
+        self.owned = Vec::new();
     }
 
     fn group_id(&self) -> GroupId {
