@@ -25,12 +25,17 @@ impl ControllerState {
         &self,
         request: &CreateAcls,
     ) -> ControllerResult<Vec<Result<(), Refusal>>> {
-        let (mut records, mut results, mut added) = (Vec::new(), Vec::new(), HashSet::new());
+        let mut records = Vec::new();
+        let mut results = Vec::new();
+        let mut added = HashSet::new();
         for acl in &request.acls {
             // A tool that applies its ACLs again may repeat one that an earlier release has stored.
-            let result = validate_acl(acl).and_then(|()| match self.image.acls.contains(acl) {
-                true => Ok(()),
-                false => validate_host(&acl.host, &self.image.features),
+            let result = validate_acl(acl).and_then(|()| {
+                if self.image.acls.contains(acl) {
+                    Ok(())
+                } else {
+                    validate_host(&acl.host, &self.image.features)
+                }
             });
             if result.is_ok() && !self.image.acls.contains(acl) && added.insert(acl) {
                 if records.len() == MAX_RECORDS {
@@ -52,7 +57,9 @@ impl ControllerState {
         let validated = filters.iter().map(validate_filter);
         let mut results: Vec<_> = validated.map(|it| it.map(|()| Vec::new())).collect();
         let candidates = FilterIndex::new(filters);
-        let (mut ids, mut listed, mut bytes) = (BTreeSet::new(), 0, 0);
+        let mut ids = BTreeSet::new();
+        let mut listed = 0;
+        let mut bytes = 0;
         for (id, acl) in self.image.acls.iter() {
             for at in candidates.of(acl).filter(|at| filters[*at].matches(acl)) {
                 let Ok(deleted) = &mut results[at] else {
@@ -93,7 +100,8 @@ impl<'a> FilterIndex<'a> {
 
     /// The filters that may select an ACL.
     fn of(&self, acl: &'a Acl) -> impl Iterator<Item = usize> {
-        let (name, principal) = (Some(&*acl.resource_name), Some(&*acl.principal));
+        let name = Some(&*acl.resource_name);
+        let principal = Some(&*acl.principal);
         let keys = [
             (name, principal),
             (name, None),

@@ -128,9 +128,10 @@ impl ControllerState {
                 Change::new("deleted a delegation token", &token.token_id).with_key(&token.owner)
             }
             Record::FeatureLevel(feature) => {
-                let old = match feature.name == KRAFT_VERSION {
-                    true => self.kraft_version,
-                    false => self.image.features.feature_level(&feature.name),
+                let old = if feature.name == KRAFT_VERSION {
+                    self.kraft_version
+                } else {
+                    self.image.features.feature_level(&feature.name)
                 };
                 Change::new("set the level of a feature", &feature.name)
                     .with_old(Some(old))
@@ -227,9 +228,10 @@ impl ControllerState {
             Some(name) => format!("{kind} {name}"),
             None => format!("default {kind}"),
         });
-        let action = match record.remove {
-            true => "deleted a quota",
-            false => "set a quota",
+        let action = if record.remove {
+            "deleted a quota"
+        } else {
+            "set a quota"
         };
         Change::new(action, names.collect::<Vec<_>>().join(", "))
             .with_key(&record.key)
@@ -252,7 +254,8 @@ impl ControllerState {
 }
 
 fn describe_acl(action: &'static str, acl: &Acl) -> Change {
-    let (kind, pattern) = (acl.resource_type, acl.pattern_type);
+    let kind = acl.resource_type;
+    let pattern = acl.pattern_type;
     Change::new(action, format!("{kind}:{pattern}:{}", acl.resource_name)).with_key(format!(
         "{} {} for {} from {}",
         acl.permission, acl.operation, acl.principal, acl.host

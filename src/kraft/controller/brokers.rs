@@ -219,7 +219,10 @@ impl ControllerState {
         }
         let proof = &request.sync_proof;
         // Where the metadata names no directory, only an unchanged set shows that the disk is there.
-        let has_all_dirs = (existing.directories.iter()).all(|it| request.directories.contains(it));
+        let has_all_dirs = existing
+            .directories
+            .iter()
+            .all(|it| request.directories.contains(it));
         let is_proof_current = proof.processes.contains(&existing.incarnation_id);
         let is_lost = |p: &Partition| is_on_lost_disk(p, id, &request.directories);
         self.last_replicas.remove_lost(&self.image, id, is_lost);
@@ -445,7 +448,8 @@ impl ControllerState {
         now: Now,
         exited: &BrokerExited,
     ) -> ControllerResult<()> {
-        let (id, mut records) = (exited.broker_id, Vec::new());
+        let id = exited.broker_id;
+        let mut records = Vec::new();
         let is_current = self.check_broker_epoch(id, exited.broker_epoch).is_ok();
         if is_current && self.sessions.expire_session(id) {
             info!(
@@ -509,7 +513,8 @@ pub(super) fn registration_change_record(
 }
 
 fn check_feature(feature: &FeatureRange, finalized: i16) -> Result<(), Refusal> {
-    let (min, max) = (feature.min_supported_version, feature.max_supported_version);
+    let min = feature.min_supported_version;
+    let max = feature.max_supported_version;
     if (min..=max).contains(&finalized) {
         return Ok(());
     }

@@ -192,13 +192,15 @@ fn a_dead_letter_topic_raises_the_level_of_share_groups_only_on_a_node_that_is_a
         (false, 0, 1, 1),
     ] {
         let mut cluster = cluster_with_settings(|it| {
-            (it.node_id, it.started_as_only_voter) = (NodeId(1), is_only_voter);
+            it.node_id = NodeId(1);
+            it.started_as_only_voter = is_only_voter;
         });
         for id in 1..=1 + others {
             cluster.start_broker(id, -1);
         }
         update_share_level(&mut cluster, before, UpgradeType::SafeDowngrade).unwrap();
-        let (group, option) = (Resource::new(ResourceType::Group, "g"), DEAD_LETTER_TOPIC);
+        let group = Resource::new(ResourceType::Group, "g");
+        let option = DEAD_LETTER_TOPIC;
         cluster.set_config(group.clone(), option, Some("")).unwrap();
         assert_eq!(share_level(&cluster), before);
         cluster.set_config(group, option, Some("dlq.g")).unwrap();

@@ -28,7 +28,8 @@ fn broker_1() -> Resource {
 fn a_heartbeat_writes_a_record_only_if_its_cordoned_directories_are_news() {
     let mut cluster = cluster_at_metadata_version(30);
     let broker = cluster.start_broker(1, -1);
-    let (own, foreign) = (directory_id(1), directory_id(2));
+    let own = directory_id(1);
+    let foreign = directory_id(2);
     assert_eq!(report(&mut cluster, broker, Some(&[])), 1);
     assert_eq!(report(&mut cluster, broker, Some(&[foreign])), 0);
     assert_eq!(report(&mut cluster, broker, Some(&[own, own])), 1);

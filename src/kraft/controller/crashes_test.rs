@@ -140,7 +140,8 @@ fn a_last_leader_with_a_new_disk_leaves_the_partition_to_another_replica() {
             if id == 1 {
                 request.directories = vec![DirectoryId(uuid(900))];
             }
-            let (id, epoch) = (NodeId(id), cluster.send(request).unwrap());
+            let id = NodeId(id);
+            let epoch = cluster.send(request).unwrap();
             cluster.send_heartbeat(BrokerProcess { id, epoch });
         }
         assert_eq!(cluster.partition("t", 0).leader, NodeId(2), "{order:?}");
@@ -166,7 +167,8 @@ fn followers_that_return_before_a_leader_with_a_new_disk_are_remembered() {
                     request.directories =
                         vec![DirectoryId(uuid(900 + u64::from(id.unsigned_abs())))];
                 }
-                let (id, epoch) = (NodeId(id), cluster.send(request).unwrap());
+                let id = NodeId(id);
+                let epoch = cluster.send(request).unwrap();
                 cluster.send_heartbeat(BrokerProcess { id, epoch });
                 BrokerProcess { id, epoch }
             };

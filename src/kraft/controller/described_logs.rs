@@ -109,7 +109,10 @@ fn is_better(log: &LogDescription, other: &LogDescription) -> bool {
 
 /// Whether `log` has the last record of `other`, and so all earlier ones that it has not deleted.
 pub(super) fn continues(log: &LogDescription, other: &LogDescription) -> bool {
-    let at_end = (log.last_epochs.iter()).rfind(|it| it.offset < other.end_offset);
+    let at_end = log
+        .last_epochs
+        .iter()
+        .rfind(|it| it.offset < other.end_offset);
     let epochs = at_end.zip(last_epoch(other));
     log.end_offset >= other.end_offset && epochs.is_none_or(|(own, other)| own.epoch == other)
 }

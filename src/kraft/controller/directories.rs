@@ -21,7 +21,8 @@ impl ControllerState {
     /// no records if all of these directories were already offline
     /// (ReplicationControlManager.handleDirectoriesOffline).
     pub(super) fn handle_offline_directories(&self, heartbeat: &Heartbeat) -> Vec<Record> {
-        let (id, offline) = (heartbeat.broker_id, &heartbeat.offline_directories);
+        let id = heartbeat.broker_id;
+        let offline = &heartbeat.offline_directories;
         let Some(broker) = self.image.brokers.registration(id) else {
             return Vec::new();
         };

@@ -67,7 +67,8 @@ impl ControllerState {
         all: &[&FeatureUpdate],
         request: &UpdateFeatures,
     ) -> Result<Vec<Record>, String> {
-        let (name, level) = (update.name.as_str(), update.level);
+        let name = update.name.as_str();
+        let level = update.level;
         let invalid = |why: &str| {
             Err(format!(
                 "Invalid update version {level} for feature {name}. {why}"
@@ -203,7 +204,8 @@ impl ControllerState {
     /// Returns an error message if a registered broker or controller does not support this level of
     /// the feature.
     fn unsupported_level_error(&self, name: &str, level: i16, voters: &[NodeId]) -> Option<String> {
-        let (id, own) = (self.settings.node_id, supported_levels(name));
+        let id = self.settings.node_id;
+        let own = supported_levels(name);
         if let Some(why) = level_range_error(&format!("Local controller {id}"), own, level) {
             return Some(why);
         }
@@ -257,12 +259,9 @@ fn check_metadata_version(current: i16, update: &FeatureUpdate) -> Result<(), St
              information."
         }
     };
-    Err(
-        match MetadataVersion(current) < MetadataVersion::KAFKA_4_2 {
-            true => format!("Invalid metadata.version {level}. {why}"),
-            false => {
-                format!("Unsupported metadata.version downgrade from {current} to {level}. {why}")
-            }
-        },
-    )
+    Err(if MetadataVersion(current) < MetadataVersion::KAFKA_4_2 {
+        format!("Invalid metadata.version {level}. {why}")
+    } else {
+        format!("Unsupported metadata.version downgrade from {current} to {level}. {why}")
+    })
 }

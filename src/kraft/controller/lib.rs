@@ -179,7 +179,10 @@ impl Controller {
                 let (records, answer) = self.decide(now, *e.request);
                 let state = &mut self.state;
                 let node = (&state.image, state.settings.node_bytes);
-                match (state.stored_settings).admit(node, e.requester.principal(), &records) {
+                match state
+                    .stored_settings
+                    .admit(node, e.requester.principal(), &records)
+                {
                     Ok(()) => (records, Answer::Audited(Ok(Box::new(answer)))),
                     Err(refusal) => (Vec::new(), Answer::Audited(Err(refusal))),
                 }

@@ -55,7 +55,8 @@ impl ControllerState {
         heartbeat: &Heartbeat,
     ) -> Vec<LeaderlessPartition> {
         self.described_logs.update(heartbeat, &self.image);
-        let (id, mut leaderless) = (heartbeat.broker_id, self.leaderless_partitions());
+        let id = heartbeat.broker_id;
+        let mut leaderless = self.leaderless_partitions();
         leaderless.retain(|(.., it)| self.can_compare(it));
         let is_due = !leaderless.is_empty() || !self.described_logs.waiting.is_empty();
         let missing = leaderless.into_iter().filter(|(key, _, it)| {
@@ -75,7 +76,9 @@ impl ControllerState {
 
     /// Completes the automatic elections that need not wait any longer.
     pub(super) fn elect_best_logs(&mut self, now: Instant) -> Vec<Record> {
-        let (mut records, mut waiting, mut delay) = (Vec::new(), Vec::new(), Duration::MAX);
+        let mut records = Vec::new();
+        let mut waiting = Vec::new();
+        let mut delay = Duration::MAX;
         for (key, topic, partition) in self.leaderless_partitions() {
             let has_waited = self.described_logs.waiting.contains_key(&key);
             let since = *self.described_logs.waiting.get(&key).unwrap_or(&now);
@@ -126,7 +129,8 @@ impl ControllerState {
         waited: Duration,
         now: Instant,
     ) -> Option<Comparison> {
-        let (key, partition) = ((topic.id, index), topic.partitions.get(&index)?);
+        let key = (topic.id, index);
+        let partition = topic.partitions.get(&index)?;
         let mut change = self.partition_change(topic, index, partition);
         change.election = election;
         let mut choice = change.candidate_for_comparison()?;

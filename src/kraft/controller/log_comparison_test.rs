@@ -53,7 +53,8 @@ impl TestCluster {
         let mut request = self.registration(id, -1);
         request.known_broker_epoch = Some(i64::MAX);
         change(&mut request);
-        let (id, epoch) = (NodeId(id), self.send(request).unwrap());
+        let id = NodeId(id);
+        let epoch = self.send(request).unwrap();
         BrokerProcess { id, epoch }
     }
 
@@ -71,7 +72,8 @@ impl TestCluster {
         for _ in 0..seconds {
             for (broker, log) in brokers {
                 let mut heartbeat = self.heartbeat(*broker);
-                (heartbeat.has_crashed, heartbeat.want_fence) = (true, log.is_none());
+                heartbeat.has_crashed = true;
+                heartbeat.want_fence = log.is_none();
                 heartbeat.logs = Some(Vec::new());
                 change(&mut heartbeat);
                 let wanted = self.send(heartbeat.clone()).unwrap().wanted_logs;
@@ -255,7 +257,8 @@ fn a_synced_replica_that_returns_alone_waits_for_a_second_one_or_an_operator() {
         let mut cluster = after_crash(new_cluster());
         cluster.story.sleeps(secs(30));
         let eligible = cluster.partition("t", 0).elr.clone();
-        let (first, second) = (eligible[0].0, eligible[1].0);
+        let first = eligible[0].0;
+        let second = eligible[1].0;
         let snapshot = (cluster.registers_synced(first, |_| {}), Some(SHORT));
         let without_log = (cluster.registers(6 - first - second), Some((&[][..], -1)));
         cluster.runs(60, &[snapshot, without_log]);

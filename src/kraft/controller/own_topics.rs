@@ -92,7 +92,8 @@ impl ControllerState {
         {
             return Ok(());
         }
-        let (name, value) = (&change.name, change.value.as_deref().unwrap_or_default());
+        let name = &change.name;
+        let value = change.value.as_deref().unwrap_or_default();
         let needed = match name.as_str() {
             "cleanup.policy" if value.split(',').any(|it| it.trim() != "compact") => "compact",
             "unclean.leader.election.enable" if value.trim().eq_ignore_ascii_case("true") => {

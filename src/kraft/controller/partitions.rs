@@ -236,7 +236,8 @@ impl ControllerState {
     /// Logs a change that is not replayed yet if it elects a replica that may lack committed records.
     /// The only replica of a partition is elected in this way after each crash, and is left out.
     pub(super) fn warn_of_unclean_election(&self, change: &PartitionChangeRecord) {
-        let (leader, index) = (change.leader, change.partition_id);
+        let leader = change.leader;
+        let index = change.partition_id;
         let Some(topic) = self.image.topics.topic_by_id(change.topic_id) else {
             return;
         };

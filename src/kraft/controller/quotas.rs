@@ -24,13 +24,15 @@ impl ControllerState {
         &self,
         request: &AlterClientQuotas,
     ) -> ControllerResult<BTreeMap<QuotaEntity, Result<(), Refusal>>> {
-        let (mut records, mut reply) = (Vec::new(), BTreeMap::new());
+        let mut records = Vec::new();
+        let mut reply = BTreeMap::new();
         for alteration in &request.alterations {
             let entity = &alteration.entity;
             let keys: BTreeSet<_> = alteration.changes.iter().map(|(key, _)| key).collect();
-            let result = match reply.contains_key(entity) || keys.len() < alteration.changes.len() {
-                true => invalid(duplicate(entity)),
-                false => self.quota_records(alteration),
+            let result = if reply.contains_key(entity) || keys.len() < alteration.changes.len() {
+                invalid(duplicate(entity))
+            } else {
+                self.quota_records(alteration)
             };
             reply.insert(entity.clone(), result.map(|new| records.extend(new)));
         }
@@ -89,9 +91,10 @@ fn check_value(known_keys: &[ConfigKey], key: &str, value: f64) -> Result<(), Re
     if known.kind == ConfigType::Double {
         return Ok(());
     }
-    let (most, kind) = match known.kind == ConfigType::Int {
-        true => (f64::from(i32::MAX), "an INT"),
-        false => (i64::MAX as f64, "a LONG"),
+    let (most, kind) = if known.kind == ConfigType::Int {
+        (f64::from(i32::MAX), "an INT")
+    } else {
+        (i64::MAX as f64, "a LONG")
     };
     if value > most {
         return invalid(format!("Proposed value for {key} is too large for {kind}."));

@@ -151,7 +151,9 @@ impl BrokerSessions {
     }
 
     pub(super) fn has_session(&self, id: NodeId) -> bool {
-        (self.brokers.get(&id)).is_some_and(|session| session.valid_until.is_some())
+        self.brokers
+            .get(&id)
+            .is_some_and(|session| session.valid_until.is_some())
     }
 
     pub(super) fn has_valid_session(&self, id: NodeId, now: Instant) -> bool {
@@ -182,7 +184,8 @@ impl BrokerSessions {
         let Some(session) = self.brokers.get(&heartbeat.broker_id) else {
             return (Fenced, Fenced);
         };
-        let (want_fence, want_shut_down) = (heartbeat.want_fence, heartbeat.want_shut_down);
+        let want_fence = heartbeat.want_fence;
+        let want_shut_down = heartbeat.want_shut_down;
         let stop_unless = |busy| {
             if busy {
                 ControlledShutdown

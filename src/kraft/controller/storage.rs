@@ -84,13 +84,16 @@ impl StoredSettings {
         }
         let find_full = |this: &Self, bytes: [usize; 3]| {
             Kind::ALL.into_iter().find(|kind| {
-                let (at, most) = (*kind as usize, kind.bytes_max(node_bytes));
+                let at = *kind as usize;
+                let most = kind.bytes_max(node_bytes);
                 let after = bytes[at] + growth[at];
                 let own = this.added[at].get(user).unwrap_or(&0) + growth[at];
                 growth[at] > 0 && after + own.min(after.saturating_sub(most / 2)) > most
             })
         };
-        let known = (self.bytes).filter(|it| !self.is_outdated || find_full(self, *it).is_none());
+        let known = self
+            .bytes
+            .filter(|it| !self.is_outdated || find_full(self, *it).is_none());
         let bytes = known.unwrap_or_else(|| {
             self.is_outdated = false;
             sum_by_kind(&image.setting_records(), &MetadataImage::default())
@@ -147,7 +150,8 @@ fn growth_of(record: &Record, image: &MetadataImage) -> Option<(Kind, usize)> {
 }
 
 fn growth_of_option(record: &ConfigRecord, image: &MetadataImage) -> Option<(Kind, usize)> {
-    let (name, value) = (&record.resource_name, record.value.as_ref()?);
+    let name = &record.resource_name;
+    let value = record.value.as_ref()?;
     let resource = Resource::new(ResourceType::from_code(record.resource_type)?, name);
     let kind = match resource.kind {
         ResourceType::Group => Kind::GroupOptions,

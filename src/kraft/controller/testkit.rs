@@ -256,7 +256,8 @@ impl TestCluster {
         }
         let image = self.story.machine.image().clone();
         for other in image.alive_brokers().filter(|other| other.id != broker.id) {
-            let (id, epoch) = (other.id, other.epoch);
+            let id = other.id;
+            let epoch = other.epoch;
             self.send_heartbeat(BrokerProcess { id, epoch });
         }
         assert!(self.request_shutdown(broker).should_shut_down);

@@ -94,7 +94,8 @@ impl ControllerState {
                     .map(|it| PRINCIPAL_BYTES + it.len())
                     .sum::<usize>()
         };
-        let (mut all, mut own) = (size(new), size(new));
+        let mut all = size(new);
+        let mut own = size(new);
         for token in self.image.tokens.values() {
             all += size(token);
             if token.requester == new.requester {
@@ -136,9 +137,10 @@ impl ControllerState {
                 ..DelegationTokenRecord::clone(token)
             };
             // The millisecond of the jump has passed for all that follows it.
-            match aged.is_expired(now.wall_ms + 1) {
-                true => removal(token),
-                false => aged.into(),
+            if aged.is_expired(now.wall_ms + 1) {
+                removal(token)
+            } else {
+                aged.into()
             }
         });
         Decision::new(records.collect(), ())
@@ -224,18 +226,20 @@ fn limit_period(requested_ms: i64, limit_ms: i64) -> i64 {
 }
 
 fn check_not_expired(token: &DelegationTokenRecord, now: Now) -> Result<(), ErrorCode> {
-    match token.is_expired(now.wall_ms) {
-        true => Err(ErrorCode::DelegationTokenExpired),
-        false => Ok(()),
+    if token.is_expired(now.wall_ms) {
+        Err(ErrorCode::DelegationTokenExpired)
+    } else {
+        Ok(())
     }
 }
 
 /// A requester who has created the token for another owner may change it only as a renewer.
 fn check_renewer(token: &DelegationTokenRecord, principal: &Principal) -> Result<(), ErrorCode> {
     let principal = principal.to_string();
-    match token.owner == principal || token.renewers.contains(&principal) {
-        true => Ok(()),
-        false => Err(ErrorCode::DelegationTokenOwnerMismatch),
+    if token.owner == principal || token.renewers.contains(&principal) {
+        Ok(())
+    } else {
+        Err(ErrorCode::DelegationTokenOwnerMismatch)
     }
 }
 

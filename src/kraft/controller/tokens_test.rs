@@ -160,7 +160,8 @@ fn only_the_owner_and_the_renewers_change_a_token() {
 #[test]
 fn endless_lifetimes_do_not_overflow() {
     let mut cluster = cluster_with_settings(|it| {
-        (it.tokens.max_lifetime_ms, it.tokens.expiry_time_ms) = (i64::MAX, i64::MAX);
+        it.tokens.max_lifetime_ms = i64::MAX;
+        it.tokens.expiry_time_ms = i64::MAX;
         it.tokens.expiry_check_interval = Duration::MAX;
     });
     let token = cluster.create_token(i64::MAX);

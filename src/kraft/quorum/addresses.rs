@@ -30,9 +30,10 @@ impl LearnedAddresses {
     /// Records the listeners of a voter, which are empty if its log has them. Returns whether they
     /// are new.
     pub(super) fn announce(&mut self, voter: NodeId, endpoints: &[VoterEndpoint]) -> bool {
-        let before = match endpoints.is_empty() {
-            true => self.announced.remove(&voter),
-            false => self.announced.insert(voter, endpoints.to_vec()),
+        let before = if endpoints.is_empty() {
+            self.announced.remove(&voter)
+        } else {
+            self.announced.insert(voter, endpoints.to_vec())
         };
         before.unwrap_or_default() != endpoints
     }
@@ -75,7 +76,8 @@ mod tests {
 
     #[test]
     fn each_failure_selects_the_next_address() {
-        let (mut learned, all) = (LearnedAddresses::default(), [1, 2, 3].map(at));
+        let mut learned = LearnedAddresses::default();
+        let all = [1, 2, 3].map(at);
         for port in [1, 2, 3, 1] {
             assert_eq!(learned.choose(VOTER, &all), Some(at(port)));
             assert!(learned.record_failure(VOTER, &at(port), &all));

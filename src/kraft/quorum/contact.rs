@@ -70,7 +70,8 @@ mod tests {
 
     #[test]
     fn contact_is_lost_only_after_the_time_of_an_election() {
-        let (mut history, start) = (ContactHistory::default(), clock::now());
+        let mut history = ContactHistory::default();
+        let start = clock::now();
         assert_eq!(history.contact(6 * SECOND, start), LeaderContact::Never);
         history.record_contact(start);
         let after = |seconds| history.contact(6 * SECOND, start + seconds * SECOND);
@@ -80,7 +81,8 @@ mod tests {
 
     #[test]
     fn the_lag_is_the_age_of_the_oldest_missing_commit() {
-        let (mut history, start) = (ContactHistory::default(), clock::now());
+        let mut history = ContactHistory::default();
+        let start = clock::now();
         for (second, high_watermark) in [(0, 10), (0, 12), (5, 12), (6, -1), (20, 13)] {
             history.record_commit(high_watermark, start + second * SECOND);
         }
@@ -90,7 +92,8 @@ mod tests {
 
     #[test]
     fn the_history_is_bounded() {
-        let (mut history, start) = (ContactHistory::default(), clock::now());
+        let mut history = ContactHistory::default();
+        let start = clock::now();
         for second in 0..5000 {
             history.record_commit(second.into(), start + second * SECOND);
         }

@@ -45,9 +45,10 @@ pub(super) async fn run_quorum(start: ThreadInputs) {
             return;
         }
     };
-    match start.settings.is_controller {
-        true => Box::pin(run_voter(start, &shared, loader, election)).await,
-        false => Box::pin(run_observer(start, &shared, loader)).await,
+    if start.settings.is_controller {
+        Box::pin(run_voter(start, &shared, loader, election)).await
+    } else {
+        Box::pin(run_observer(start, &shared, loader)).await
     }
     shared.flusher.stop();
     if shared.fault.borrow().is_none()

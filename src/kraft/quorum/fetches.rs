@@ -193,7 +193,8 @@ impl QuorumView {
         if offset < log.log_start().offset {
             return Ok(None);
         }
-        let (from, until) = (log.index_of_offset(offset), log.index_of_offset(end));
+        let from = log.index_of_offset(offset);
+        let until = log.index_of_offset(end);
         let batches = log.read(from, until, bytes_max)?;
         let bytes: Vec<u8> = batches.into_iter().flat_map(|(_, bytes)| bytes).collect();
         Ok(Some(bytes.into()))

@@ -115,8 +115,11 @@ mod tests {
 
     #[test]
     fn a_fetch_counts_only_in_its_epoch_and_until_the_next_is_due() {
-        let (voters, voter, time) = (KafkaVoters::default(), NodeId(2), clock::now());
-        let (epoch, offset) = (4, 70);
+        let voters = KafkaVoters::default();
+        let voter = NodeId(2);
+        let time = clock::now();
+        let epoch = 4;
+        let offset = 70;
         voters.insert(voter, epoch);
         voters.record_fetch(
             voter,

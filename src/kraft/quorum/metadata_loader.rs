@@ -344,7 +344,8 @@ mod tests {
     }
 
     fn topic_record(name: &str, n: u8) -> Record {
-        let (name, topic_id) = (name.into(), topic_id(n));
+        let name = name.into();
+        let topic_id = topic_id(n);
         TopicRecord { name, topic_id }.into()
     }
 
@@ -361,10 +362,8 @@ mod tests {
 
     fn replay(loader: &mut MetadataLoader, records: &[Record]) {
         for record in records {
-            let (value, changes) = (
-                record.encode(MetadataVersion::NEWEST),
-                &mut Changes::default(),
-            );
+            let value = record.encode(MetadataVersion::NEWEST);
+            let changes = &mut Changes::default();
             loader.replay_record(&value, 0, changes).unwrap();
         }
     }
@@ -430,7 +429,8 @@ mod tests {
     #[tokio::test]
     async fn changes_before_the_first_image_are_not_reported_later() {
         let (mut loader, mut updates) = loader_with_updates();
-        let (first, second) = (topic_record("t", 1), topic_record("t", 2));
+        let first = topic_record("t", 1);
+        let second = topic_record("t", 2);
         apply_records(&mut loader, [first, removal_record(1), second]);
         let first = updates.skip_to(3).await.unwrap();
         assert_eq!(first.end_offset, 3);
@@ -472,7 +472,8 @@ mod tests {
             records: vec![topic_record("a", 4), topic_record("b", 2)],
             ..SnapshotContent::default()
         };
-        let (end_offset, epoch) = (5, 1);
+        let end_offset = 5;
+        let epoch = 1;
         let id = SnapshotId { end_offset, epoch };
         loader.load_snapshot(id, &content).unwrap();
         let update = updates.next().await.unwrap();

@@ -224,7 +224,8 @@ async fn a_log_that_kafka_left_after_a_crash_can_be_opened() {
 
 /// Asserts that two images are equal, and shows the first record in which they differ.
 fn assert_same_image(actual: &MetadataImage, expected: &MetadataImage) {
-    let (actual, expected) = (sorted_records(actual), sorted_records(expected));
+    let actual = sorted_records(actual);
+    let expected = sorted_records(expected);
     assert_eq!(actual.len(), expected.len());
     for (actual, expected) in actual.iter().zip(&expected) {
         assert_eq!(actual, expected);
@@ -450,7 +451,8 @@ async fn segments_kept_for_retention_are_not_read_at_startup() {
             .filter(|name| name.ends_with(suffix));
         names.collect::<Vec<_>>()
     };
-    let (segments, snapshots) = (names(".log"), names(".checkpoint"));
+    let segments = names(".log");
+    let snapshots = names(".checkpoint");
     assert_eq!(segments[0], "00000000000000000000.log");
     assert!(snapshots.len() > 2, "{snapshots:?}");
 

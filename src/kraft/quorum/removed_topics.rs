@@ -32,7 +32,8 @@ impl QuorumView {
                 }
             }
         };
-        let (disk, dir) = (self.shared.disk, &self.shared.dir);
+        let disk = self.shared.disk;
+        let dir = &self.shared.dir;
         if let Err(fault) = scan::for_each_stored_batch(disk, dir, SnapshotId::default(), add) {
             warn!(%fault, "cannot search the whole metadata log for deleted topics");
         }

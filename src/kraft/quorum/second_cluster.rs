@@ -84,7 +84,9 @@ pub(crate) fn check_append(
     match age_ms.and_then(|age_ms| reaction_to(append, &shared.settings, age_ms)) {
         None => return Ok(()),
         Some(Reaction::Report) => {
-            (shared.rival_leader).get_or_init(|| NodeId(append.vote.leader));
+            shared
+                .rival_leader
+                .get_or_init(|| NodeId(append.vote.leader));
             return Err(RejectedRequest::SecondCluster);
         }
         Some(Reaction::Stop) => {}
@@ -125,8 +127,10 @@ fn reaction_to(
 
 /// Whether a node whose log is `age_ms` old stands in the place of the voter that a leader misses.
 fn is_missing_voter(settings: &Settings, age_ms: i64, append: &AppendBatchesRequest) -> bool {
-    let (header, missing) = (&append.header, &append.missing_voter);
-    let (own, leader) = (settings.node_id.0, append.vote.leader);
+    let header = &append.header;
+    let missing = &append.missing_voter;
+    let own = settings.node_id.0;
+    let leader = append.vote.leader;
     let directories = [header.recorded_directory, header.receiver_directory];
     header.receiver == own
         && leader != own
@@ -163,7 +167,9 @@ mod tests {
     const AGE_MS: i64 = 1000;
 
     fn at(host: &str) -> Vec<VoterEndpoint> {
-        let (name, host, port) = ("CONTROLLER".to_owned(), host.to_owned(), 9093);
+        let name = "CONTROLLER".to_owned();
+        let host = host.to_owned();
+        let port = 9093;
         vec![VoterEndpoint { name, host, port }]
     }
 
@@ -230,7 +236,8 @@ mod tests {
     #[test]
     fn a_cluster_id_that_the_node_has_made_up_does_not_count() {
         let mut node = node();
-        (node.cluster_id, node.has_invented_cluster_id) = ("random".to_owned(), true);
+        node.cluster_id = "random".to_owned();
+        node.has_invented_cluster_id = true;
         assert!(is_missing_voter(&node, AGE_MS, &append()));
     }
 
@@ -240,7 +247,8 @@ mod tests {
         node.endpoints = at("new-container");
         node.listeners_without_host = vec!["CONTROLLER".to_owned()];
         assert!(!is_missing_voter(&node, AGE_MS, &append()));
-        let (host, port) = ("host1".to_owned(), 9093);
+        let host = "host1".to_owned();
+        let port = 9093;
         node.bootstrap_servers = vec![HostAndPort { host, port }];
         assert!(is_missing_voter(&node, AGE_MS, &append()));
     }

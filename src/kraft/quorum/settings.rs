@@ -155,7 +155,8 @@ impl Settings {
             match (configured, known.or_else(|| recorded.first())) {
                 // Several voters are known to reach each other at the configured addresses.
                 (Some(configured), _) if self.voters.len() > 1 && own.name == name => {
-                    (own.host, own.port) = (configured.host.clone(), configured.port);
+                    own.host = configured.host.clone();
+                    own.port = configured.port;
                 }
                 // The name of this machine may mean nothing on the others, and loopback leads to
                 // themselves. A leader would still reach itself there.
@@ -207,7 +208,8 @@ mod tests {
     use barnabas_base::Uuid;
 
     fn at(host: &str, port: u16) -> Vec<VoterEndpoint> {
-        let (name, host) = ("CONTROLLER".to_owned(), host.to_owned());
+        let name = "CONTROLLER".to_owned();
+        let host = host.to_owned();
         vec![VoterEndpoint { name, host, port }]
     }
 

@@ -152,7 +152,8 @@ impl Shared {
         self.location.send_if_modified(|known| {
             let earlier = known.as_ref().filter(|it| Some(it.id) == next.leader);
             let address = address.or_else(|| Some(earlier?.address.clone()));
-            let (epoch, address) = (next.epoch, address.unwrap_or_default());
+            let epoch = next.epoch;
+            let address = address.unwrap_or_default();
             let location = next
                 .leader
                 .map(|id| ControllerLocation { id, epoch, address });
@@ -178,7 +179,8 @@ impl Shared {
     /// Publishes the voters after a change of the log or of the state of this voter.
     pub(super) fn publish_voters(&self, log: &MetadataLog) {
         let is_voter = self.voter_state.lock().is_voter(log, &self.settings);
-        let (members, known) = (log.members(), self.voters.borrow());
+        let members = log.members();
+        let known = self.voters.borrow();
         if (members, is_voter) == (&known.members, known.is_voter) {
             return;
         }
@@ -224,7 +226,8 @@ impl Shared {
 
     /// The listeners of this voter if the log has another address for it; otherwise none.
     pub(super) fn unrecorded_endpoints(&self) -> Vec<VoterEndpoint> {
-        let (voters, settings) = (self.voters.borrow(), &self.settings);
+        let voters = self.voters.borrow();
+        let settings = &self.settings;
         match voters.members.get_node(&settings.node_id.0) {
             Some(own) if own.directory == settings.directory_id.0 => {
                 settings.endpoints_to_record(&own.endpoints)
@@ -248,7 +251,8 @@ impl Shared {
 
     /// Records a message of the current leader, with its high watermark if the message has one.
     pub(super) fn record_leader_contact(&self, high_watermark: Option<i64>) {
-        let (mut contact, now) = (self.contact.lock(), clock::now());
+        let mut contact = self.contact.lock();
+        let now = clock::now();
         contact.record_contact(now);
         if let Some(offset) = high_watermark {
             contact.record_commit(offset, now);
@@ -268,7 +272,8 @@ impl Shared {
         header: &SnapshotHeader,
         image: &MetadataImage,
     ) -> Result<bool, Fault> {
-        let (disk, dir) = (self.disk, &self.dir);
+        let disk = self.disk;
+        let dir = &self.dir;
         if !disk.exists(&dir.join(id.file_name())) {
             let written =
                 snapshot::write(disk, dir, id, header, &image.records(), clock::wall_ms());
@@ -305,16 +310,18 @@ impl Shared {
 
     /// The different addresses of a voter: in the options, in the log, and as it has reported.
     pub(super) fn addresses_of(&self, voter: NodeId) -> Vec<HostAndPort> {
-        let (settings, listener) = (&self.settings, self.settings.connector.listener_name());
+        let settings = &self.settings;
+        let listener = self.settings.connector.listener_name();
         let configured = settings.voter_addresses.get(&voter).cloned();
         let voters = self.voters.borrow();
         let member = voters.members.get_node(&voter.0);
         let recorded = member.and_then(|it| address_of(&it.endpoints, listener));
         drop(voters);
         let learned = self.addresses.borrow();
-        let reported = match voter == settings.node_id {
-            true => Some(&settings.endpoints),
-            false => learned.announced.get(&voter),
+        let reported = if voter == settings.node_id {
+            Some(&settings.endpoints)
+        } else {
+            learned.announced.get(&voter)
         };
         let reported = reported.and_then(|endpoints| address_of(endpoints, listener));
         let mut addresses = Vec::new();

@@ -61,7 +61,8 @@ impl History {
 
     /// Writes the files of Apache Kafka, with a snapshot of some batches and without the `deleted` ones.
     fn write(&self, data_dir: &Path, deleted: usize, in_snapshot: usize) {
-        let (dir, voters) = (data_dir.join(PARTITION_DIR), [1, 2, 3].map(NodeId));
+        let dir = data_dir.join(PARTITION_DIR);
+        let voters = [1, 2, 3].map(NodeId);
         Disk.create_dir_all(&dir).unwrap();
         let segment = dir.join(file_name(self.end_of(deleted).end_offset, "log"));
         Disk.write_atomically(&segment, &self.bytes(deleted..self.0.len()))
@@ -93,11 +94,13 @@ fn write_copies(dir: &Path, random: &mut TestRng) -> usize {
     for (number, epoch) in [[1; 8], [3; 8], [5; 8]].concat().into_iter().enumerate() {
         whole.push(epoch, &format!("option-{number}"), 1 + random.next_below(4));
     }
-    let (committed, lagging) = (17 + random.next_below(6), random.next_below(3));
+    let committed = 17 + random.next_below(6);
+    let lagging = random.next_below(3);
     for (at, id) in ["1", "2", "3"].into_iter().enumerate() {
-        let count = match at == lagging {
-            true => 1 + random.next_below(committed),
-            false => committed + random.next_below(3),
+        let count = if at == lagging {
+            1 + random.next_below(committed)
+        } else {
+            committed + random.next_below(3)
         };
         let mut copy = History(whole.0[..count].to_vec());
         let epoch = copy.end_of(count).epoch;
@@ -141,7 +144,8 @@ async fn check_voters(voters: &LocalTransport, committed: usize) -> i32 {
 async fn voters_with_different_log_starts_and_ends_keep_the_committed_records() {
     for seed in 1..=16 {
         println!("seed {seed}");
-        let (dir, voters) = (TempDir::new(), LocalTransport::patient());
+        let dir = TempDir::new();
+        let voters = LocalTransport::patient();
         let committed = write_copies(dir.path(), &mut TestRng(seed));
         for id in 1..=3 {
             voters.start(dir.path(), id).await;
@@ -159,7 +163,8 @@ async fn voters_with_different_log_starts_and_ends_keep_the_committed_records() 
 
 #[tokio::test]
 async fn a_vote_depends_on_the_offset_and_not_on_the_index() {
-    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
     voters.start_first_voter(dir.path(), 0, 0).await;
     voters.commit_first_batches().await;
     // openraft refuses every vote for a millisecond after an append.
@@ -176,7 +181,8 @@ async fn a_vote_depends_on_the_offset_and_not_on_the_index() {
 
 #[tokio::test]
 async fn a_commit_of_the_leader_covers_no_batch_that_only_this_voter_has() {
-    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
     voters.start_first_voter(dir.path(), 0, 0).await;
     voters.append_to_first_voter(first_append()).await.unwrap();
     // The next leader shares only the first batch, and has committed two others.
@@ -190,7 +196,8 @@ async fn a_commit_of_the_leader_covers_no_batch_that_only_this_voter_has() {
         committed: position(72, 2, 3),
         ..AppendBatchesRequest::default()
     };
-    (request.vote.epoch, request.vote.leader) = (2, 3);
+    request.vote.epoch = 2;
+    request.vote.leader = 3;
     assert_eq!(
         voters
             .append_to_first_voter(request.clone())
@@ -237,7 +244,8 @@ fn an_unfinished_installation_keeps_the_records_after_its_snapshot() {
 #[test]
 fn a_fetched_snapshot_replaces_a_longer_log_of_an_earlier_epoch() {
     let dir = TempDir::new();
-    let (mut of_leader, mut own) = (History::default(), History::default());
+    let mut of_leader = History::default();
+    let mut own = History::default();
     (0..3).for_each(|_| of_leader.push(5, "kept", 1));
     (0..6).for_each(|_| own.push(2, "lost", 1));
     // Apache Kafka was killed after it had stored the snapshot, and before it deleted its log.
@@ -252,7 +260,8 @@ fn a_fetched_snapshot_replaces_a_longer_log_of_an_earlier_epoch() {
 
 #[test]
 fn voters_in_a_log_that_a_snapshot_has_replaced_do_not_count() {
-    let (dir, mut own) = (TempDir::new(), History::default());
+    let dir = TempDir::new();
+    let mut own = History::default();
     let mut of_leader = History::default();
     of_leader.push(5, "kept", 3);
     of_leader.write(dir.path(), 0, 1);
@@ -270,7 +279,8 @@ fn voters_in_a_log_that_a_snapshot_has_replaced_do_not_count() {
 
 #[tokio::test]
 async fn an_older_log_that_ends_with_the_snapshot_gets_no_vote() {
-    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
     write_after_snapshot(&dir.path().join("1"), 3);
     voters.start(dir.path(), 1).await;
     let last = |epoch| EntryPosition {

@@ -96,7 +96,8 @@ impl QuorumView {
 
     /// Whether the quorum has a voter with this node's id, for which this node cannot vote.
     pub fn has_lost_its_vote(&self) -> bool {
-        let (voters, own) = (self.shared.voters.borrow(), self.shared.settings.node_id);
+        let voters = self.shared.voters.borrow();
+        let own = self.shared.settings.node_id;
         !voters.is_voter && voters.members.voter_ids().any(|id| id == own.0)
     }
 
@@ -128,7 +129,8 @@ impl QuorumView {
         if self.shared.leadership.borrow().leader == Some(self.shared.settings.node_id) {
             return LeaderContact::Current;
         }
-        let (contact, election) = (self.shared.contact.lock(), self.timeouts().failover());
+        let contact = self.shared.contact.lock();
+        let election = self.timeouts().failover();
         contact.contact(election, clock::now())
     }
 
@@ -138,9 +140,10 @@ impl QuorumView {
         if self.leader_contact() != LeaderContact::Never {
             return None;
         }
-        match self.shared.voter_ids().is_empty() {
-            true => Some(NO_FIRST_VOTERS.to_owned()),
-            false => voter.elections.obstacle(),
+        if self.shared.voter_ids().is_empty() {
+            Some(NO_FIRST_VOTERS.to_owned())
+        } else {
+            voter.elections.obstacle()
         }
     }
 
@@ -188,7 +191,8 @@ impl QuorumView {
         let RunningVoter {
             peers, proposals, ..
         } = self.voter.as_ref()?;
-        let (queue, version) = (Arc::clone(proposals), image.features.metadata_version());
+        let queue = Arc::clone(proposals);
+        let version = image.features.metadata_version();
         let journal = QuorumJournal::new(queue, epoch.0, version, peers.clone())?;
         Some((journal, image))
     }

@@ -138,7 +138,8 @@ pub(super) fn read_log(dir: &Path, id: i32) -> Vec<u8> {
 
 #[tokio::test]
 async fn a_leader_is_elected_again_after_one_has_resigned() {
-    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
     for id in 1..=3 {
         voters.start(dir.path(), id).await;
     }
@@ -307,13 +308,15 @@ impl LocalTransport {
 
 #[tokio::test]
 async fn a_voter_executes_only_what_is_meant_for_it() {
-    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
     voters.start_first_voter(dir.path(), 0, 0).await;
     let with_header = |header| AppendBatchesRequest {
         header,
         ..first_append()
     };
-    let (mut other_receiver, mut other_voters) = (header(), header());
+    let mut other_receiver = header();
+    let mut other_voters = header();
     other_receiver.receiver = 3;
     let refusal = voters.refusal_of(with_header(other_receiver)).await;
     assert!(refusal.contains("meant for controller 3"), "{refusal}");
@@ -328,7 +331,8 @@ async fn a_voter_executes_only_what_is_meant_for_it() {
 
 #[tokio::test]
 async fn an_empty_voter_keeps_the_promises_that_the_others_remember() {
-    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
     voters.start(dir.path(), 1).await;
     assert!(
         voters
@@ -351,10 +355,12 @@ async fn an_empty_voter_keeps_the_promises_that_the_others_remember() {
 
 #[tokio::test]
 async fn a_voter_that_has_copied_a_part_of_the_log_stays_passive_after_a_restart() {
-    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
     voters.start_first_voter(dir.path(), 1, 9).await;
     let mut partial = committed_append();
-    (partial.committed.index, partial.committed.end_offset) = (8, 9);
+    partial.committed.index = 8;
+    partial.committed.end_offset = 9;
     voters.append_to_first_voter(partial).await.unwrap();
     voters.restart_first_voter(dir.path()).await;
     assert!(!voters.gets_vote(2, second_batch()).await);
@@ -366,7 +372,8 @@ async fn a_voter_with_an_older_disk_stops_to_vote_when_the_leader_shows_that() {
     let mut other_directory = header();
     other_directory.receiver_directory = Uuid([7; 16]);
     for (header, acknowledged_offset) in [(other_directory, 0), (header(), 3)] {
-        let (dir, voters) = (TempDir::new(), LocalTransport::default());
+        let dir = TempDir::new();
+        let voters = LocalTransport::default();
         voters.start_first_voter(dir.path(), 0, 0).await;
         voters.commit_first_batches().await;
         assert!(!is_catching_up(dir.path(), 1));
@@ -384,7 +391,8 @@ async fn a_voter_with_an_older_disk_stops_to_vote_when_the_leader_shows_that() {
 
 #[tokio::test]
 async fn a_restarted_voter_keeps_committed_batches_from_a_leader_with_another_history() {
-    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
     voters.start_first_voter(dir.path(), 0, 0).await;
     voters.commit_first_batches().await;
     voters.restart_first_voter(dir.path()).await;
@@ -393,12 +401,14 @@ async fn a_restarted_voter_keeps_committed_batches_from_a_leader_with_another_hi
         let mut batch = control::no_op_batch(Default::default(), 77);
         control::set_offset_and_epoch(&mut batch, 0, epoch);
         let mut request = first_append();
-        (request.vote.epoch, request.batches) = (5, batch.into());
+        request.vote.epoch = 5;
+        request.batches = batch.into();
         let refusal = voters.refusal_of(request).await;
         assert!(refusal.contains("differ in committed records"), "{refusal}");
     }
     let mut request = first_append();
-    (request.header, request.header.origin) = (header(), 1);
+    request.header = header();
+    request.header.origin = 1;
     assert!(voters.refusal_of(request).await.contains("two quorums"));
     voters.stop(1).await;
     assert_eq!(read_log(dir.path(), 1), first_append().batches);
@@ -406,13 +416,16 @@ async fn a_restarted_voter_keeps_committed_batches_from_a_leader_with_another_hi
 
 #[tokio::test]
 async fn a_log_that_a_rebuild_has_replaced_never_leads_again() {
-    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
     voters.start_first_voter(dir.path(), 0, 0).await;
     voters.commit_first_batches().await;
     // The rebuilt leader sends only a heartbeat before it is lost.
     let mut heartbeat = first_append();
-    (heartbeat.header, heartbeat.batches) = (header(), Bytes::new());
-    (heartbeat.header.rebuilds, heartbeat.vote.epoch) = (1, 100);
+    heartbeat.header = header();
+    heartbeat.batches = Bytes::new();
+    heartbeat.header.rebuilds = 1;
+    heartbeat.vote.epoch = 100;
     voters.append_to_first_voter(heartbeat).await.unwrap();
     voters.restart_first_voter(dir.path()).await;
     assert!(!voters.gets_vote(101, second_batch()).await);
@@ -421,13 +434,16 @@ async fn a_log_that_a_rebuild_has_replaced_never_leads_again() {
 
 #[tokio::test]
 async fn a_snapshot_replaces_a_shorter_log_that_ends_in_a_later_epoch() {
-    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
     voters.start_first_voter(dir.path(), 0, 0).await;
     voters.commit_first_batches().await;
     let mut batch = control::no_op_batch(Default::default(), 0);
     control::set_offset_and_epoch(&mut batch, 2, 2);
     let mut tail = committed_append();
-    (tail.vote.epoch, tail.before, tail.batches) = (2, second_batch(), batch.into());
+    tail.vote.epoch = 2;
+    tail.before = second_batch();
+    tail.batches = batch.into();
     assert_eq!(voters.append_to_first_voter(tail).await.unwrap().outcome, 0);
 
     let header = SnapshotHeader {
@@ -435,8 +451,10 @@ async fn a_snapshot_replaces_a_shorter_log_that_ends_in_a_later_epoch() {
         voters: SnapshotContent::default().voter_info(&[1, 2, 3].map(NodeId)),
         metadata_version: MetadataVersion::NEWEST,
     };
-    let (end_offset, epoch) = (10, 1);
-    let (id, records) = (SnapshotId { end_offset, epoch }, [option_record("a", 1)]);
+    let end_offset = 10;
+    let epoch = 1;
+    let id = SnapshotId { end_offset, epoch };
+    let records = [option_record("a", 1)];
     let path = snapshot::write(Disk, dir.path(), id, &header, &records, 0).unwrap();
     let install = VoterRequest::Install(InstallSnapshotRequest {
         vote: VoteState {
@@ -458,7 +476,8 @@ async fn a_snapshot_replaces_a_shorter_log_that_ends_in_a_later_epoch() {
 
 #[tokio::test]
 async fn heartbeats_do_not_interrupt_a_request_in_fragments() {
-    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
     voters.start_first_voter(dir.path(), 0, 0).await;
     voters.commit_first_batches().await;
     let whole = VoterRequest::Append(first_append()).encode();
@@ -475,7 +494,8 @@ async fn heartbeats_do_not_interrupt_a_request_in_fragments() {
         let sent = voters.send_to_first_voter(fragment.encode()).await;
         response = decode_response(&sent.unwrap()).unwrap();
         let mut heartbeat = committed_append();
-        (heartbeat.before, heartbeat.batches) = (second_batch(), Bytes::new());
+        heartbeat.before = second_batch();
+        heartbeat.batches = Bytes::new();
         voters.append_to_first_voter(heartbeat).await.unwrap();
     }
     assert!(!response.response.is_empty());
@@ -484,7 +504,8 @@ async fn heartbeats_do_not_interrupt_a_request_in_fragments() {
 
 #[tokio::test]
 async fn a_voter_refuses_batches_with_any_changed_or_missing_byte() {
-    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
     voters.start_first_voter(dir.path(), 0, 0).await;
     let intact = first_append().batches;
     for at in 0..intact.len() {
@@ -510,7 +531,8 @@ async fn a_voter_refuses_batches_with_any_changed_or_missing_byte() {
 
 #[tokio::test]
 async fn a_voter_keeps_committed_batches_whatever_a_request_contains() {
-    let (dir, voters) = (TempDir::new(), LocalTransport::default());
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
     voters.start_first_voter(dir.path(), 0, 0).await;
     let request = committed_append();
     voters.append_to_first_voter(request.clone()).await.unwrap();

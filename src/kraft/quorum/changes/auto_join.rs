@@ -38,7 +38,8 @@ enum Obstacle {
 impl QuorumView {
     /// Ends when the log of the leader lists this controller as a voter.
     pub async fn join_voters(&self) {
-        let (mut backoff, mut logged) = (Backoff::doubling(RETRY_DELAY_MIN), String::new());
+        let mut backoff = Backoff::doubling(RETRY_DELAY_MIN);
+        let mut logged = String::new();
         loop {
             match self.try_to_join().await {
                 Ok(true) => return,

@@ -36,13 +36,16 @@ impl QuorumView {
         let Some(running) = &self.voter else {
             return;
         };
-        let (mut leadership, mut voters) = (self.leadership(), self.shared.voters.subscribe());
+        let mut leadership = self.leadership();
+        let mut voters = self.shared.voters.subscribe();
         let mut addresses = self.shared.addresses.subscribe();
-        let (mut known, mut backoff) = (Vec::new(), Backoff::doubling(RETRY_DELAY_MIN));
+        let mut known = Vec::new();
+        let mut backoff = Backoff::doubling(RETRY_DELAY_MIN);
         loop {
             let moved = self.moved_voters();
             if moved != known {
-                (known, backoff) = (moved, Backoff::doubling(RETRY_DELAY_MIN));
+                known = moved;
+                backoff = Backoff::doubling(RETRY_DELAY_MIN);
             }
             for (id, endpoints) in &known {
                 let recorded = self.record_address(running, *id, endpoints, &commit).await;
@@ -72,7 +75,8 @@ impl QuorumView {
 
     /// The voters whose address is not the recorded one; none unless this node leads.
     fn moved_voters(&self) -> Vec<(NodeId, Vec<VoterEndpoint>)> {
-        let (shared, this_node) = (&self.shared, self.shared.settings.node_id);
+        let shared = &self.shared;
+        let this_node = self.shared.settings.node_id;
         if shared.leadership.borrow().leader != Some(this_node) {
             return Vec::new();
         }

@@ -13,11 +13,13 @@ use barnabas_protocol::private_apis::VoterMessageRequest;
 /// Returns the end offset of the controller's log. The recent responses of a voter would not do: its
 /// process may have ended a moment ago.
 pub(super) async fn probe(peers: &Peers, id: NodeId, member: &Member) -> Result<i64, Absence> {
-    let (shared, settings) = (&peers.shared, &peers.shared.settings);
+    let shared = &peers.shared;
+    let settings = &peers.shared.settings;
     let is_recorded = shared.voters.borrow().members.get_node(&id.0) == Some(member);
-    let address = match is_recorded {
-        true => shared.voter_address(id),
-        false => address_of(&member.endpoints, settings.connector.listener_name()),
+    let address = if is_recorded {
+        shared.voter_address(id)
+    } else {
+        address_of(&member.endpoints, settings.connector.listener_name())
     };
     let address = address.ok_or_else(|| Absence::Unreachable("it has no address".to_owned()))?;
     let request = VoterRequest::PreVote(PreVoteRequest {

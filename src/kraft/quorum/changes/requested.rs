@@ -72,9 +72,10 @@ impl QuorumView {
 
     /// The voters of this version, unless their record still waits for its commit.
     pub(super) fn committed_voters(&self, version: VotersVersion) -> Result<Members, Refusal> {
-        match version.is_committed(*self.shared.high_watermark.borrow()) {
-            true => Ok(self.shared.voters.borrow().members.clone()),
-            false => Err(change_in_progress()),
+        if version.is_committed(*self.shared.high_watermark.borrow()) {
+            Ok(self.shared.voters.borrow().members.clone())
+        } else {
+            Err(change_in_progress())
         }
     }
 
@@ -88,9 +89,10 @@ impl QuorumView {
         let others = others.filter(|(id, _)| *id != self.shared.settings.node_id);
         let probes: Vec<_> = others
             .map(|(id, member)| async move {
-                let result = match id == change.voter().id {
-                    true => self.wait_for_new_voter(running, id, member).await,
-                    false => probe(&running.peers, id, member).await.map(drop),
+                let result = if id == change.voter().id {
+                    self.wait_for_new_voter(running, id, member).await
+                } else {
+                    probe(&running.peers, id, member).await.map(drop)
                 };
                 Some((id, result.err()?))
             })

@@ -81,7 +81,8 @@ impl VoterChange {
             );
             return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
         }
-        let (mut next, voter) = (by_id(voters), self.voter());
+        let mut next = by_id(voters);
+        let voter = self.voter();
         let known = voters.get_node(&voter.id.0).map(|it| it.directory);
         match self {
             Self::Add(..) if known.is_some() => {
@@ -139,7 +140,8 @@ fn reason_against(next: &Members, absent: &[(NodeId, Absence)]) -> Option<String
         ));
     }
     let ids: Vec<i32> = next.voter_ids().collect();
-    let (present, majority) = (ids.len() - absent.len(), ids.len() / 2 + 1);
+    let present = ids.len() - absent.len();
+    let majority = ids.len() / 2 + 1;
     let reasons = absent
         .iter()
         .map(|(id, why)| format!("controller {id}: {why}"));
@@ -164,7 +166,8 @@ pub(super) fn by_id(voters: &Members) -> BTreeMap<i32, Member> {
 
 fn keys(voters: &Members) -> String {
     let keys = voters.nodes().map(|(id, member)| {
-        let (id, directory) = (NodeId(*id), member.directory);
+        let id = NodeId(*id);
+        let directory = member.directory;
         VoterKey { id, directory }.to_string()
     });
     format!("[{}]", keys.collect::<Vec<_>>().join(", "))

@@ -116,7 +116,8 @@ impl Campaign {
 
     /// Takes the moves that are due, up to the first one with actions.
     pub(super) fn advance(&mut self, inputs: &CampaignInputs<'_>) -> Vec<ElectionAction> {
-        let (now, mut actions) = (inputs.now, Vec::new());
+        let now = inputs.now;
+        let mut actions = Vec::new();
         while actions.is_empty() {
             self.step = match std::mem::replace(&mut self.step, CampaignStep::Start) {
                 // The first election of a new cluster should find this voter ready.
@@ -213,9 +214,10 @@ impl OpenPreVote {
     }
 
     fn end(self, inputs: &CampaignInputs<'_>, actions: &mut Vec<ElectionAction>) -> CampaignStep {
-        let timed_out = match self.is_complete() {
-            true => Vec::new(),
-            false => self.silent,
+        let timed_out = if self.is_complete() {
+            Vec::new()
+        } else {
+            self.silent
         };
         actions.push(ElectionAction::EndPreVote { timed_out });
         let are_old_votes_void = self.began >= inputs.old_votes_void_at;

@@ -147,7 +147,8 @@ impl VoterRole {
         now: Instant,
     ) -> PreVoteResponse {
         let mut response = self.own_response(facts, now);
-        let (own, eligibility) = (facts.log_end, facts.eligibility);
+        let own = facts.log_end;
+        let eligibility = facts.eligibility;
         let sender = NodeId(request.candidate);
         let candidate = EpochAndOffset {
             epoch: request.last_epoch,
@@ -155,7 +156,8 @@ impl VoterRole {
         };
         let is_rebuilt = request.header.rebuilds > eligibility.origin.rebuilds;
         let is_given_up = eligibility.is_given_up(request.header.log_origin());
-        let (may_elect, is_passive) = (eligibility.may_elect(candidate), eligibility.is_passive());
+        let may_elect = eligibility.may_elect(candidate);
+        let is_passive = eligibility.is_passive();
         let replaces_leader = is_rebuilt && !eligibility.is_catching_up;
         let is_eligible =
             (response.leader < 0 || replaces_leader) && candidate >= own && !is_given_up;
@@ -164,9 +166,10 @@ impl VoterRole {
             self.yields_until = self.yields_until.max(now + 4 * TURN);
         }
         // Only a voter that was missing can complete the responses that a passive one needs.
-        let is_due = match is_passive {
-            true => facts.is_unreachable(sender),
-            false => candidate < own,
+        let is_due = if is_passive {
+            facts.is_unreachable(sender)
+        } else {
+            candidate < own
         };
         if is_due && let RoleState::Campaigning(campaign) = &mut self.state {
             campaign.hurry();
@@ -178,7 +181,8 @@ impl VoterRole {
     pub(crate) fn own_response(&self, facts: &VoterFacts, now: Instant) -> PreVoteResponse {
         let leads = facts.is_leader.then_some(self.node);
         let leader = leads.or_else(|| Some(self.live_contact(now)?.leader));
-        let (log_end, eligibility) = (facts.log_end, facts.eligibility);
+        let log_end = facts.log_end;
+        let eligibility = facts.eligibility;
         PreVoteResponse {
             granted: leader.is_none()
                 && eligibility.may_elect(log_end)

@@ -102,9 +102,10 @@ impl Story {
                     self.facts.is_leader = false;
                     self.facts.epoch += 1;
                 }
-                match matches!(action, ProbeLeader(_)) && !self.shows_probes {
-                    true => self.role.probe_ended(true, self.now),
-                    false => shown.push(action),
+                if matches!(action, ProbeLeader(_)) && !self.shows_probes {
+                    self.role.probe_ended(true, self.now)
+                } else {
+                    shown.push(action)
                 }
             }
         }

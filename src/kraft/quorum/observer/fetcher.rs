@@ -72,7 +72,9 @@ impl<C: LogCopy> Observer<C> {
 
     /// Follows the metadata log until a fault occurs.
     pub(crate) async fn run(&mut self) -> Fault {
-        let (mut turn, mut leader, mut is_retry) = (0, None, false);
+        let mut turn = 0;
+        let mut leader = None;
+        let mut is_retry = false;
         loop {
             let was_redirected = !std::mem::take(&mut is_retry) && leader.is_some();
             let address = leader.take().unwrap_or_else(|| {
@@ -106,7 +108,8 @@ impl<C: LogCopy> Observer<C> {
                     if self.has_fetched && self.failures == 0 =>
                 {
                     self.failures += 1;
-                    (leader, is_retry) = (Some(address), true);
+                    leader = Some(address);
+                    is_retry = true;
                 }
                 FetchInterruption::Redirected(_)
                 | FetchInterruption::Refused(_)
@@ -213,7 +216,8 @@ impl<C: LogCopy> Observer<C> {
                 log: log.and_then(|field| decode_response(field).ok()),
             };
             self.store(&source, partition, &mut connection).await?;
-            (self.failures, self.has_fetched) = (0, true);
+            self.failures = 0;
+            self.has_fetched = true;
             wait = FETCH_WAIT.min(self.shared.settings.timeouts.request / 2);
         }
     }
@@ -243,7 +247,8 @@ impl<C: LogCopy> Observer<C> {
         let reported = || {
             let mut usable = endpoints.iter().filter(|it| !it.host.is_empty());
             let endpoint = usable.find(|it| it.node_id.0 == leader.0)?;
-            let (host, port) = (endpoint.host.to_string(), endpoint.port.try_into().ok()?);
+            let host = endpoint.host.to_string();
+            let port = endpoint.port.try_into().ok()?;
             Some(HostAndPort { host, port })
         };
         let known = configured
@@ -259,7 +264,8 @@ impl<C: LogCopy> Observer<C> {
         connection: &mut Connection,
     ) -> Result<(), FetchInterruption> {
         self.log.check_source(source)?;
-        let (diverging, snapshot) = (&partition.diverging_epoch, &partition.snapshot_id);
+        let diverging = &partition.diverging_epoch;
+        let snapshot = &partition.snapshot_id;
         if diverging.epoch >= 0 {
             return self.log.truncate(diverging.epoch, diverging.end_offset);
         }

@@ -82,13 +82,14 @@ pub(crate) enum FetchInterruption {
 
 fn describe_refusal(code: ErrorCode) -> String {
     let name = code.name();
-    match matches!(
+    if matches!(
         code,
         ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition
     ) {
-        true => format!(
+        format!(
             "this port is a broker's, and has no metadata log ({name}): name the controller listener of that node"
-        ),
-        false => format!("the controller responds with {name}"),
+        )
+    } else {
+        format!("the controller responds with {name}")
     }
 }

@@ -79,7 +79,8 @@ impl ObserverLog {
         let own_end = log
             .end_offset_for_epoch(epoch)
             .map_or(start, |(_, end)| end);
-        let (offset, applied) = (own_end.min(end_offset), self.applied_offset());
+        let offset = own_end.min(end_offset);
+        let applied = self.applied_offset();
         if offset < applied || offset >= log.end_offset() {
             return Err(Fault::Diverged { offset, applied });
         }
@@ -157,7 +158,8 @@ impl ObserverLog {
         let Some(image) = self.loader.image_for_snapshot() else {
             return Ok(());
         };
-        (self.bytes_since_snapshot, self.last_snapshot) = (0, clock::now());
+        self.bytes_since_snapshot = 0;
+        self.last_snapshot = clock::now();
         let position = self.loader.position();
         let header = SnapshotHeader {
             last_timestamp: position.last_timestamp,

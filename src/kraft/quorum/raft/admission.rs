@@ -24,7 +24,8 @@ pub(super) fn decode_and_check(
 /// Makes an observer with a replaced disk a voter if its options list it in a rebuilt quorum. No
 /// leader could add it, since that quorum may need it for a majority.
 fn join_rebuilt_quorum(shared: &Shared, request: &VoterRequest) -> Result<(), RejectedRequest> {
-    let (settings, header) = (&shared.settings, request.header());
+    let settings = &shared.settings;
+    let header = request.header();
     let is_for_this_voter = request.cluster_id() == settings.cluster_id
         && header.receiver == settings.node_id.0
         && settings.voters.contains(&settings.node_id);
@@ -69,13 +70,17 @@ fn check_origin(shared: &Shared, request: &VoterRequest) -> Result<(), RejectedR
 
 /// Checks that the request is meant for this voter, and comes from another one of its quorum.
 fn check_parties(shared: &Shared, request: &VoterRequest) -> Result<(), RejectedRequest> {
-    let (theirs, ours) = (request.cluster_id(), &shared.settings.cluster_id);
+    let theirs = request.cluster_id();
+    let ours = &shared.settings.cluster_id;
     if theirs != ours {
-        let (theirs, ours) = (theirs.chars().take(64).collect(), ours.clone());
+        let theirs = theirs.chars().take(64).collect();
+        let ours = ours.clone();
         return Err(RejectedRequest::Cluster { theirs, ours });
     }
-    let (header, actual) = (request.header(), shared.settings.node_id.0);
-    let (ours, is_voter) = (shared.voter_ids(), shared.is_voter());
+    let header = request.header();
+    let actual = shared.settings.node_id.0;
+    let ours = shared.voter_ids();
+    let is_voter = shared.is_voter();
     // Earlier releases send no header.
     if *header != RequestHeader::default() {
         if header.receiver != actual {
@@ -105,9 +110,10 @@ fn check_parties(shared: &Shared, request: &VoterRequest) -> Result<(), Rejected
     let may_be_voter = ours.contains(&sender) || !is_voter || shared.kraft_version() > 0;
     let is_probe =
         matches!(request, VoterRequest::PreVote(it) if it.is_probe && it.later_epoch == 0);
-    match (sender >= 0 && sender != actual && may_be_voter) || is_probe {
-        true => Ok(()),
-        false => Err(RejectedRequest::NotVoter(sender)),
+    if (sender >= 0 && sender != actual && may_be_voter) || is_probe {
+        Ok(())
+    } else {
+        Err(RejectedRequest::NotVoter(sender))
     }
 }
 
@@ -116,8 +122,9 @@ fn check_parties(shared: &Shared, request: &VoterRequest) -> Result<(), Rejected
 fn check_directory(shared: &Shared, header: &RequestHeader) -> Result<(), RejectedRequest> {
     let meant = header.recorded_directory;
     let is_meant_by_id = meant == Uuid::ZERO || !shared.voter_state.lock().is_bound_to_directory();
-    match meant == shared.settings.directory_id.0 || (is_meant_by_id && shared.is_voter()) {
-        true => Ok(()),
-        false => Err(RejectedRequest::Observer),
+    if meant == shared.settings.directory_id.0 || (is_meant_by_id && shared.is_voter()) {
+        Ok(())
+    } else {
+        Err(RejectedRequest::Observer)
     }
 }

@@ -95,9 +95,10 @@ impl GrantVoteResponse {
 
     pub(crate) fn to_raft(&self) -> VoteResponse<i32> {
         VoteResponse {
-            vote: match self.granted {
-                true => self.vote.to_raft_vote(),
-                false => self.vote.to_later_vote(),
+            vote: if self.granted {
+                self.vote.to_raft_vote()
+            } else {
+                self.vote.to_later_vote()
             },
             vote_granted: self.granted,
             last_log_id: self.last.entry_id(),

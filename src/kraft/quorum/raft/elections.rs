@@ -85,8 +85,10 @@ impl Elections {
             let elected = server.wait_for(|it| it.state == ServerState::Leader).await;
             elected.map(drop).map_err(|_| Fault::Ended)?;
         }
-        let (mut voters, mut others) = (self.shared.voters.subscribe(), self.shared.other_voters());
-        let (mut pre_votes, mut probes) = (FuturesUnordered::new(), FuturesUnordered::new());
+        let mut voters = self.shared.voters.subscribe();
+        let mut others = self.shared.other_voters();
+        let mut pre_votes = FuturesUnordered::new();
+        let mut probes = FuturesUnordered::new();
         loop {
             // After a stall of this thread, the answers that have arrived count before the deadline.
             while let Some(Some((voter, answer))) = pre_votes.next().now_or_never() {
@@ -239,7 +241,8 @@ impl Elections {
             let activity = self.peers.activity(id);
             OtherVoter {
                 id,
-                last_response: (activity.last_response)
+                last_response: activity
+                    .last_response
                     .max(self.shared.kafka_voters.last_contact(id)),
                 is_unreachable: activity.is_unreachable,
                 cannot_reach_us_since: activity.cannot_reach_us_since,
@@ -270,7 +273,8 @@ impl Elections {
         voter: NodeId,
         is_probe: bool,
     ) -> impl Future<Output = (NodeId, PreVoteAnswer)> + use<> {
-        let (log_end, peers) = (self.log_end(), self.peers.clone());
+        let log_end = self.log_end();
+        let peers = self.peers.clone();
         let request = VoterRequest::PreVote(PreVoteRequest {
             last_epoch: log_end.epoch,
             end_offset: log_end.offset,
@@ -318,9 +322,10 @@ impl Elections {
             cause,
             ResignationCause::Removal | ResignationCause::LaterEpoch
         );
-        match is_planned {
-            true => info!(epoch, "the leader of the quorum resigns, because {reason}"),
-            false => warn!(epoch, "the leader of the quorum resigns, because {reason}"),
+        if is_planned {
+            info!(epoch, "the leader of the quorum resigns, because {reason}")
+        } else {
+            warn!(epoch, "the leader of the quorum resigns, because {reason}")
         }
         if self.enter_epoch(epoch + 1).await? && is_planned {
             self.peers.disconnect_after_resignation(epoch);
@@ -362,7 +367,8 @@ impl Elections {
 
     fn warn(&self, warning: ElectionWarning) {
         self.state.lock().last_warning = Some(warning);
-        let (this_node, failures) = (self.shared.settings.node_id, self.failures());
+        let this_node = self.shared.settings.node_id;
+        let failures = self.failures();
         match warning {
             ElectionWarning::Passive { leader: None } => warn!("{PASSIVE}{failures}"),
             ElectionWarning::Passive {

@@ -136,7 +136,8 @@ impl RaftEntry<i32, Member> for Entry {
 
 impl FromAppData<Proposal> for Entry {
     fn from_app_data(proposal: Proposal) -> Self {
-        let (id, content) = (EntryId::default(), EntryContent::Proposed(proposal));
+        let id = EntryId::default();
+        let content = EntryContent::Proposed(proposal);
         Self { id, content }
     }
 }

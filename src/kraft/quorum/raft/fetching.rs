@@ -80,15 +80,18 @@ pub(super) async fn fetch_when_needed(
 }
 
 async fn wait_until_needed(shared: &Shared) {
-    let (mut voters, mut leader) = (shared.voters.subscribe(), shared.live_leader.subscribe());
+    let mut voters = shared.voters.subscribe();
+    let mut leader = shared.live_leader.subscribe();
     let mut kafka_voters = shared.kafka_voters.epochs.subscribe();
     while voters.borrow_and_update().is_voter {
         let is_mixed = !kafka_voters.borrow_and_update().is_empty();
-        let delay = match leader.borrow_and_update().is_some() {
-            true => None,
-            false if is_mixed || shared.kraft_version() > 0 => Some(LEADERLESS_DELAY),
+        let delay = if leader.borrow_and_update().is_some() {
+            None
+        } else if is_mixed || shared.kraft_version() > 0 {
+            Some(LEADERLESS_DELAY)
+        } else {
             // The voters in the options may be outdated, which only the log would show.
-            false => is_empty(shared).then_some(shared.settings.timeouts.fetch),
+            is_empty(shared).then_some(shared.settings.timeouts.fetch)
         };
         tokio::select! {
             biased;
@@ -109,7 +112,8 @@ async fn sleep_for(delay: Option<Duration>) {
 
 /// Waits until this controller is a voter with a leader of Barnabas.
 async fn wait_for_appends(shared: &Shared) {
-    let (mut voters, mut leader) = (shared.voters.subscribe(), shared.live_leader.subscribe());
+    let mut voters = shared.voters.subscribe();
+    let mut leader = shared.live_leader.subscribe();
     let mut kafka_voters = shared.kafka_voters.epochs.subscribe();
     let is_of_kafka = |leader| shared.kafka_voters.contains(leader);
     while !shared.is_voter() || shared.live_leader.borrow().is_none_or(is_of_kafka) {
@@ -198,9 +202,10 @@ impl RaftCopy {
         end: i64,
     ) -> Result<(), FetchInterruption> {
         let leader = NodeId(source.leader);
-        match source.is_apache_kafka {
-            true => self.shared.kafka_voters.insert(leader, source.epoch),
-            false => self.shared.kafka_voters.remove(leader),
+        if source.is_apache_kafka {
+            self.shared.kafka_voters.insert(leader, source.epoch)
+        } else {
+            self.shared.kafka_voters.remove(leader)
         }
         // A new leader of Apache Kafka reports -1 until its first commit.
         let has_committed = source.high_watermark >= 0;
@@ -292,11 +297,10 @@ impl LogCopy for RaftCopy {
         records: &Bytes,
         batches: &[Batch<'_>],
     ) -> Result<(), FetchInterruption> {
-        let (log, before) = (self.leader_log(source)?, self.last_fetched());
-        let (mut end, mut committed) = (
-            before.end(),
-            self.last_before(before.end().min(source.high_watermark)),
-        );
+        let log = self.leader_log(source)?;
+        let before = self.last_fetched();
+        let mut end = before.end();
+        let mut committed = self.last_before(before.end().min(source.high_watermark));
         for (batch, index) in batches.iter().zip(before.index + 1..) {
             end = batch.header.next_offset();
             if end <= source.high_watermark {

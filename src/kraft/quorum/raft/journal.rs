@@ -320,9 +320,10 @@ impl QuorumJournal {
             }
             rest = after;
         }
-        match rest.is_empty() {
-            true => Ok(()),
-            false => self.push_metadata(rest),
+        if rest.is_empty() {
+            Ok(())
+        } else {
+            self.push_metadata(rest)
         }
     }
 

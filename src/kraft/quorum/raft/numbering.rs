@@ -22,7 +22,8 @@ pub(super) enum BatchPlace {
 
 impl BatchPlace {
     pub(super) fn of(position: &EntryPosition, log: &MetadataLog) -> Self {
-        let (end, start) = (position.end(), log.log_start().offset);
+        let end = position.end();
+        let start = log.log_start().offset;
         if end < start {
             return Self::Purged;
         }

@@ -223,7 +223,8 @@ impl SnapshotWriter {
             return self.previous_snapshot();
         };
         let header = self.snapshot_header(image.features.metadata_version());
-        let (shared, id) = (Arc::clone(&self.shared), self.id);
+        let shared = Arc::clone(&self.shared);
+        let id = self.id;
         let write = move || shared.write_snapshot(id, &header, &image);
         let written = tasks::spawn_blocking(write).await;
         if !written.unwrap_or(Err(Fault::Ended))? {

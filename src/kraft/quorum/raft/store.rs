@@ -78,12 +78,15 @@ impl LogStore {
                 self.leave_single_voter_state(&log)?;
             }
             let is_received = matches!(entry.content, EntryContent::Stored(..));
-            let (start, bytes) = (log.end_offset(), self.complete_batch(&log, entry));
+            let start = log.end_offset();
+            let bytes = self.complete_batch(&log, entry);
             log.append(&bytes)?;
-            let (records, mut counts) = (log.end_offset().abs_diff(start), self.shared.counts());
-            match is_received {
-                true => counts.fetched_records += records,
-                false => counts.appended_records += records,
+            let records = log.end_offset().abs_diff(start);
+            let mut counts = self.shared.counts();
+            if is_received {
+                counts.fetched_records += records
+            } else {
+                counts.appended_records += records
             }
         }
         self.shared.publish_voters(&log);

@@ -40,7 +40,8 @@ impl RaftNetworkFactory<RaftTypes> for Peers {
     type Network = VoterClient;
 
     async fn new_client(&mut self, target: i32, _node: &Member) -> VoterClient {
-        let (peers, voter) = (self.clone(), NodeId(target));
+        let peers = self.clone();
+        let voter = NodeId(target);
         VoterClient {
             returns: peers.returns.subscribe(),
             retry_delay: Duration::ZERO,
@@ -127,10 +128,15 @@ impl VoterClient {
         if !self.retry_delay.is_zero() {
             let _ = clock::timeout(self.retry_delay, self.returns.changed()).await;
         }
-        let (peers, voter, vote) = (self.peers.clone(), self.voter, request.vote.clone());
-        let check = |response: &AppendBatchesResponse| match response.checks_receiver {
-            true => Ok(()),
-            false => peers.check_unique(voter, response.directory),
+        let peers = self.peers.clone();
+        let voter = self.voter;
+        let vote = request.vote.clone();
+        let check = |response: &AppendBatchesResponse| {
+            if response.checks_receiver {
+                Ok(())
+            } else {
+                peers.check_unique(voter, response.directory)
+            }
         };
         let response = self
             .send(&vote, VoterRequest::Append(request), check)
@@ -180,7 +186,9 @@ impl VoterClient {
         let shared = Arc::clone(&self.peers.shared);
         let timeouts = shared.settings.timeouts;
         let wire_number = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
-        let (size, checksum, mut position) = (message.len(), crc32c(&message), 0);
+        let size = message.len();
+        let checksum = crc32c(&message);
+        let mut position = 0;
         while shared.leadership.borrow().epoch.0 <= vote.epoch {
             let end = size.min(position + self.fragment_size.bytes());
             let fragment = VoterRequest::Fragment(FragmentRequest {
@@ -192,7 +200,8 @@ impl VoterClient {
                 position: wire_number(position),
                 bytes: message.slice(position..end),
             });
-            let (began, work_bytes) = (clock::now(), if end == size { size } else { 0 });
+            let began = clock::now();
+            let work_bytes = if end == size { size } else { 0 };
             let sent = self
                 .peers
                 .send(self.voter, fragment.encode(), work_bytes, |_| Ok(()));

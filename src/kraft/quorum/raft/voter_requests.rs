@@ -281,9 +281,10 @@ impl VoterRequests<'_> {
         if origin.rebuilds > state.origin().rebuilds && state.origin().is_known() {
             warn!("the quorum was rebuilt; its metadata has replaced that of this controller");
         }
-        match origin.is_known() {
-            true => state.set_origin(origin),
-            false => Ok(()),
+        if origin.is_known() {
+            state.set_origin(origin)
+        } else {
+            Ok(())
         }
     }
 
@@ -392,9 +393,10 @@ impl VoterRequests<'_> {
             // openraft refuses the request of an earlier leader by its epoch.
             leader.epoch >= self.elections.epoch() && own.last_offset < committed
         };
-        match contradicts {
-            true => Err(RejectedRequest::Diverged),
-            false => Ok(()),
+        if contradicts {
+            Err(RejectedRequest::Diverged)
+        } else {
+            Ok(())
         }
     }
 
@@ -427,9 +429,10 @@ impl VoterRequests<'_> {
         }
         let promises = eligibility.lost_promises;
         let may_have_voted = promises.is_some_and(|it| request.vote.epoch <= it.epoch);
-        match eligibility.may_elect(candidate) && !may_have_voted {
-            true => Ok(()),
-            false => Err(RejectedRequest::Candidate),
+        if eligibility.may_elect(candidate) && !may_have_voted {
+            Ok(())
+        } else {
+            Err(RejectedRequest::Candidate)
         }
     }
 
@@ -548,7 +551,8 @@ impl VoterRequests<'_> {
         &self,
         request: &InstallSnapshotRequest,
     ) -> Result<(), RejectedRequest> {
-        let (epoch, offset) = (request.last.epoch, request.last.end());
+        let epoch = request.last.epoch;
+        let offset = request.last.end();
         let first = {
             let log = self.shared.log.lock();
             let is_later = |index: &u64| log.position_of(*index).is_some_and(|it| it.epoch > epoch);

@@ -56,7 +56,8 @@ impl MetadataCopy {
         let mut note = |fault: Fault| damage.push(fault.to_string());
         let state = VoterFile::read(disk, &dir).map_err(&mut note);
         let election = QuorumState::read(disk, &dir).map_err(&mut note);
-        let (state, position) = (state.unwrap_or_default(), reader.loader.position());
+        let state = state.unwrap_or_default();
+        let position = reader.loader.position();
         let voter_info = reader.voters.newest().clone();
         let configured = QuorumState::read_voters(disk, &dir).ok().flatten();
         let voters: Vec<NodeId> = match configured {
@@ -165,7 +166,8 @@ impl CopyReader {
 
     /// Records a batch, and adds it to `new` if it follows the offset `applied`.
     fn add(&mut self, batch: &Batch<'_>, applied: i64, new: &mut Vec<Vec<u8>>) {
-        let (header, end) = (&batch.header, batch.header.next_offset());
+        let header = &batch.header;
+        let end = batch.header.next_offset();
         // A fetched snapshot has replaced this batch, and the node was killed before the deletion.
         if end >= applied && header.partition_leader_epoch < self.loader.position().id.epoch {
             return;

@@ -106,10 +106,11 @@ impl Rebuild<'_> {
                 let epoch = self.highest(|copy| {
                     let topic = copy.image.topics.topic_by_id(partition.topic_id)?;
                     let known = topic.partitions.get(&partition.partition_id)?;
-                    Some((known.leader_epoch.0).max(known.partition_epoch.0))
+                    Some(known.leader_epoch.0.max(known.partition_epoch.0))
                 });
                 let epoch = epoch.unwrap_or(0).saturating_add(LeaderEpoch::REBUILD_GAP);
-                (partition.leader_epoch.0, partition.partition_epoch.0) = (epoch, epoch);
+                partition.leader_epoch.0 = epoch;
+                partition.partition_epoch.0 = epoch;
             }
         }
         records
@@ -190,11 +191,10 @@ pub(crate) fn keep_copy(disk: Disk, dir: &Path, replaced_at: i64) -> std::io::Re
             .iter()
             .filter(|it| !it.is_dir && it.name != reserve::FILE)
         {
-            let (from, to) = (
-                disk.open(&dir.join(&entry.name), OpenMode::Read)?,
-                disk.open(&log.join(&entry.name), OpenMode::Write)?,
-            );
-            let (mut buffer, mut position) = (vec![0; 1 << 16], 0);
+            let from = disk.open(&dir.join(&entry.name), OpenMode::Read)?;
+            let to = disk.open(&log.join(&entry.name), OpenMode::Write)?;
+            let mut buffer = vec![0; 1 << 16];
+            let mut position = 0;
             while let len @ 1.. = from.read_at(&mut buffer, position)? {
                 to.write_all_at(&buffer[..len], position)?;
                 position += len as u64;

@@ -78,7 +78,8 @@ impl VoterConnections {
         let address = address.ok_or_else(|| RequestError::failed("its address is not known"))?;
         let content = self.send_to(voter, &address, message, timeout).await;
         if content.is_err() {
-            let (addresses, all) = (&self.shared.addresses, self.shared.addresses_of(voter));
+            let addresses = &self.shared.addresses;
+            let all = self.shared.addresses_of(voter);
             addresses.send_if_modified(|learned| learned.record_failure(voter, &address, &all));
         }
         content
@@ -92,7 +93,8 @@ impl VoterConnections {
         message: Bytes,
         timeout: Duration,
     ) -> Result<Bytes, RequestError> {
-        let (request, pool) = (VoterMessageRequest(message), &self.pool);
+        let request = VoterMessageRequest(message);
+        let pool = &self.pool;
         let response = pool.call_unless_listed::<_, VoteRequest>(voter, address, &request, timeout);
         if let Some(response) = response.await.map_err(RequestError::failed)? {
             self.shared.kafka_voters.remove(voter);

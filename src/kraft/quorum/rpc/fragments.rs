@@ -73,9 +73,10 @@ impl Reassembly {
             return Reassembled::Incomplete(self.bytes.len());
         }
         let bytes = std::mem::take(self).bytes;
-        match i64::from(crc32c(&bytes)) == fragment.checksum {
-            true => Reassembled::Whole(bytes),
-            false => Reassembled::Corrupt,
+        if i64::from(crc32c(&bytes)) == fragment.checksum {
+            Reassembled::Whole(bytes)
+        } else {
+            Reassembled::Corrupt
         }
     }
 }

@@ -110,9 +110,10 @@ impl KafkaVoter<'_> {
             .await?;
         Ok(GrantVoteResponse {
             granted: response.vote_granted,
-            vote: match response.vote_granted {
-                true => request.vote.clone(),
-                false => VoteState::in_epoch(response.leader_epoch),
+            vote: if response.vote_granted {
+                request.vote.clone()
+            } else {
+                VoteState::in_epoch(response.leader_epoch)
             },
             ..GrantVoteResponse::default()
         })

@@ -83,7 +83,8 @@ impl VoterActivity {
         if failure.is_none() {
             self.last_response = Some(now);
         }
-        (self.failure, self.is_unreachable) = (failure, is_unreachable);
+        self.failure = failure;
+        self.is_unreachable = is_unreachable;
         !is_repeated
     }
 }
@@ -123,9 +124,10 @@ impl Peers {
     pub(crate) fn identified_voters(&self) -> Option<Members> {
         let settings = &self.shared.settings;
         let identify = |id: &NodeId| {
-            let directory = match *id == settings.node_id {
-                true => settings.directory_id.0,
-                false => self.activity(*id).directory?,
+            let directory = if *id == settings.node_id {
+                settings.directory_id.0
+            } else {
+                self.activity(*id).directory?
             };
             let endpoints = match settings.voter_addresses.get(id) {
                 // Several voters are known to reach each other at the configured addresses.

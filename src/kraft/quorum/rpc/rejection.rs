@@ -102,7 +102,8 @@ impl RejectionLog {
         if matches!(rejection, RejectedRequest::Passive) || rejection.is_due_to_stop() {
             return;
         }
-        let (now, reason) = (clock::now(), rejection.to_string());
+        let now = clock::now();
+        let reason = rejection.to_string();
         self.0.retain(|(logged, ..)| now < *logged + REPEAT_AFTER);
         let is_same = |(_, ip, text): &(_, IpAddr, String)| *ip == peer.ip() && *text == reason;
         if self.0.iter().any(is_same) {
@@ -122,7 +123,8 @@ mod tests {
     fn a_stopping_voter_refers_to_no_log_line() {
         let source = "raft stopped".into();
         for fault in [Fault::Ended, Fault::Consensus { source }] {
-            let (rejection, mut log) = (RejectedRequest::Fault(fault), RejectionLog::default());
+            let rejection = RejectedRequest::Fault(fault);
+            let mut log = RejectionLog::default();
             assert_eq!(rejection.message_for_sender(), STOPPING);
             log.log(([127, 0, 0, 1], 1).into(), &rejection);
             assert!(log.0.is_empty());

@@ -103,7 +103,8 @@ impl MetadataLog {
     }
 
     fn archive_segments(&mut self, offsets: impl Iterator<Item = i64>) -> Result<(), Fault> {
-        let (disk, dir) = (self.config.disk, &self.config.dir);
+        let disk = self.config.disk;
+        let dir = &self.config.dir;
         for offset in offsets {
             let path = dir.join(file_name(offset, "log"));
             let bytes = disk.file_len(&path).context("read", &path)?.unwrap_or(0);
@@ -322,7 +323,8 @@ impl MetadataLog {
     fn reopen_segment(&mut self, base_offset: i64) -> Result<(), Fault> {
         let mut segment = MetadataSegment::open(self.config.disk, &self.config.dir, base_offset)?;
         let file = Arc::clone(&segment.file);
-        let (offset, epoch) = (base_offset, 0);
+        let offset = base_offset;
+        let epoch = 0;
         let first = ExpectedBatch { offset, epoch };
         let index = |batch: &Batch<'_>| segment.index_batch(&batch.header);
         let scanned = scan::for_each_valid_batch(&file, first, index);

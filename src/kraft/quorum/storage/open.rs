@@ -73,9 +73,10 @@ pub(crate) fn open(settings: &Settings, disk: Disk) -> Result<OpenedLog, Fault> 
     let stored_election = QuorumState::read(disk, &dir)?;
     let election = restored_election(&log, newest, stored_election);
     let mut voter_state = VoterState::default();
-    match settings.is_controller {
-        true => voter_state = VoterState::open(settings, disk, &dir, &log)?,
-        false => VoterFile::remove(disk, &dir)?,
+    if settings.is_controller {
+        voter_state = VoterState::open(settings, disk, &dir, &log)?;
+    } else {
+        VoterFile::remove(disk, &dir)?
     }
     if stored_election.is_none() && !voter_state.is_of_single_voter() {
         // As in Kafka, a voter has this file before its first vote.

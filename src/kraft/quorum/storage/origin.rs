@@ -49,7 +49,8 @@ mod tests {
 
     #[test]
     fn logs_with_different_first_batches_do_not_replace_each_other() {
-        let (one, other) = (LogOrigin::of_first_batch(0), LogOrigin::of_first_batch(7));
+        let one = LogOrigin::of_first_batch(0);
+        let other = LogOrigin::of_first_batch(7);
         assert!(one.conflicts_with(other));
         assert!(!one.conflicts_with(one));
         assert!(!one.conflicts_with(LogOrigin::default()));

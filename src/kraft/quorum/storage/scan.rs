@@ -87,7 +87,8 @@ pub(crate) fn oldest_batch(disk: Disk, dir: &Path) -> Option<BatchHeader> {
     let files = disk.list(dir).ok()?;
     let starts = files.iter().map(|it| offset_in_file_name(&it.name, "log"));
     let path = dir.join(file_name(starts.flatten().min()?, "log"));
-    let (file, mut header) = (disk.open(&path, OpenMode::Read).ok()?, [0; HEADER_LEN]);
+    let file = disk.open(&path, OpenMode::Read).ok()?;
+    let mut header = [0; HEADER_LEN];
     file.read_exact_at(&mut header, 0).ok()?;
     BatchHeader::parse(&header).ok()
 }

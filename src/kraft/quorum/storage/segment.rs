@@ -79,7 +79,8 @@ impl MetadataSegment {
 
     /// Updates the indexes and the size for the next batch that the segment file already contains.
     pub(crate) fn index_batch(&mut self, header: &BatchHeader) {
-        let (timestamp, offset) = (header.max_timestamp, header.last_offset());
+        let timestamp = header.max_timestamp;
+        let offset = header.last_offset();
         let newest = self.max_timestamp;
         if newest.is_none_or(|newest| timestamp > newest.timestamp) {
             self.max_timestamp = Some(MaxTimestamp { timestamp, offset });

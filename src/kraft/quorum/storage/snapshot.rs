@@ -87,7 +87,8 @@ impl SnapshotId {
     fn from_file_name(name: &str) -> Option<Self> {
         let (offset, epoch) = name.strip_suffix(SUFFIX)?.split_once('-')?;
         let is_valid = offset.len() == 20 && epoch.len() == 10;
-        let (end_offset, epoch) = (offset.parse().ok()?, epoch.parse().ok()?);
+        let end_offset = offset.parse().ok()?;
+        let epoch = epoch.parse().ok()?;
         is_valid.then_some(Self { end_offset, epoch })
     }
 }
@@ -155,9 +156,10 @@ pub(crate) fn write(
 /// Deletes what a failed [`write`] has left.
 pub(crate) fn remove_part(disk: Disk, dir: &Path, id: SnapshotId) -> Result<(), Fault> {
     let part = with_suffix(&dir.join(id.file_name()), TEMPORARY_SUFFIX);
-    match disk.exists(&part) {
-        true => disk.remove_file(&part).context("remove", &part),
-        false => Ok(()),
+    if disk.exists(&part) {
+        disk.remove_file(&part).context("remove", &part)
+    } else {
+        Ok(())
     }
 }
 
@@ -427,7 +429,8 @@ mod tests {
         let read_records = || read_bootstrap_records(Disk, dir.path()).unwrap();
         assert_eq!(read_records().unwrap(), records);
 
-        let (header, newer) = (snapshot_header(0, false), [NoOpRecord::default().into()]);
+        let header = snapshot_header(0, false);
+        let newer = [NoOpRecord::default().into()];
         write(Disk, &log, SnapshotId::default(), &header, &newer, 1).unwrap();
         assert_eq!(read_records().unwrap(), newer);
     }
@@ -435,7 +438,8 @@ mod tests {
     #[test]
     fn a_truncated_snapshot_is_rejected() {
         let dir = TempDir::new();
-        let (header, records) = (snapshot_header(0, false), [NoOpRecord::default().into()]);
+        let header = snapshot_header(0, false);
+        let records = [NoOpRecord::default().into()];
         let path = write(Disk, dir.path(), snapshot_id(5), &header, &records, 1).unwrap();
         let bytes = Disk.read(&path).unwrap();
         assert!(parse(&bytes).is_ok());

@@ -138,7 +138,8 @@ mod tests {
 
     #[test]
     fn a_level_in_a_log_that_a_snapshot_has_replaced_does_not_count() {
-        let (end_offset, epoch) = (1, 2);
+        let end_offset = 1;
+        let epoch = 2;
         let name = SnapshotId { end_offset, epoch }.file_name();
         let fetched = (format!("{PARTITION_DIR}/{name}"), batches(&[33]));
         assert_eq!(check(&[fetched, segment(batches(&[33, 34]))]), Ok(()));

@@ -172,7 +172,8 @@ mod tests {
         let scratch = TempDir::new();
         let dir = scratch.path().join(PARTITION_DIR);
         Disk.create_dir_all(&dir).unwrap();
-        let (mut log, mut offset) = (Vec::new(), 0);
+        let mut log = Vec::new();
+        let mut offset = 0;
         for (epoch, voters) in (1..).zip(leaders) {
             let members = static_members(&Vec::from_iter(ids(voters)));
             let mut batch = control::leader_change_batch(voters[0], &members, version, 0);

@@ -101,9 +101,10 @@ impl VoterState {
             stored,
             ..Self::default()
         };
-        match single.is_voter(log, settings) && log.members().voter_ids().count() == 1 {
-            true => Ok(single),
-            false => Self::open_files(settings, disk, dir, log),
+        if single.is_voter(log, settings) && log.members().voter_ids().count() == 1 {
+            Ok(single)
+        } else {
+            Self::open_files(settings, disk, dir, log)
         }
     }
 
@@ -131,7 +132,8 @@ impl VoterState {
         dir: &Path,
         log: &MetadataLog,
     ) -> Result<Self, Fault> {
-        let (end, committed_offset) = (log.end_offset(), read_committed_offset(disk, dir));
+        let end = log.end_offset();
+        let committed_offset = read_committed_offset(disk, dir);
         let path = dir.join(COMMITTED_FILE);
         let mut state = Self {
             files: Some(Files {
@@ -313,7 +315,8 @@ impl VoterState {
     fn write_committed_offset(&mut self, offset: i64) -> Result<(), Fault> {
         self.committed_offset = offset;
         self.files.as_ref().map_or(Ok(()), |files| {
-            let (line, path) = (committed_line(offset), files.dir.join(COMMITTED_FILE));
+            let line = committed_line(offset);
+            let path = files.dir.join(COMMITTED_FILE);
             let written = with_reserve(&path, || files.committed.write_all_at(line.as_bytes(), 0));
             written.context("write", &path)
         })
